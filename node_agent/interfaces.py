@@ -388,6 +388,8 @@ class Finding:
 
     has_content: bool = False
     database: DatabaseFiles | None = None
+    is_on_own_disk: bool = False
+    """See `MountContent`."""
 
 
 class DiskPort(Protocol):

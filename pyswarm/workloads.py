@@ -58,7 +58,7 @@ KEEPS_ANONYMOUS_VOLUMES = _rule("Its anonymous volumes survive a restart and an 
 KEEPS_CHANGED_FILES = _rule("Its edits to a bind-mounted configuration file move with it", STACK)
 
 STAYS_WITH_NODE_PATHS = _rule(
-    "With one replica, a writable bind of an absolute path keeps it on its node", STACK
+    "With one replica, any writable bind of an absolute path keeps it on its node", STACK
 )
 
 WAITS_FOR_SHARED_TMPFS = _rule("It waits for the node where other services use its tmpfs volume", STACK)

@@ -24,10 +24,11 @@ class PathRecorder:
 
     def keys(self, change: Changed, view: View) -> Iterable[Key]:
         before, after = change.before, change.after
-        if isinstance(after, Task) and _started(after) and STAYS_WITH_NODE_PATHS.holds(after):
+        if isinstance(after, Task) and _started(after) and after.spec.container.mounts:
             return () if isinstance(before, Task) and _started(before) else (("service", after.service_id),)
-        if isinstance(before, Service) and isinstance(after, Service) and before.spec != after.spec:
-            return (("service", after.id),)
+        if isinstance(before, Service) and isinstance(after, Service):
+            is_changed = before.spec != after.spec or before.contents != after.contents
+            return (("service", after.id),) if is_changed else ()
         return ()
 
     def everything(self, view: View) -> Iterable[Key]:
@@ -57,10 +58,10 @@ def required_nodes(view: View, task: Task) -> tuple[tuple[str, str], ...]:
 
 def paths_of(view: View, service: Service, task: TaskSpec) -> list[str]:
     """Return the paths that tie the service to a node, if its tasks have this spec."""
-    if not task.container.mounts or not STAYS_WITH_NODE_PATHS.holds(service.spec):
+    if not task.container.mounts or not (service.contents or STAYS_WITH_NODE_PATHS.holds(service.spec)):
         return []
     volumes = [volume for mount in task.container.mounts if (volume := view.by_name(Volume, mount.source))]
-    return tying_paths(replace(service.spec, task=task), volumes)
+    return tying_paths(replace(service, spec=replace(service.spec, task=task)), volumes)
 
 
 def _path_nodes(view: View, service: Service) -> dict[str, str]:

@@ -54,7 +54,12 @@ async def _report(assigned: AssignedTask, storage: StoragePort, mounts: Iterable
     for mount in mounts:
         if found := await storage.inspect(assigned.task, mount):
             place = declared_place(assigned.task.spec.container.mounts, clean_path(mount.target))
-            by_target[place.target] = replace(place, has_content=found.has_content, database=found.database)
+            by_target[place.target] = replace(
+                place,
+                has_content=found.has_content,
+                database=found.database,
+                is_on_own_disk=found.is_on_own_disk,
+            )
     contents = tuple(by_target[target] for target in sorted(by_target))
     if contents != assigned.status.contents:
         database_paths = tuple(content.target for content in server_contents(contents))

@@ -10,6 +10,7 @@ import os
 import shutil
 from collections.abc import Collection, Mapping, Sequence
 from contextlib import suppress
+from dataclasses import replace
 from pathlib import Path
 
 from node_agent.bundles.cache import UnpackedBundle
@@ -19,7 +20,7 @@ from node_agent.runtime import users
 from node_agent.storage import mounts
 from node_agent.task_storage import first_write, inspection
 from node_agent.task_storage.disks.guard import DiskGuard
-from node_agent.task_storage.disks.inspection import FSTAB
+from node_agent.task_storage.disks.inspection import FSTAB, is_on_own_disk
 from node_agent.task_storage.disks.path_records import PathRecords
 from node_agent.task_storage.layers import Layers
 from node_agent.task_storage.project.project_mounts import ProjectMounts
@@ -34,6 +35,7 @@ from pyswarm.clock import Clock, SystemClock
 from pyswarm.errors import Conflict, Invalid, NotFound
 from pyswarm.objects import Config, Node, Secret, Task, Volume
 from pyswarm.objects.anonymous_volumes import clean_path, generated_name, shares_volumes
+from pyswarm.rules.node_paths import bound_device
 from pyswarm.specs import Mount
 
 _MIN_STRAY_AGE = 3600.0
@@ -151,6 +153,13 @@ class Storage:
         return None
 
     def _inspect(self, task: Task, mount: Mount) -> Finding:
+        found = self._inspect_files(task, mount)
+        node_path = mount.source if mount.type == "bind" else bound_device(mount.volume_driver)
+        if found.database and node_path:
+            return replace(found, is_on_own_disk=is_on_own_disk(Path(node_path)))
+        return found
+
+    def _inspect_files(self, task: Task, mount: Mount) -> Finding:
         if mount.type == "bind":
             return inspection.inspect(Path(mount.source))
         name = mount.source or generated_name(task.layer or task.id, clean_path(mount.target))

@@ -11,6 +11,7 @@ from collections.abc import Callable, Collection, Iterable, Sequence
 
 from pyswarm.changed_files import UNTIL_CHANGED_LABEL, holds_changed_file
 from pyswarm.compatibility import Feature, supports
+from pyswarm.data.contents import place_of
 from pyswarm.data.mounts import is_system_path, written_sources
 from pyswarm.docker.labels import KEPT_OF
 from pyswarm.errors import Conflict
@@ -25,14 +26,14 @@ from pyswarm.risks.held_volumes import title
 from pyswarm.risks.left_data import holds_offered_data
 from pyswarm.rules.node_paths import SHARED_LABEL, bound_device, recorded_nodes
 from pyswarm.rules.tasks import may_be_cut_off, wanted
-from pyswarm.specs import ServiceSpec
+from pyswarm.specs import ServiceSpec, with_container
 from pyswarm.status.codes import Code
 from pyswarm.status.note_codes import NoteCode
 from pyswarm.status.notes import lasting_note
 from pyswarm.status.reasons import reason
 from pyswarm.validation.constraints import meets_placement
 from pyswarm.volume_titles import bound_path
-from pyswarm.workloads import STAYS_WITH_NODE_PATHS, keeps_anonymous_volumes
+from pyswarm.workloads import STAYS_WITH_NODE_PATHS, SWARM, keeps_anonymous_volumes, workload_of
 
 _ACTION = re.compile(r"\{\{.*?\}\}")
 
@@ -140,15 +141,25 @@ def device_paths(spec: ServiceSpec, volumes: Iterable[Volume]) -> list[str]:
     return sorted(set(map(bound_device, drivers.values())) - {""})
 
 
-def tying_paths(spec: ServiceSpec, volumes: Sequence[Volume]) -> list[str]:
+def tying_paths(service: Service, volumes: Sequence[Volume]) -> list[str]:
     """Return the host directories that keep a service on the node where it has used them.
 
     Several replicas, and a service whose volume has `failover`, are meant to outlive a node, so they are not tied."""
+    spec = service.spec
     mounted = {mount.source for mount in spec.task.container.mounts}
     single = spec.mode.kind == "replicated" and spec.mode.replicas <= 1 and spec.autoscale is None
-    if not (single and STAYS_WITH_NODE_PATHS.holds(spec)) or spec.volumes_per_slot:
+    if not single or spec.volumes_per_slot:
         return []
     if any(volume.spec.failover is not None for volume in volumes if volume.spec.name in mounted):
+        return []
+    if workload_of(spec) is SWARM:
+        # Swarm's users rely on moves with shared storage, so only a database that would start empty stays.
+        databases = {
+            content.source for content in service.contents if content.database and content.is_on_own_disk
+        }
+        mounts = (mount for mount in spec.task.container.mounts if place_of(mount).source in databases)
+        spec = with_container(spec, mounts=tuple(mounts))
+    elif not STAYS_WITH_NODE_PATHS.holds(spec):
         return []
     return sorted(set(map(clean_path, bound_paths(spec) + device_paths(spec, volumes))))
 
@@ -253,7 +264,7 @@ def drain_notices(
                 "(`pyswarm volume trash`)"
             )
         pinned = [path for path, ids in recorded_nodes(service.spec.labels).items() if set(ids) == {node.id}]
-        if service_tasks and (pinned := pinned or tying_paths(service.spec, volumes)):
+        if service_tasks and (pinned := pinned or tying_paths(service, volumes)):
             notices.append(
                 f"{service.spec.name} cannot run until {host}, which has {', '.join(pinned)}, is active"
             )

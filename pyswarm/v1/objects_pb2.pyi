@@ -1198,20 +1198,22 @@ class DatabaseFiles(_message.Message):
     def __init__(self, engine: _Optional[str] = ..., version: _Optional[str] = ..., path: _Optional[str] = ...) -> None: ...
 
 class MountContent(_message.Message):
-    __slots__ = ("target", "source", "subpath", "has_content", "database", "image")
+    __slots__ = ("target", "source", "subpath", "has_content", "database", "image", "is_on_own_disk")
     TARGET_FIELD_NUMBER: _ClassVar[int]
     SOURCE_FIELD_NUMBER: _ClassVar[int]
     SUBPATH_FIELD_NUMBER: _ClassVar[int]
     HAS_CONTENT_FIELD_NUMBER: _ClassVar[int]
     DATABASE_FIELD_NUMBER: _ClassVar[int]
     IMAGE_FIELD_NUMBER: _ClassVar[int]
+    IS_ON_OWN_DISK_FIELD_NUMBER: _ClassVar[int]
     target: str
     source: str
     subpath: str
     has_content: bool
     database: DatabaseFiles
     image: str
-    def __init__(self, target: _Optional[str] = ..., source: _Optional[str] = ..., subpath: _Optional[str] = ..., has_content: _Optional[bool] = ..., database: _Optional[_Union[DatabaseFiles, _Mapping]] = ..., image: _Optional[str] = ...) -> None: ...
+    is_on_own_disk: bool
+    def __init__(self, target: _Optional[str] = ..., source: _Optional[str] = ..., subpath: _Optional[str] = ..., has_content: _Optional[bool] = ..., database: _Optional[_Union[DatabaseFiles, _Mapping]] = ..., image: _Optional[str] = ..., is_on_own_disk: _Optional[bool] = ...) -> None: ...
 
 class PastContent(_message.Message):
     __slots__ = ("content", "until")

@@ -39,12 +39,13 @@ def test_the_service_records_the_engine_and_version(shared, tmp_path, image, mou
 
     def with_version():
         contents = shared.service("contents_db").contents
-        return [content.database for content in contents if content.database and content.database.version]
+        return [content for content in contents if content.database and content.database.version]
 
     shared.cli("stack", "deploy", "--detach", "-c", str(tmp_path / "compose.yml"), "contents")
     try:
-        (database,) = until(with_version, "the database is recorded", 120)
+        (content,) = until(with_version, "the database is recorded", 120)
     finally:
         shared.cli("stack", "rm", "contents")
-    assert database.engine == engine
+    database = content.database
+    assert (database.engine, content.is_on_own_disk) == (engine, "{directory}" in (mount or ""))
     assert f"{database.version}.".startswith(f"{image.partition(':')[2]}.")

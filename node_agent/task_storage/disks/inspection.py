@@ -25,6 +25,7 @@ _FS_IOC_GETFSUUID = 0x80111500
 """Since Linux 6.9. It fills in a length byte and up to 16 bytes."""
 _NAMED_BY_SOURCE = ("nfs", "nfs4", "cifs", "smb3", "zfs", "virtiofs")
 _WITHOUT_LASTING_FILES = ("tmpfs", "ramfs", "autofs")
+_UNSHARED = ("ext2", "ext3", "ext4", "xfs", "btrfs", "zfs", "f2fs", "bcachefs", "overlay")
 
 
 def inspect_path(path: Path, fstab: Path) -> PathState:
@@ -49,6 +50,11 @@ def mount_points_of(*paths: Path) -> list[str]:
     """Return the mount point that holds each path."""
     table = MountTable(mounts.entries())
     return [_mount_of(_resolve(path), table).point for path in paths]
+
+
+def is_on_own_disk(path: Path) -> bool:
+    """Return whether the path's file system is one that a single machine mounts, unlike NFS or Ceph."""
+    return _mount_of(_resolve(path), MountTable(mounts.entries())).type in _UNSHARED
 
 
 def _resolve(path: Path) -> Path:

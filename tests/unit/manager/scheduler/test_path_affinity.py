@@ -1,11 +1,13 @@
-"""A service of a Compose-style stack stays on the node whose directory it writes to."""
+"""A service of a Compose-style stack stays on the node whose directory it writes to, and any with its database."""
 
 from dataclasses import replace
 
 import pytest
 
 from manager.changes.desired import create_service
-from pyswarm.objects import Volume
+from manager.mount_contents import record_contents
+from pyswarm.data.contents import place_of
+from pyswarm.objects import DatabaseFiles, Volume
 from pyswarm.one_off import one_off
 from pyswarm.rules.node_paths import SHARED_LABEL
 from pyswarm.specs import STACK_LABEL, Driver, Mount, with_container
@@ -109,3 +111,39 @@ def test_a_one_off_command_runs_on_its_services_node(start):
     stage._change(lambda tx: create_service(tx, job))
     stage.tick(5)
     assert [task.node_id for task in stage.view.tasks()] == ["n1", "n1"]
+
+
+def report(stage, mount, **found):
+    (task,) = running(stage)
+    content = replace(place_of(mount), has_content=True, **found)
+    task = replace(task, status=replace(task.status, contents=(content,)))
+    stage._change(lambda tx: record_contents(tx, task))
+
+
+DATABASE = {"database": DatabaseFiles(engine="postgresql", version="16"), "is_on_own_disk": True}
+
+
+@pytest.mark.parametrize("mount", [BIND, DEVICE])
+@pytest.mark.parametrize(
+    ("away", "back"), [("availability n1 drain", "availability n1 active"), ("down n1", "up n1")]
+)
+def test_a_swarm_service_waits_for_the_disk_with_its_database(start, mount, away, back):
+    stage = start(mount, labels={})
+    report(stage, mount, **DATABASE)
+    play(stage, away)
+    assert nodes(stage) == []
+    play(stage, "update db replicas=0", "update db replicas=1")
+    assert nodes(stage) == []
+    play(stage, back)
+    assert nodes(stage) == ["n1"]
+
+
+@pytest.mark.parametrize(
+    ("labels", "found"),
+    [({}, {"is_on_own_disk": False}), ({}, {"database": None}), ({SHARED_LABEL: "true"}, {})],
+)
+def test_a_swarm_service_leaves_shared_storage_and_other_files(start, labels, found):
+    stage = start(labels=labels)
+    report(stage, BIND, **DATABASE | found)
+    play(stage, "down n1")
+    assert nodes(stage) == ["n2"]
