@@ -1,23 +1,23 @@
-"""Shows the risks that the leader finds in a command's writes, and asks about them at a terminal.
-
-Every connection of the command line gets this. A command asks only if it has an option that skips the question, so
-that a script can always avoid it. Other commands print the risks as warnings."""
+"""Shows the risks that the leader finds in a command's writes, asks about them at a terminal, and defines the options
+that accept them. Every connection of the command line gets this."""
 
 from __future__ import annotations
 
 import sys
 from collections.abc import Sequence
-from functools import partial
+from dataclasses import replace
 from typing import TYPE_CHECKING
 
 import click
+
+from cli.lazy import option_set
 
 if TYPE_CHECKING:
     from pyswarm.client import Client
     from pyswarm.objects import Reason
 
-_ACCEPTS_ALL = "accepts_all_risks"
-"""The key in click's `Context.meta` under which `skips_question` stores its flag."""
+_ACCEPTS_ALL, _ACCEPTED = "accepts_all_risks", "accepted_risks"
+"""The keys in click's `Context.meta` under which the options store their values."""
 
 
 def accept_all_risks() -> None:
@@ -31,25 +31,63 @@ def skips_question(context: click.Context, _: click.Parameter, value: bool) -> b
     return value
 
 
-yes_option = click.option(
-    "-y",
-    "--yes",
-    is_flag=True,
-    callback=skips_question,
+def _store_accepted(context: click.Context, _: click.Parameter, values: Sequence[str]) -> None:
+    if not values:
+        return
+    from pyswarm.status.risks import RISK_NAMES
+
+    names = tuple(name.strip() for value in values for name in value.split(","))
+    if unknown := [name for name in names if name not in RISK_NAMES]:
+        raise click.BadParameter(f"no risk is called {unknown[0]!r}. A refusal names the risk to accept")
+    context.meta[_ACCEPTED] = names
+
+
+accept_option = click.option(
+    "--accept",
+    metavar="RISK",
+    multiple=True,
+    callback=_store_accepted,
     expose_value=False,
-    help="Do not ask before a risky change.",
+    help="Go ahead despite the risk that a refusal has named.",
+)
+risk_options = option_set(
+    accept_option,
+    click.option(
+        "-y",
+        "--yes",
+        is_flag=True,
+        callback=skips_question,
+        expose_value=False,
+        help="Accept every risk without asking.",
+    ),
 )
 
 
 def with_consent(client: Client) -> Client:
-    """Return a client whose writes tell this command's user about their risks."""
-    from deployer.risks import find_risks
-    from pyswarm.consent import Asking, Consent
+    """Return a client whose writes tell this command's user about their risks.
+
+    Only a command with `--yes` asks about a risk that merely warns, so that a user can always skip that question."""
+    from pyswarm.api import ALL_RISKS
+    from pyswarm.consent import Consent
 
     context = click.get_current_context(silent=True)
-    can_ask = context is not None and _ACCEPTS_ALL in context.meta
-    asking = Asking(partial(find_risks, client), _ask) if can_ask else None
-    return client.with_consent(Consent(_warn, asking))
+    meta = context.meta if context else {}
+    accepted = (ALL_RISKS,) if meta.get(_ACCEPTS_ALL) else meta.get(_ACCEPTED, ())
+    ask = _ask if _has_terminal() else None
+    return client.with_consent(Consent(_warn, ask, accepted, checks_first=_ACCEPTS_ALL in meta))
+
+
+def for_next_change(client: Client) -> Client:
+    """Return a client for a later change of the same command, for which `--accept` and earlier answers do not count."""
+    click.get_current_context().meta.pop(_ACCEPTED, None)
+    return with_consent(client)
+
+
+def for_dry_run(client: Client) -> Client:
+    """Return a client that prints no risk and asks nothing, but refuses where the real command would."""
+    assert client.consent is not None
+    ask = client.consent.ask and _ignore
+    return client.with_consent(replace(client.consent, warn=_ignore, ask=ask))
 
 
 def accepts_all_risks() -> bool:
@@ -58,7 +96,7 @@ def accepts_all_risks() -> bool:
 
 def will_ask() -> bool:
     """Return whether this command stops for an answer if it meets a risk."""
-    return not accepts_all_risks() and sys.stdin.isatty() and sys.stderr.isatty()
+    return not accepts_all_risks() and _has_terminal()
 
 
 def confirm_loss(warnings: Sequence[str], *, force: bool) -> None:
@@ -69,13 +107,12 @@ def confirm_loss(warnings: Sequence[str], *, force: bool) -> None:
         click.confirm("Are you sure you want to continue?", abort=True, err=True)
 
 
-def _ask(risks: Sequence[Reason]) -> None:
-    from pyswarm.status.risks import select_questions
+def _has_terminal() -> bool:
+    return sys.stdin.isatty() and sys.stderr.isatty()
 
-    if will_ask() and select_questions(risks):
-        confirm_loss([risk.text for risk in risks], force=False)
-    else:
-        _warn(risks)
+
+def _ask(risks: Sequence[Reason]) -> None:
+    confirm_loss([risk.text for risk in risks], force=False)
 
 
 def _warn(risks: Sequence[Reason]) -> None:
@@ -84,3 +121,7 @@ def _warn(risks: Sequence[Reason]) -> None:
     for risk in risks:
         if risk.code not in LEFT_DATA:  # reported when the rollout ends, since a rollback may undo it
             click.echo(f"warning: {risk.text}", err=True)
+
+
+def _ignore(risks: Sequence[Reason]) -> None:
+    pass

@@ -15,7 +15,7 @@ from pyswarm.images.references import tagged
 from pyswarm.objects import Config, Network, Secret, Service, Volume
 from pyswarm.specs import ServiceSpec, with_container
 from pyswarm.stack_names import stack_filter
-from pyswarm.status.risks import select_questions
+from pyswarm.status.risks import name_refusing, select_questions
 
 if TYPE_CHECKING:
     from compose.plan import StackPlan, StackState, Versions
@@ -134,6 +134,8 @@ class Planned:
     """The reason why the managers would refuse the deploy. The plan still shows the intended changes."""
     left_data: tuple[str, ...] = ()
     """Those of the warnings that a terminal asks about, such as data that would stay behind."""
+    refusing_risks: tuple[str, ...] = ()
+    """The names of the risks that the deploy would have to accept."""
 
 
 Planner = Callable[[StackSpecs, "StackState", bool, "Versions"], Awaitable["StackPlan"]]
@@ -176,7 +178,7 @@ async def planned(
     retried = {name for name, each in services.items() if each.retry}
     plan = replace(with_retries(plan, retried), dns_records=answer.dns_records)
     at_risk = tuple(risk.text for risk in select_questions(answer.all_risks))
-    return Planned(plan, answer.warnings, refused, at_risk)
+    return Planned(plan, answer.warnings, refused, at_risk, name_refusing(answer.all_risks))
 
 
 async def waited_for(managers: Managers, request: DeployRequest, answer: DeployResponse) -> tuple[str, ...]:

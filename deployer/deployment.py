@@ -39,6 +39,7 @@ from deployer.previews import conversion as previews
 from deployer.rollout import Rollout, continues
 from pyswarm.api import DeployRequest, DeployResponse, PreviewRequest, Release
 from pyswarm.concurrency import run_concurrently
+from pyswarm.consent import Consent
 from pyswarm.errors import Conflict, Disconnected, Invalid, PyswarmError, Unconfirmed
 from pyswarm.generated_values import refuse_placeholders
 from pyswarm.logs.bounded import BoundedLog
@@ -62,6 +63,7 @@ from pyswarm.stack_names import stack_filter
 from pyswarm.status import released
 from pyswarm.status.codes import Code
 from pyswarm.status.notes import select_new
+from pyswarm.status.risks import LEFT_DATA
 from pyswarm.workloads import ONE_OFF, workload_of
 
 if TYPE_CHECKING:
@@ -92,11 +94,12 @@ class Options:
     renew_anon_volumes: bool = False
     """Replace every task, and give the new ones new anonymous volumes."""
     confirm_left_data: Callable[[Sequence[str]], object] | None = None
-    """Called before anything changes with the warnings about data that would stay behind. It may raise to cancel."""
+    """Called before anything changes with the warnings about data that would stay behind. It raises to cancel, and
+    otherwise accepts them."""
     listings: KeptListings | None = None
     """For a caller that watches the project's files. Otherwise each build lists its context."""
     confirm_risks: Callable[[Sequence[Reason]], object] | None = None
-    """Called before anything changes, in place of notices about the risks. It may raise."""
+    """Called before anything changes, with the other risks. It raises to cancel, and otherwise accepts them."""
     repeat_notes: bool = False
     """Also report the notes about the project that earlier deploys have shown, as `stack plan` does."""
 
@@ -154,6 +157,8 @@ class Deployment:
     """The result of `build`."""
     _unbuilt_images: tuple[str, ...] = field(default=(), init=False, repr=False)
     """The images whose builds are skipped."""
+    _own_risks: tuple[Reason, ...] = field(default=(), init=False, repr=False)
+    """The risks that the leader cannot find, because a request does not say what its user named."""
     risks: Sequence[Reason] = field(default=(), init=False)
     """The risks that `check` has announced."""
     notes: Sequence[Reason] = field(default=(), kw_only=True, repr=False)
@@ -182,6 +187,12 @@ class Deployment:
         deployment = cls(
             client, stack, options, on_event, start=start, running=running, notes=note_filter.found
         )
+        if client.consent is None:
+            deployment.client = client.with_consent(Consent(warn=deployment._report_risks))
+        if stack.selection and (
+            difference := await earlier_selection.compare(client, stack.name, stack.selection)
+        ):
+            deployment._own_risks = (difference.risk,)
         await deployment._fit(stack, on_event)
         if not await generation.refusal(client, deployment.stack):
             for notice in generation.notices(
@@ -238,12 +249,10 @@ class Deployment:
         )
         warnings = dict.fromkeys((*planned.warnings, *await platform_warnings(self.client, self.stack.specs)))
         plan = await generation.hide_in_plan(self.client, self.stack, planned.plan)
-        own_risks = [risk.text for risk in await self._find_own_risks()]
         return replace(
             planned,
             plan=plan,
-            warnings=(*own_risks, *warnings),
-            left_data=(*own_risks, *planned.left_data),
+            warnings=tuple(warnings),
             refused=await self._refusal() or planned.refused,
         )
 
@@ -279,22 +288,17 @@ class Deployment:
         if refusal := await self._refusal():
             raise Invalid(refusal)
         answer = await requests.check(self.client, self.request, self.stack.specs.external_volumes)
-        own_risks = await self._find_own_risks()
-        self.risks = (*own_risks, *answer.risks)
-        if self.risks and self.options.confirm_risks is not None:
-            self.options.confirm_risks(self.risks)
-        elif self.client.consent is None:
-            self._report(self.risks)
-        if self.client.consent is not None:
-            self.client.consent.announce((*own_risks, *answer.all_risks))
+        self.risks, consent = answer.all_risks, self.client.consent
+        assert consent is not None
+        confirmed: list[Reason] = []
+        if answer.risks and self.options.confirm_risks is not None:
+            self.options.confirm_risks(answer.risks)
+            confirmed += answer.risks
         if answer.left_data and self.options.confirm_left_data is not None:
             self.options.confirm_left_data([notice.text for notice in answer.left_data])
-
-    async def _find_own_risks(self) -> list[Reason]:
-        """Return the risks that the leader cannot find, because a request does not say what its user named."""
-        selection = self.stack.selection
-        difference = selection and await earlier_selection.compare(self.client, self.stack.name, selection)
-        return [difference.risk] if difference else []
+            confirmed += answer.left_data
+        consent.record_answer(confirmed)
+        consent.announce(self.risks)
 
     async def _refusal(self) -> str:
         from_git = self.options.release.git_attempt  # such a deploy is confined to its checkout
@@ -369,8 +373,6 @@ class Deployment:
         self.on_event(Accepted(self.stack.name, response.actions))
         self._report(response.image_warnings)
         self._report(map(released.deploy_warning, response.other_warnings))
-        if self.client.consent is None:
-            self._report(select_new(response.risks, self.risks))
         if not self.options.wait:  # otherwise `wait` reports what is still left after the rollout
             self._report(response.left_data)
         for text in replaced:
@@ -384,6 +386,11 @@ class Deployment:
             self.on_event(
                 Notice(warning.text, unresolved_image=unresolved.argument("image") if unresolved else "")
             )
+
+    def _report_risks(self, risks: Iterable[Reason]) -> None:
+        self._report(
+            risk for risk in risks if risk.code not in LEFT_DATA
+        )  # that is reported after the rollout
 
     def warn(self, text: str) -> None:
         self.on_event(Notice(text))
@@ -448,6 +455,7 @@ class Deployment:
             build_log=self.build_log.text,
             build_node=self.build_node,
             notes=tuple(self.notes),
+            risks=self._own_risks,
         )
         if release.atomic and options.timeout:
             release = replace(release, timeout=options.timeout)

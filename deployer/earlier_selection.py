@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import os
 import shlex
-from collections.abc import Collection, Iterator
+from collections.abc import Collection, Iterable, Iterator
 from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -81,7 +81,19 @@ async def compare(client: Client, stack: str, current: Selection) -> Difference 
     profiles = sources.profiles or read_profiles(await asyncio.to_thread(variables.values_in, sources))
     earlier = await asyncio.to_thread(_read_earlier, sources, set(profiles), current)
     parts = tuple(part for part in Part if part in current.unnamed and earlier.get(part) != current.get(part))
+    if Part.FILES in parts and await asyncio.to_thread(_is_renamed, earlier, current):
+        parts = tuple(part for part in parts if part != Part.FILES)
     return Difference(stack, revision, earlier, current, parts) if parts else None
+
+
+def _is_renamed(earlier: Selection, current: Selection) -> bool:
+    """Return whether the files have only got other default names, as from docker-compose.yml to compose.yaml."""
+
+    def normalize(paths: Iterable[str]) -> list[Path]:
+        return [Path(path).with_name(Path(path).stem.removeprefix("docker-")) for path in paths]
+
+    gone = not any(current.has_file(path) for path in earlier.files if path not in current.files)
+    return gone and normalize(earlier.files) == normalize(current.files)
 
 
 def _read_earlier(sources: StackSources, profiles: Collection[str], current: Selection) -> Selection:

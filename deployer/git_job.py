@@ -29,6 +29,7 @@ from deployer.plan_report import plan_report
 from deployer.selection import Part, Selection
 from deployer.variables import git_env_files
 from pyswarm.api import (
+    ALL_RISKS,
     PLAN_ATTEMPT,
     PRIVILEGED_PLAN_ATTEMPT,
     GitJob,
@@ -38,7 +39,7 @@ from pyswarm.api import (
     Release,
 )
 from pyswarm.client import Client
-from pyswarm.errors import Conflict, Invalid, ManifestUnknown, PyswarmError, Unavailable
+from pyswarm.errors import Conflict, Invalid, ManifestUnknown, PyswarmError, Unavailable, Unconfirmed
 from pyswarm.host import memory_cap
 from pyswarm.transport.rpc import author_peer
 from pyswarm.transport.wire import from_bytes, to_bytes
@@ -51,9 +52,15 @@ async def run(job: GitJob) -> GitJobResult:
     try:
         async with Client(job.control) as client:
             if job.plan is None:
-                return await _deploy(client.speaking_for(author), job, checkout)
-            report = await _plan(client.speaking_for(author), job, checkout, job.plan)
+                return await _deploy(
+                    client.speaking_for(author).accepting(*source.accepted_risks), job, checkout
+                )
+            report = await _plan(client.speaking_for(author).accepting(ALL_RISKS), job, checkout, job.plan)
             return GitJobResult(outcome="planned", plan=report)
+    except Unconfirmed as error:
+        return GitJobResult(
+            outcome="broken", error=_with_relative_paths(error, job), refused_risks=error.names
+        )
     except (Unavailable, Conflict) as error:
         return GitJobResult(outcome="interrupted", error=_with_relative_paths(error, job))
     except PyswarmError as error:

@@ -6,6 +6,7 @@ from compose import plan as planning
 from compose.short_digests import with_short_digests
 from deployer.deployment import Deployment
 from pyswarm.api import PlanReport
+from pyswarm.errors import accept_flags
 from pyswarm.risks import domain_choices
 
 
@@ -21,6 +22,8 @@ async def plan_report(
         if deployment.options.release.trigger != "git":
             notes[-1] += "; `pyswarm stack plan --build` includes changes to the sources"
     notes += [f"warning: {warning}" for warning in planned.warnings]
+    if planned.refusing_risks:
+        notes.append(f"note: without a terminal, a deploy needs `{accept_flags(planned.refusing_risks)}`")
     if any(spec.domains for spec in deployment.stack.specs.services):
         running = await deployment.client.stack_notes(deployment.stack.name)
         notes += [f"note: {note}" for note in running.current if note.code in domain_choices.CODES]

@@ -43,9 +43,9 @@ from engine_api.routes import (
     volumes,
 )
 from engine_api.structs import http_status
-from engine_api.structs.errors import docker_message
+from engine_api.structs.errors import docker_message, refusal_message
 from pyswarm import __version__
-from pyswarm.errors import PyswarmError
+from pyswarm.errors import PyswarmError, Unconfirmed
 
 log = logging.getLogger(__name__)
 
@@ -148,6 +148,8 @@ async def _error_middleware(request: web.Request, handler: Next) -> web.StreamRe
             # The status has already been sent, so aborting the stream is the only way to signal the error.
             log.info("%s %s was aborted: %s", request.method, request.path, error)
             request.transport.abort()
+        if isinstance(error, Unconfirmed):
+            return error_response(http_status(error), refusal_message(error, request.method, request.path))
         return error_response(http_status(error), docker_message(error))
     except web.HTTPRequestTimeout:
         return error_response(408, "the request body did not arrive in time")

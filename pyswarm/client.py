@@ -22,7 +22,7 @@ from pyswarm.api import (
 )
 from pyswarm.compatibility import Feature, manager_without, supports
 from pyswarm.container_ids import task_reference
-from pyswarm.errors import Conflict, Invalid, PermissionDenied, Unavailable, Unconfirmed
+from pyswarm.errors import Conflict, Invalid, PermissionDenied, PyswarmError, Unavailable, Unconfirmed
 from pyswarm.objects import (
     Channel,
     Cluster,
@@ -237,15 +237,32 @@ class Client:
         other.consent = consent
         return other
 
+    def accepting(self, *risks: str) -> Self:
+        """Return a client on the same connection, whose writes go ahead despite the risks with these names.
+
+        Without this, a write that would lose data or lower a protection raises Unconfirmed, which names them."""
+        from pyswarm.consent import Consent
+
+        consent = self.consent or Consent(warn=lambda _: None)
+        return self.with_consent(replace(consent, accepted=(*consent.acceptances, *risks)))
+
+    @property
+    def _acceptances(self) -> tuple[str, ...]:
+        return self.consent.acceptances if self.consent else ()
+
     async def check_risks(self, writes: Sequence[api.Write]) -> tuple[Reason, ...]:
         """Return the risks that these writes have together, without making them."""
         request = api.CheckRisksRequest(writes=tuple(map(api.WriteBox.of, writes)))
-        return (await self._stub.unary(methods.CHECK_RISKS, request, timeout=120)).risks
+        with suppress(
+            PermissionDenied, Feature.RISK_CHECKS.refusal
+        ):  # the write itself reports a missing role
+            return (await self._stub.unary(methods.CHECK_RISKS, request, timeout=120)).risks
+        return ()
 
     async def expect(self, writes: Iterable[api.Write]) -> None:
-        """Declare the writes of a command that has several steps, so that its user is asked once, before the first."""
+        """Declare the writes of a command that has several steps, so that it is refused or asks before the first."""
         if self.consent is not None:
-            await self.consent.expect(list(writes))
+            await self.consent.expect(list(writes), self.check_risks)
 
     async def _send_write(
         self, method: methods.Unary[WriteT, AnswerT], write: WriteT, *, timeout: float | None = None
@@ -256,7 +273,7 @@ class Client:
         is_dry_run = isinstance(write, api.DeployRequest | api.RollbackStackRequest) and write.dry_run
         if self.consent is None or is_dry_run:
             return await call(write)
-        return await self.consent.send(write, call)
+        return await self.consent.send(write, call, self.check_risks)
 
     # ------------------------------------------------------------------------------ objects
 
@@ -757,15 +774,26 @@ class Client:
 
     async def connect_git(self, request: api.ConnectGitRequest) -> None:
         """Have the managers deploy a stack from a repository. Raises Invalid if they cannot read it."""
-        if self.consent is not None and request.inputs.variables:
-            await self.consent.expect([_build_variable_change(request.stack, request.inputs.variables, ())])
+        if request.inputs.variables:
+            await self.expect([_build_variable_change(request.stack, request.inputs.variables, ())])
+        request = replace(request, accepted_risks=(*request.accepted_risks, *self._acceptances))
         await self._stub.unary(methods.CONNECT_GIT, request, timeout=120)
 
     async def plan_git(self, request: api.PlanGitRequest) -> api.PlanReport:
         """Have the managers plan a deploy from a repository. Raises Invalid if they cannot load its project."""
         return await self._stub.unary(methods.PLAN_GIT, request, timeout=300)
 
+    async def expect_commit(self, connection: api.ConnectGitRequest) -> None:
+        """Ask the user about the risks of a repository's current commit, since the leader cannot."""
+        try:
+            report = await self.plan_git(api.PlanGitRequest(connection=connection))
+        except PyswarmError:
+            return  # the deploy reports it
+        if self.consent is not None:
+            self.consent.announce(report.risks)
+
     async def change_git(self, request: api.ChangeGitRequest) -> None:
+        request = replace(request, accepted_risks=(*request.accepted_risks, *self._acceptances))
         await self._stub.unary(methods.CHANGE_GIT, request)
 
     async def git_webhook_key(self, stack: str, *, rotate: bool = False) -> str:

@@ -200,7 +200,7 @@ class Feature:
     DRAIN_CHECKS = Refused("0.8.0", "a drain waits neither for routes nor for images", UnknownRequest)
     REBOOTS = _by_version("0.8.0", "`node reboot` is refused for the node, and with such a manager for all")
     IMAGE_ALIASES = Refused("0.8.0", "a preview's images are checked only as they are written", Invalid)
-    RISK_CHECKS = Refused("0.8.0", "the client estimates the risks from what it can read", UnknownRequest)
+    RISK_CHECKS = Refused("0.8.0", "risky changes are neither refused nor announced", UnknownRequest)
     BUILD_BATCHES = _by_version("0.8.0", "with `--no-cache`, each service runs the common steps itself")
 
     PLAIN_PATH_PROBES = _by_version(

@@ -1,4 +1,4 @@
-"""Tells a user the risks that the leader finds in a client's writes, and sends the writes with the user's answer."""
+"""Sends a client's writes with the risks that its user accepts, and tells or asks the user about the others."""
 
 from __future__ import annotations
 
@@ -15,67 +15,89 @@ AnswerT = TypeVar(
     "AnswerT", bound=ObjectBox | RisksResponse | DeployResponse | SetUpBackupsResponse | User | Empty
 )
 OnRisks = Callable[[Sequence[Reason]], object]
-
-
-@dataclass(frozen=True, slots=True)
-class Asking:
-    find: Callable[[Sequence[Write]], Awaitable[Sequence[Reason]]]
-    """Returns the risks of writes without making them."""
-    ask: OnRisks
-    """Gets risks before their change, and raises to cancel it."""
+FindRisks = Callable[[Sequence[Write]], Awaitable[Sequence[Reason]]]
+"""Returns the risks that writes have together, without making them."""
 
 
 @dataclass(slots=True)
 class Consent:
-    """The risks that the user of one command has been told. See `Client.with_consent`."""
+    """What the user of one command accepts, and has been told. See `Client.with_consent`."""
 
     warn: OnRisks
-    """Gets the risks of a change that has been made, unless the user was asked about them."""
-    asking: Asking | None = None
-    """None if nobody can be asked, as with Docker's clients."""
+    """Gets the risks that need no question."""
+    ask: OnRisks | None = None
+    """Gets risks before their change, and raises to cancel it. None if nobody can be asked."""
+    accepted: tuple[str, ...] = ()
+    """The names of the risks that were accepted in advance, or `ALL_RISKS`."""
+    checks_first: bool = False
+    """Whether to learn the risks before the first write, so that the user can also decline one that only warns."""
     _told: set[str] = field(default_factory=set[str], init=False)
+    """The ids of the risks that the user has seen, and has accepted unless they only warn."""
+    _expected: Sequence[Write] = field(default=(), init=False)
     _has_checked: bool = field(default=False, init=False)
 
+    @property
+    def acceptances(self) -> tuple[str, ...]:
+        """Return a request's `accepted_risks`."""
+        return (*self.accepted, *sorted(self._told))
+
     def announce(self, risks: Sequence[Reason]) -> None:
-        """Begin a change whose risks are known, for example from its dry run. Earlier answers no longer count."""
-        self._told.clear()
-        self._tell(risks, self.asking.ask if self.asking else self.warn)
+        """Begin a change whose risks a dry run has shown. Raises Unconfirmed if the leader would."""
+        self._review(risks)
         self._has_checked = True
 
-    async def expect(self, writes: Sequence[Write]) -> None:
-        """Ask once about all the writes of a command, before the first."""
-        if self.asking is None or not writes:
-            return
-        self.announce(await self.asking.find(writes))
-        if len(writes) > 1:
-            # The states between the writes have risks of their own, and stopping there would make those last.
-            self.asking = None
-
-    async def send(self, write: WriteT, call: Callable[[WriteT], Awaitable[AnswerT]]) -> AnswerT:
-        """Make a write with `call`, once the user has accepted its risks."""
-        if not self._has_checked:  # a manager before 0.8.0 would ignore the list, and make the change
-            await self.expect([write])
-        answer = await (self._send_accepted(self.asking, write, call) if self.asking else call(write))
-        if not isinstance(answer, User | Empty):  # the answers about users have no field for risks
-            self._tell(answer.all_risks if isinstance(answer, DeployResponse) else answer.risks, self.warn)
-        return answer
-
-    async def _send_accepted(
-        self, asking: Asking, write: WriteT, call: Callable[[WriteT], Awaitable[AnswerT]]
-    ) -> AnswerT:
-        while True:
-            try:
-                return await call(replace(write, accepted_risks=tuple(sorted(self._told))))
-            except Unconfirmed:  # the cluster has changed since the check
-                if not self._tell(await asking.find([write]), asking.ask):
-                    raise
-
-    def _tell(self, risks: Sequence[Reason], show: OnRisks) -> bool:
-        """Show the risks that the user does not know yet, and return whether there were any."""
+    def record_answer(self, risks: Sequence[Reason]) -> None:
+        """Note that the user has seen and accepted these risks."""
         from pyswarm.status.risks import risk_id  # every connection has a Consent, but few commands write
 
-        new = [risk for risk in risks if risk_id(risk) not in self._told]
-        if new:
-            show(new)
-            self._told.update(map(risk_id, new))
-        return bool(new)
+        self._told.update(map(risk_id, risks))
+
+    async def expect(self, writes: Sequence[Write], find: FindRisks) -> None:
+        """Review all the writes of a command together, before the first."""
+        self._expected = writes
+        if writes and self.checks_first:
+            self.announce(await find(writes))
+
+    async def send(
+        self, write: WriteT, call: Callable[[WriteT], Awaitable[AnswerT]], find: FindRisks
+    ) -> AnswerT:
+        """Make a write with `call`. Raises Unconfirmed if the leader refuses it, and the user cannot be asked."""
+        if self.checks_first and not self._has_checked:
+            self.announce(await find([write]))
+        own = write.accepted_risks or ()
+        while True:
+            try:
+                answer = await call(replace(write, accepted_risks=(*own, *self.acceptances)))
+                break
+            except Unconfirmed:
+                if not await self._review_refused(write, find):
+                    raise
+        if not isinstance(answer, User | Empty):  # the answers about users have no field for risks
+            self._warn(answer.all_risks if isinstance(answer, DeployResponse) else answer.risks)
+        return answer
+
+    async def _review_refused(self, write: Write, find: FindRisks) -> bool:
+        """Review the risks of a write that the leader has refused, and return whether more is accepted now."""
+        known, risks = len(self._told), await find([write])
+        # A risk that the command's other writes remove again is not part of its effect.
+        self._review(await find([*self._expected, write]) if len(self._expected) > 1 else risks)
+        self.record_answer(risks)
+        return len(self._told) > known
+
+    def _review(self, risks: Sequence[Reason]) -> None:
+        """Have the user accept the risks. Raises if that does not happen."""
+        from pyswarm.status.risks import require_accepted, select_questions
+
+        if self.ask is None:
+            require_accepted(risks, self.acceptances)
+        elif questions := select_questions(risks, self.acceptances):
+            self.ask(questions)
+            self.record_answer(questions)
+        self._warn(risks)
+
+    def _warn(self, risks: Sequence[Reason]) -> None:
+        from pyswarm.status.risks import risk_id
+
+        if new := [risk for risk in risks if risk_id(risk) not in self._told]:
+            self.warn(new)
+            self.record_answer(new)

@@ -95,7 +95,17 @@ class InUse(Conflict):
 
 
 class Unconfirmed(Conflict):
-    """The change has a risk that its request does not list as accepted. Nothing was changed."""
+    """The change would lose data or lower a protection, and its request has not accepted that. Nothing was changed."""
+
+    def __init__(self, text: str, names: Sequence[str] = ()) -> None:
+        super().__init__(text)
+        self.names = tuple(names)
+        """The risks to accept, as for `Client.accepting`."""
+
+
+def accept_flags(names: Iterable[str]) -> str:
+    """Return the command line's options that accept these risks."""
+    return " ".join(f"--accept {name}" for name in names)
 
 
 class Locked(Conflict):
@@ -254,6 +264,8 @@ def arguments_of(error: BaseException) -> tuple[str, ...]:
         return (error.cluster_id,)
     if isinstance(error, Redirect):
         return (error.leader_address,)
+    if isinstance(error, Unconfirmed):
+        return error.names
     return (error.kind, error.name, error.hint) if isinstance(error, NoSuchObject) else ()
 
 
@@ -264,6 +276,8 @@ def named(name: str, text: str, kind: str = "", arguments: Sequence[str] = ()) -
         return Locked(text, *arguments[:1])
     if cls is Redirect:
         return Redirect(text, *arguments[:1])
+    if cls is Unconfirmed:
+        return Unconfirmed(text, [name for name in arguments if name])
     if cls is NoSuchObject:
         return NoSuchObject(*arguments) if len(arguments) == 3 else NotFound(text)
     return cls(text)

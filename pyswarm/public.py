@@ -49,6 +49,7 @@ NAMES: Mapping[str, str] = {
 CLIENT_METHODS: Mapping[str, str] = {
     "local": "Connect through the Unix socket of the manager on this machine",
     "close": "Close the connection; `async with` does this for you",
+    "accepting": "Return a client whose writes go ahead despite the named [risks](risks.md)",
     "info": "Describe the cluster and the manager",
     "services": "List services",
     "tasks": "List tasks",

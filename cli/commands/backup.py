@@ -13,7 +13,7 @@ from cli.app import current_app, format_option, warn
 from cli.backups import setting, status
 from cli.backups.rehearsal import warn_if_rehearsal
 from cli.backups.rendering import rendering, show_notice
-from cli.consent import yes_option
+from cli.consent import risk_options
 from cli.lazy import GoCommand
 from cli.machine.unlock_key import read_unlock_key
 from cli.parsing.parameters import DURATION
@@ -89,7 +89,7 @@ class Options:
     is_flag=True,
     help="Create the destination's repositories again if they have vanished.",
 )
-@yes_option
+@risk_options
 def backup(**given: Any) -> None:
     """Back up the cluster. --to names a destination for its state, volumes and built images, which are then backed up
     on a schedule: a directory that all nodes share, sftp:user@host:/path or s3:https://host/bucket.

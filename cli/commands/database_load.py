@@ -15,7 +15,7 @@ import click
 
 from cli.app import connected, current_app, warn
 from cli.completers import complete
-from cli.consent import accepts_all_risks, yes_option
+from cli.consent import accepts_all_risks, risk_options
 from cli.interrupts import omit_interrupt_note
 from cli.lazy import GoCommand
 from cli.output.status_line import StatusLine
@@ -60,7 +60,7 @@ STEPS = {
     shell_complete=complete("volume"),
     help="Return to the files that an earlier load has copied out of a bind mount.",
 )
-@yes_option
+@risk_options
 @connected
 async def load(client: Client, name: str, source: str | None, from_volume: str | None) -> None:
     """Replace all databases of a PostgreSQL, MySQL, MariaDB or MongoDB service with a dump.

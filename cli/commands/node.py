@@ -26,7 +26,7 @@ from cli.commands import node_settings
 from cli.commands.leader_version import require_new_leader
 from cli.commands.service import show_tasks
 from cli.completers import complete
-from cli.consent import skips_question, yes_option
+from cli.consent import risk_options, skips_question
 from cli.lazy import Entry, LazyGroup
 from cli.output import inspection, pretty, rows
 from cli.output.peer_paths import overview
@@ -156,7 +156,7 @@ async def ps(
     multiple=True,
     help='Replace the IP addresses that NAT forwards to the node, also learned ones; "" removes all.',
 )
-@yes_option
+@risk_options
 @node_settings.options
 @connected
 async def update(
@@ -265,7 +265,7 @@ async def demote(client: Client, nodes: tuple[str, ...]) -> None:
 @click.option(
     "-f", "--force", is_flag=True, callback=skips_question, help="Force remove a node from the cluster."
 )
-@yes_option
+@risk_options
 @connected
 async def remove(client: Client, nodes: tuple[str, ...], force: bool) -> None:
     """Remove one or more nodes from the cluster.

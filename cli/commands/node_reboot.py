@@ -12,7 +12,7 @@ import click
 
 from cli.app import connected, current_app, warn
 from cli.completers import complete
-from cli.consent import yes_option
+from cli.consent import risk_options
 from cli.output.status_line import StatusLine
 from pyswarm.diagnosis.reboots import describe_reboot
 from pyswarm.objects import Node
@@ -35,7 +35,7 @@ if TYPE_CHECKING:
 @click.option(
     "--cancel", is_flag=True, help="Call off the reboots of nodes that have not begun to shut down."
 )
-@yes_option
+@risk_options
 @connected
 async def reboot(
     client: Client, names: tuple[str, ...], all_nodes: bool, if_required: bool, cancel: bool

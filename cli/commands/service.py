@@ -22,7 +22,7 @@ from cli.app import (
     warn,
 )
 from cli.completers import complete
-from cli.consent import confirm_loss, will_ask, yes_option
+from cli.consent import confirm_loss, risk_options, will_ask
 from cli.lazy import Entry, LazyGroup, option_set
 from cli.output import inspection, rows
 from cli.output.table import formatted, is_fitted, with_more_columns
@@ -188,7 +188,7 @@ async def inspect(client: Client, services: tuple[str, ...], format: str, human_
 @service.command()
 @name_argument("name", SERVICE, metavar="SERVICE", shell_complete=complete("service"))
 @_wait_options
-@yes_option
+@risk_options
 @connected
 async def rollback(client: Client, name: str, **options: Any) -> None:
     """Revert changes to a service's configuration."""
@@ -236,7 +236,7 @@ async def resume(client: Client, name: str) -> None:
 @service.command("start-empty")
 @name_argument("name", SERVICE, metavar="SERVICE", shell_complete=complete("service"))
 @_wait_options
-@yes_option
+@risk_options
 @connected
 async def start_empty(client: Client, name: str, **options: Any) -> None:
     """Start a service without the disk that it waits for.
@@ -279,7 +279,7 @@ def _scale(text: str) -> tuple[str, int]:
     shell_complete=complete("service"),
 )
 @_wait_options
-@yes_option
+@risk_options
 @frees_space
 @connected
 async def scale(client: Client, scales: tuple[str, ...], **options: Any) -> None:
@@ -346,7 +346,7 @@ async def _scale_one(client: Client, found: Service, count: int) -> Service:
     shell_complete=complete("service"),
 )
 @frees_space
-@yes_option
+@risk_options
 @connected
 async def remove(client: Client, services: tuple[str, ...]) -> None:
     """Remove one or more services."""

@@ -12,7 +12,7 @@ import click
 from cli.app import connected, show_warning, warn
 from cli.commands.service import converge, note_autoscaling
 from cli.completers import complete
-from cli.consent import yes_option
+from cli.consent import risk_options
 from cli.lazy import GoCommand
 from cli.output.domains import show_addresses
 from cli.parsing import values
@@ -41,7 +41,7 @@ unless --init is given.
 
 @click.command(cls=GoCommand, context_settings={"allow_interspersed_args": False})
 @create_options
-@yes_option
+@risk_options
 @click.argument("image")
 @click.argument("arguments", nargs=-1, type=click.UNPROCESSED, metavar="[COMMAND] [ARG]...")
 @connected
@@ -84,7 +84,7 @@ def _resolve(options: Mapping[str, Any]) -> str:
 
 @click.command(cls=GoCommand)
 @update_options
-@yes_option
+@risk_options
 @name_argument("name", SERVICE, metavar="SERVICE", shell_complete=complete("service"))
 @connected
 async def update(client: Client, name: str, **options: Any) -> None:

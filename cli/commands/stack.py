@@ -21,7 +21,7 @@ from cli.app import (
     warn,
 )
 from cli.completers import complete_stacks
-from cli.consent import yes_option
+from cli.consent import risk_options
 from cli.lazy import Entry, LazyGroup
 from cli.output.table import Layout, formatted, row, with_more_columns
 from cli.parsing.parameters import DURATION
@@ -168,7 +168,7 @@ async def ps(
 )
 @click.option("-d", "--detach/--no-detach", default=False, help="Do not wait for stack removal.")
 @click.option("--timeout", type=DURATION, help="Give up waiting after this time, with exit code 1.")
-@yes_option
+@risk_options
 @frees_space
 @connected
 async def remove(client: Client, names: tuple[str, ...], detach: bool, timeout: float | None) -> None:

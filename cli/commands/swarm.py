@@ -10,7 +10,7 @@ import click
 
 from cli.app import connected, show_warning, warn
 from cli.commands.leader_version import require_new_leader
-from cli.consent import yes_option
+from cli.consent import risk_options
 from cli.lazy import Entry, LazyGroup
 from cli.output.autolock import UNLOCK_HINT
 from cli.parsing.external_ca import external_ca_option, external_cas
@@ -122,7 +122,7 @@ def swarm() -> None:
     help="Require the PROXY protocol from these addresses on ports 80 and 443.",
 )
 @click.option("--proxy-protocol-rm", multiple=True, metavar="CIDR", help="Remove a --proxy-protocol range.")
-@yes_option
+@risk_options
 @connected
 async def update(
     client: Client,

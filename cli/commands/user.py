@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any
 import click
 
 from cli.app import connected, current_app, format_option, quiet_option
-from cli.consent import yes_option
+from cli.consent import risk_options
 from cli.lazy import Entry, LazyGroup
 from cli.output.inspection import remove_each
 from cli.output.table import Layout, formatted, row
@@ -88,7 +88,7 @@ def create(name: str, roles: tuple[str, ...], password_stdin: bool) -> None:
 @click.option(
     "--revoke", is_flag=True, help="Revoke all of the user's contexts and sessions. Git deploys continue."
 )
-@yes_option
+@risk_options
 @connected
 async def update(client: Client, name: str, roles: tuple[str, ...], revoke: bool) -> None:
     """Change a user's roles. The change applies immediately, also to existing contexts and sessions."""
@@ -126,7 +126,7 @@ async def list_users(client: Client, format: str, quiet: bool) -> None:
 
 @user.command("rm")
 @click.argument("names", nargs=-1, required=True, metavar="USER...")
-@yes_option
+@risk_options
 @connected
 async def remove(client: Client, names: tuple[str, ...]) -> None:
     """Remove one or more users. Their contexts and sessions are revoked immediately, and their git deploys stop."""

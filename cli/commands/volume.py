@@ -27,7 +27,7 @@ from cli.backups.rendering import rendering
 from cli.backups.restoring import volume_to_restore
 from cli.backups.selection import at_option, selected_backup
 from cli.completers import complete
-from cli.consent import skips_question, yes_option
+from cli.consent import risk_options, skips_question
 from cli.lazy import Entry, LazyGroup, unsupported_option
 from cli.output import inspection
 from cli.output.status_line import StatusLine
@@ -237,7 +237,7 @@ async def inspect(client: Client, volumes: tuple[str, ...], format: str) -> None
 )
 @click.option("--label-add", multiple=True, metavar="KEY=VALUE", help="Add or update a label.")
 @unsupported_option("--availability", why=NO_CSI)
-@yes_option
+@risk_options
 @connected
 async def update(client: Client, ref: str, node: str | None, label_add: tuple[str, ...]) -> None:
     """Set a volume's labels, or the node that holds its data.
@@ -294,7 +294,7 @@ def _last_written(app: App, copy: Copy) -> str:
 @name_argument("ref", VOLUME, metavar="VOLUME", shell_complete=complete("volume"))
 @click.argument("node", metavar="NODE", shell_complete=complete("node"))
 @click.option("-d", "--detach/--no-detach", default=False, help="Do not wait for the move to finish.")
-@yes_option
+@risk_options
 @connected
 async def move(client: Client, ref: str, node: str, detach: bool) -> None:
     """Move a volume and its data to another node.
@@ -317,7 +317,7 @@ async def move(client: Client, ref: str, node: str, detach: bool) -> None:
     shell_complete=complete("volume"),
 )
 @click.option("-d", "--detach/--no-detach", default=False, help="Do not wait for the copy to finish.")
-@yes_option
+@risk_options
 @connected
 async def copy_data(client: Client, source: str, target: str, detach: bool) -> None:
     """Replace a volume's data with a copy of another volume.
@@ -473,7 +473,7 @@ async def verify(client: Client, ref: str, snapshot: str, node: str) -> None:
     "-f", "--force", is_flag=True, callback=skips_question, expose_value=False, help="Same as --yes."
 )
 @click.option("-d", "--detach/--no-detach", default=False, help="Do not wait for the restore to finish.")
-@yes_option
+@risk_options
 @connected
 async def restore(
     client: Client,

@@ -7,7 +7,7 @@ import click
 from cli.app import frees_space, warn
 from cli.compose.scope import ComposeCommand, in_project, remove_orphans_option, removes_orphans
 from cli.compose_files import settings
-from cli.consent import skips_question, yes_option
+from cli.consent import accept_option, risk_options, skips_question
 from cli.lazy import ignored_option
 from deployer.projects.apply import apply
 from deployer.projects.containers import short_name
@@ -33,7 +33,7 @@ from deployer.projects.steps import Signal
     help="Remove the volumes that the file declares (never external ones) and anonymous volumes.",
 )
 @click.argument("names", nargs=-1, metavar="[SERVICE...]")
-@yes_option
+@risk_options
 @frees_space
 @in_project()
 async def down(
@@ -60,6 +60,7 @@ async def down(
 @click.command(cls=ComposeCommand)
 @click.option("-t", "--timeout", type=float, default=None, help="Specify a shutdown timeout in seconds.")
 @click.argument("names", nargs=-1, metavar="[SERVICE...]")
+@accept_option
 @in_project()
 async def stop(scope: Scope, timeout: float | None, names: tuple[str, ...]) -> None:
     """Stop services. Their containers keep their files, and `start` starts them again."""
@@ -87,6 +88,7 @@ async def unpause(scope: Scope, names: tuple[str, ...]) -> None:
 @remove_orphans_option
 @click.option("-s", "--signal", "name", default="SIGKILL", help="SIGNAL to send to the container.")
 @click.argument("names", nargs=-1, metavar="[SERVICE...]")
+@accept_option
 @in_project()
 async def kill(scope: Scope, remove_orphans: bool | None, name: str, names: tuple[str, ...]) -> None:
     """Force stop service containers. A container killed with SIGKILL is not restarted."""

@@ -22,6 +22,7 @@ from cli.app import warn
 from cli.compose.scope import ComposeCommand, in_project, note, specs_of
 from cli.compose.stack_guard import allow_stack_option, refuse_stack
 from cli.compose_files import settings
+from cli.consent import accept_option
 from cli.exec_streams import ConnectionLost, attach, terminals
 from cli.parsing import values
 from cli.signals import INTERRUPTS, handling
@@ -102,6 +103,7 @@ REPORTED = 10.0
 @click.argument("service", metavar="SERVICE")
 @click.argument("argv", nargs=-1, type=click.UNPROCESSED, metavar="[COMMAND] [ARGS]...")
 @allow_stack_option
+@accept_option
 @in_project(needed=True, creates=True, guarded=False)
 async def run(scope: Scope, service: str, argv: tuple[str, ...], **options: Any) -> int:
     """Run a one-off command on a service."""

@@ -18,7 +18,7 @@ from cli.compose.scope import (
     specs_of,
 )
 from cli.compose_files import settings
-from cli.consent import yes_option
+from cli.consent import accept_option, risk_options
 from cli.interrupts import omit_interrupt_note
 from cli.lazy import option_set
 from deployer.projects import specs as local
@@ -55,7 +55,7 @@ _create_options = option_set(
     click.option("--quiet-pull", is_flag=True, help="Pull without printing progress information."),
     remove_orphans_option,
     click.option("--scale", "scales", multiple=True, metavar="SERVICE=NUM", help="Scale SERVICE to NUM."),
-    yes_option,
+    risk_options,
 )
 """Options that `up` and `create` share."""
 
@@ -231,6 +231,7 @@ async def create(scope: Scope, names: tuple[str, ...], **options: Any) -> None:
 @click.option("--wait", "until_healthy", is_flag=True, help="Wait for services to be running|healthy.")
 @click.option("--wait-timeout", type=float, default=None, help="Maximum number of seconds to wait.")
 @click.argument("names", nargs=-1, metavar="[SERVICE...]")
+@accept_option
 @in_project()
 async def start(
     scope: Scope, until_healthy: bool, wait_timeout: float | None, names: tuple[str, ...]
@@ -244,6 +245,7 @@ async def start(
 @click.option("--no-deps", is_flag=True, help="Don't restart dependent services.")
 @click.option("-t", "--timeout", type=float, default=None, help="Specify a shutdown timeout in seconds.")
 @click.argument("names", nargs=-1, metavar="[SERVICE...]")
+@accept_option
 @in_project()
 async def restart(scope: Scope, no_deps: bool, timeout: float | None, names: tuple[str, ...]) -> None:
     """Restart service containers."""
@@ -253,7 +255,7 @@ async def restart(scope: Scope, no_deps: bool, timeout: float | None, names: tup
 @click.command(cls=ComposeCommand)
 @click.option("--no-deps", is_flag=True, help="Don't start linked services.")
 @click.argument("scales", nargs=-1, required=True, metavar="SERVICE=REPLICAS...")
-@yes_option
+@risk_options
 @in_project(creates=True)
 async def scale(scope: Scope, no_deps: bool, scales: tuple[str, ...]) -> None:
     """Scale services."""

@@ -10,7 +10,7 @@ import click
 
 from cli.app import connected, current_app, show_warning, warn, works_locally
 from cli.completers import complete, complete_images
-from cli.consent import yes_option
+from cli.consent import accept_option, risk_options
 from cli.containers.flags import container_options, create_request
 from cli.containers.foreground import check_terminal, run_attached
 from cli.lazy import GoCommand
@@ -84,7 +84,7 @@ class _RunCommand(GoCommand):
 @click.option("-q", "--quiet", is_flag=True, help="Suppress the pull's output.")
 @click.option("--sig-proxy/--no-sig-proxy", default=True, help="Forward signals to the process.")
 @_detach_keys
-@yes_option
+@risk_options
 @click.argument("image", shell_complete=complete_images())
 @click.argument("argv", nargs=-1, type=click.UNPROCESSED, metavar="[COMMAND] [ARG]...")
 def run(image: str, argv: Sequence[str], **options: Any) -> None:
@@ -175,6 +175,7 @@ async def _startable(client: Client, name: str) -> tuple[Container, Service]:
 @click.option("-i", "--interactive", is_flag=True, help="Attach STDIN too.")
 @_detach_keys
 @_containers
+@accept_option
 @connected
 async def start(
     client: Client, names: Sequence[str], attach: bool, interactive: bool, detach_keys: str

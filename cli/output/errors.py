@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 import sys
 
-from pyswarm.errors import Invalid, NoSuchObject, PyswarmError
+from pyswarm.errors import Invalid, NoSuchObject, PyswarmError, Unconfirmed, accept_flags
 
 _GLUE = "\uffff"
 """A noncharacter, which stands for a space that must not end a line."""
@@ -40,4 +40,6 @@ def error_text(error: PyswarmError) -> str:
     error = released.typed_error(error)
     if isinstance(error, NoSuchObject):
         return f"No such {error.kind}: {error.name}{error.hint}"
+    if isinstance(error, Unconfirmed) and error.names:
+        return f"{error}\nTo go ahead anyway, repeat the command with `{accept_flags(error.names)}`"
     return str(error)

@@ -14,7 +14,7 @@ import click
 from cli.app import current_app, warn
 from cli.completers import complete
 from cli.compose_files import Sources, environment_options
-from cli.consent import will_ask, yes_option
+from cli.consent import risk_options, will_ask
 from cli.interrupts import omit_interrupt_note
 from cli.output.deploy import deploy_display
 from cli.output.status_line import StatusLine
@@ -70,7 +70,7 @@ STEPS = {
 @click.option(
     "--dry-run", is_flag=True, help="Check the upgrade and show its plan, without changing anything."
 )
-@yes_option
+@risk_options
 def upgrade(name: str, image: str | None, revert: bool, dry_run: bool, **options: Any) -> None:
     """Move a database to the major version that its Compose file now names.
 

@@ -17,7 +17,7 @@ from click.shell_completion import CompletionItem
 from cli.app import current_app, warn
 from cli.completers import complete_stacks
 from cli.compose_files import Sources, environment_options, rendered, show_warnings
-from cli.consent import yes_option
+from cli.consent import for_dry_run, risk_options
 from cli.lazy import GoCommand, option_set
 from cli.output.deploy import changes_anything, deploy_display
 from cli.output.domains import show_addresses
@@ -25,7 +25,6 @@ from cli.parsing.parameters import DURATION
 from cli.releases import project
 from cli.releases.earlier_choice import EarlierChoice
 from pyswarm.api import DeployResponse, PlanReport, Release
-from pyswarm.consent import Consent
 from pyswarm.stack_names import stack_filter
 
 if TYPE_CHECKING:
@@ -225,7 +224,7 @@ def _refuse_options(names: Sequence[str], problem: str) -> None:
 )
 @click.option("--atomic", is_flag=True, help="Undo the deploy if it fails or --timeout expires.")
 @click.option("-m", "--message", default="", help="A description of this deploy, shown by `stack history`.")
-@yes_option
+@risk_options
 def deploy(arguments: Sequence[str], **options: Any) -> None:
     """Deploy a new stack or update an existing stack.
 
@@ -373,7 +372,7 @@ async def _dry_run(deployment: Deployment, format: str) -> None:
     from deployer.plan_report import plan_report
 
     _show_dry_run(await plan_report(deployment, format, unchanged=False))
-    deployment.client = deployment.client.with_consent(Consent(warn=lambda _: None))  # the plan has the risks
+    deployment.client = for_dry_run(deployment.client)  # the plan has the risks
     await deployment.check()
 
 

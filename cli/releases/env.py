@@ -12,7 +12,7 @@ import click
 from cli.app import connected, current_app, format_option, quiet_option, read_only, warn
 from cli.completers import complete_stacks
 from cli.compose_files import explained
-from cli.consent import yes_option
+from cli.consent import risk_options
 from cli.lazy import LazyGroup
 from cli.output.table import Layout, formatted, row
 from cli.project import stack_argument
@@ -69,7 +69,7 @@ async def list_variables(
 )
 @deploy_option
 @previews_option
-@yes_option
+@risk_options
 def set_variables(
     stack: str,
     assignments: Sequence[str],
@@ -130,7 +130,7 @@ async def generate(client: Client, stack: str, names: Sequence[str], length: int
 @click.option("--all", "everything", is_flag=True, help="Remove all the stack's variables.")
 @deploy_option
 @previews_option
-@yes_option
+@risk_options
 @connected
 async def unset(
     client: Client,

@@ -16,7 +16,7 @@ import click
 from cli.app import connected, current_app, format_option, quiet_option, read_only, show_warning, warn
 from cli.backups.rehearsal import warn_if_rehearsal
 from cli.completers import complete_stacks
-from cli.consent import confirm_loss, will_ask, yes_option
+from cli.consent import risk_options, will_ask
 from cli.lazy import LazyGroup
 from cli.output.activity import build_activity
 from cli.output.deploy import deploy_display
@@ -37,10 +37,16 @@ from pyswarm.api import (
     RunningBuild,
 )
 from pyswarm.concurrency import run_concurrently
-from pyswarm.diagnosis.repositories import CommitStatus, commit_status, list_warnings, state_of
+from pyswarm.diagnosis.repositories import (
+    CommitStatus,
+    commit_status,
+    describe_retry,
+    list_warnings,
+    state_of,
+)
 from pyswarm.docker import human
 from pyswarm.docker.gotemplate import Row
-from pyswarm.errors import Invalid, NotFound, PyswarmError
+from pyswarm.errors import Conflict, Invalid, NotFound, PyswarmError
 from pyswarm.images.build_lines import EventReader
 from pyswarm.objects import GitSettings, GitSource, Reason, StackRevision
 from pyswarm.remote import releases
@@ -71,7 +77,8 @@ def deploy_from_git(stack_name: str | None, options: Mapping[str, Any]) -> None:
         request = await _connection(client, stack_name, options)
         name, settings = request.stack, request.settings
         previous = await _source(client, name)
-        await _confirm_commit(client, request)
+        if will_ask():
+            await client.expect_commit(request)
         notes = await client.stack_notes(name)
         await client.connect_git(request)
         if settings.follow:
@@ -90,15 +97,6 @@ def deploy_from_git(stack_name: str | None, options: Mapping[str, Any]) -> None:
         await _show_deploy(client, name, options, notes.known)
 
     current_app().run(work)
-
-
-async def _confirm_commit(client: Client, connection: ConnectGitRequest) -> None:
-    """At a terminal, ask about the risks of the current commit. The leader makes its deploy, and cannot ask."""
-    if will_ask():
-        with suppress(PyswarmError):  # the deploy reports it
-            confirm_loss(
-                (await client.plan_git(PlanGitRequest(connection=connection))).left_data, force=False
-            )
 
 
 def plan_from_git(
@@ -237,6 +235,11 @@ async def _wait_for_build(client: Client, name: str, quiet: bool, timeout: float
         raise PyswarmError(f"timed out before the commit was built\n{continues(name)}") from None
     if source.trouble:
         raise PyswarmError(source.trouble)
+    if source.refused_risks:
+        raise Conflict(
+            f"commit {source.commit[:7]} is held back: {source.failure}\n"
+            f"To go ahead anyway, run `{describe_retry(source)}`"
+        )
     if source.failure:
         raise Invalid(f"commit {source.commit[:7]} cannot be deployed: {source.failure}\nNothing was changed")
     return source
@@ -364,7 +367,7 @@ async def resume(client: Client, name: str) -> None:
 @stack_argument()
 @click.option("-d", "--detach", is_flag=True, help="Do not wait for the deploy.")
 @click.option("-q", "--quiet", is_flag=True, help="Suppress progress output.")
-@yes_option
+@risk_options
 @connected
 async def deploy(client: Client, name: str, **options: Any) -> None:
     """Deploy the latest commit now, even if it failed or was rolled back before."""
@@ -375,8 +378,8 @@ async def deploy_latest(
     client: Client, name: str, options: Mapping[str, Any], *, keep_changes: bool = False
 ) -> None:
     before = await _source(client, name)
-    if before is not None:
-        await _confirm_commit(client, ConnectGitRequest(stack=name, settings=before.settings))
+    if before is not None and will_ask():
+        await client.expect_commit(ConnectGitRequest(stack=name, settings=before.settings))
     notes = await client.stack_notes(name)
     await client.change_git(ChangeGitRequest(stack=name, action="deploy", keep_changes=keep_changes))
     await _show_deploy(client, name, {**options, "paused": before is not None and before.paused}, notes.known)

@@ -10,7 +10,7 @@ import click
 
 from cli.app import connected, current_app, format_option, quiet_option, read_only, show_warning, warn
 from cli.commands.stack import suggestion
-from cli.consent import yes_option
+from cli.consent import risk_options
 from cli.lazy import GoCommand
 from cli.output.table import Layout, formatted, is_fitted, row
 from cli.parsing.parameters import DURATION
@@ -39,7 +39,7 @@ if TYPE_CHECKING:
 
 HISTORY = Layout(
     columns=("Revision", "Deployed", "Status", "Author", "Commit", "Description", "Error"),
-    others=("Current", "DeployedAt", "State", "Trigger", "Images", "Output", "Warnings"),
+    others=("Current", "DeployedAt", "State", "Trigger", "Images", "Output", "Warnings", "Accepted"),
     quiet="Revision",
 )
 REVISION = click.IntRange(1, 2**63 - 1)
@@ -103,6 +103,7 @@ def _row(revision: StackRevision, is_current: bool, full: bool, whole_error: boo
         Images=", ".join(revision.images),
         Warnings="; ".join(warnings(revision)),
         Output=revision.output,
+        Accepted=", ".join(revision.accepted_risks),
     )
 
 
@@ -165,7 +166,7 @@ def _show_changes(
     help="Count this awaited step, such as a migration, as completed without running it.",
 )
 @click.option("--timeout", type=DURATION, help="Give up waiting after this time, with exit code 1.")
-@yes_option
+@risk_options
 @connected
 async def rollback(client: Client, name: str, number: int | None, dry_run: bool, **options: Any) -> None:
     """Return a whole stack to an earlier revision, by default the last one that worked.

@@ -8,7 +8,7 @@ import click
 
 from cli.app import connected, warn
 from cli.commands.service import converge
-from cli.consent import yes_option
+from cli.consent import risk_options
 from cli.lazy import GoCommand
 from cli.output.inspection import finish
 from cli.parsing.parameters import DURATION
@@ -26,7 +26,7 @@ if TYPE_CHECKING:
 @click.option("-d", "--detach", is_flag=True, help="Do not wait for the services to converge.")
 @click.option("-q", "--quiet", is_flag=True, help="Suppress progress output.")
 @click.option("--timeout", type=DURATION, help="Give up waiting after this time, with exit code 1.")
-@yes_option
+@risk_options
 @stack_argument(following="service")
 @click.argument("names", nargs=-1, metavar="[SERVICE...]", shell_complete=complete_stack_services)
 @connected

@@ -13,8 +13,10 @@ from pathlib import Path
 import click
 
 from cli.app import current_app, warn
+from cli.consent import for_next_change
 from cli.interrupts import omit_interrupt_note
 from cli.output.deploy import changes_anything
+from cli.output.errors import error_text
 from cli.output.status_line import StatusLine
 from cli.releases import watched_paths
 from cli.releases.watched_paths import WatchedPaths
@@ -27,7 +29,7 @@ from deployer.file_watch import MAX_DELAY, is_temporary, new_tree
 from deployer.loading import Stack
 from pyswarm.client import Client
 from pyswarm.concurrency import run_concurrently, until_first
-from pyswarm.errors import Invalid, PyswarmError, Unavailable, Unreachable
+from pyswarm.errors import Invalid, PyswarmError, Unavailable, Unconfirmed, Unreachable
 from pyswarm.printable import plain
 from pyswarm.stack_names import stack_filter
 
@@ -189,6 +191,7 @@ class Watch:
         try:
             stack = await self._loaded(client)
             options = await asyncio.to_thread(self._options, stack, current.saved)
+            client = for_next_change(client) if self._has_deployed else client
             response = await deployment.deploy(client, stack, options, current.on_event)
             seconds, self._has_deployed = current.running_after or current.age, True
             addresses = " ".join(map(str, (await fetch_summary(client, stack.name)).addresses[:3]))
@@ -196,6 +199,8 @@ class Watch:
             raise
         except click.Abort:
             self._say(current, "not deployed")
+        except Unconfirmed as error:
+            self._say(current, f"not deployed: {error_text(error)}")
         except (PyswarmError, OSError) as error:
             self._say(
                 current,

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+import re
+from collections.abc import Mapping, Sequence
 
 from pyswarm.errors import (
     Conflict,
@@ -13,6 +14,8 @@ from pyswarm.errors import (
     PermissionDenied,
     PyswarmError,
     Unavailable,
+    Unconfirmed,
+    accept_flags,
 )
 from pyswarm.status import released
 
@@ -26,6 +29,14 @@ HTTP_STATUS: Sequence[tuple[type[PyswarmError], int]] = (
     (PyswarmError, 500),
 )
 _SWARM_KINDS = ("service", "task", "node", "network", "secret", "config")
+_COMMANDS: Mapping[str, str] = {
+    "containers create": "run",
+    "containers update": "run",
+    "containers restart": "container start",
+    "networks connect": "service update",
+    "networks disconnect": "service update",
+}
+"""The commands that are not called like their route."""
 
 
 def http_status(error: PyswarmError) -> int:
@@ -39,3 +50,14 @@ def docker_message(error: PyswarmError) -> str:
     if isinstance(error, NoSuchObject) and error.kind in _SWARM_KINDS:
         return f"{error.kind} {error.name} not found{error.hint}"
     return str(error)
+
+
+def refusal_message(error: Unconfirmed, method: str, path: str) -> str:
+    """Return a refusal with the pyswarm command that can accept its risks, which Docker's API has no field for."""
+    collection, *rest = re.sub(r"^/v[\d.]+/", "", path).strip("/").split("/")
+    action = "rm" if method == "DELETE" else rest[-1]
+    command = _COMMANDS.get(f"{collection} {action}", f"{collection.removesuffix('s')} {action}")
+    return (
+        f"{error}\nDocker's clients cannot accept a risk. To go ahead anyway, make the change with "
+        f"`pyswarm {command} {accept_flags(error.names)}`"
+    )

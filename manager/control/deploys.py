@@ -20,7 +20,7 @@ from manager.control import previews as preview_deploys
 from manager.control import variables
 from manager.control.permissions import Permissions
 from manager.control.pinning import ImagePinning
-from manager.control.writes import dry_run, when_free, with_all_warnings
+from manager.control.writes import acceptances, dry_run, when_free, with_all_warnings
 from manager.controller import Controller
 from manager.dispatcher.broker import LogBroker
 from manager.git import sources as git_sources
@@ -69,7 +69,7 @@ class DeployService:
                 preview_deploys.open_preview(tx, access, request.preview)
             source_before = tx.view.stack(request.stack).repository
             stage = partial(self.stage_deploy, request=request, peer=peer)
-            response = self.permissions.authorized(peer, stage, request.accepted_risks)(tx)
+            response = self.permissions.authorized(peer, stage, acceptances(request))(tx)
             order.note_pinned_services(tx, as_written)
             response = replace(response, image_warnings=tuple(warnings))
             if request.release.git_attempt and not request.dry_run:

@@ -12,6 +12,8 @@ from manager.auth import authors
 from manager.auth.rbac import access_of
 from manager.changes import previews
 from manager.changes.factory import ObjectFactory
+from manager.changes.risks import table
+from manager.changes.risks.staged import Staged
 from manager.changes.sealed import inputs_of
 from manager.control import variables
 from manager.controller import Controller
@@ -39,6 +41,7 @@ from pyswarm.errors import Conflict, Invalid, NotFound, PermissionDenied
 from pyswarm.objects import GitSource, StackPreviews
 from pyswarm.stack_kinds import CHOOSES_REPOSITORY
 from pyswarm.stack_names import previewed_name
+from pyswarm.status.risks import require_accepted
 from pyswarm.transport.rpc import Peer
 from pyswarm.transport.wire import to_bytes
 from pyswarm.validation.git import check_settings
@@ -80,6 +83,7 @@ class GitService:
             if not request.settings.previews:
                 previews.forget_branches(tx, request.stack)
             access_of(tx.view, peer, tx.now).check_quota(tx.view, tx.changes)
+            require_accepted(table.find(Staged(tx, self.factory)), request.accepted_risks)
 
         await self.controller.submit(write)
         self.follower.check_soon(request.stack)
@@ -141,6 +145,7 @@ class GitService:
             # A repository that is renamed or moved keeps its webhooks, so a new URL keeps the key.
             webhook_key=previous.webhook_key if previous else self._new_key(),
             requested=True,
+            accepted_risks=request.accepted_risks,
             authors=authors.credited(recorded, access, request.stack, given),
         )
         if previous is None or previous.settings.url != request.settings.url:
@@ -183,6 +188,7 @@ class GitService:
                         requested=True,
                         requested_by=user,
                         keep_changes=request.keep_changes,
+                        accepted_risks=request.accepted_risks,
                         trouble="",
                     )
                 )

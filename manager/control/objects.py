@@ -20,10 +20,11 @@ from manager.changes.ui_certificate import with_ui_key
 from manager.changes.ui_domain import with_ui_link
 from manager.changes.volume_copy import copy_volume
 from manager.control.cluster import cluster_of
+from manager.control.disk_survey import DiskSurvey
 from manager.control.manager_info import ManagerInfo
 from manager.control.permissions import Permissions
 from manager.control.pinning import ImagePinning
-from manager.control.writes import when_free
+from manager.control.writes import dry_run, when_free
 from manager.controller import Controller
 from manager.data_path import steps as encryption_steps
 from manager.planner import Transaction
@@ -31,6 +32,7 @@ from manager.release_images.inventory import Inventory
 from manager.releases import edits
 from manager.state import View
 from pyswarm.api import (
+    ALL_RISKS,
     CreateRequest,
     GetRequest,
     ListRequest,
@@ -84,6 +86,7 @@ class ObjectService:
     manager: ManagerInfo
     pinning: ImagePinning
     inventory: Inventory
+    disk_survey: DiskSurvey
 
     async def list(self, request: ListRequest, peer: Peer) -> ListResponse:
         kind = query.kind_named(request.kind)
@@ -287,7 +290,18 @@ class ObjectService:
         return await self.controller.submit(_Recorded(self.permissions.authorized(peer, stage), self.factory))
 
     async def remove(self, request: RemoveRequest, peer: Peer) -> RisksResponse:
-        mutation = self._recorded(peer, request, lambda tx: self.stage_remove(tx, request))
+        stage, accepted, disks = partial(self.stage_remove, request=request), request.accepted_risks, None
+        if request.kind == "node" and request.force:
+            accepted = (ALL_RISKS,)  # this revokes the node's certificate, which nothing may delay
+        elif request.kind == "node":
+            trial = self.permissions.authorized(peer, stage, accepted)
+            await self.controller.submit(
+                partial(dry_run, trial)
+            )  # only a caller who may remove it waits for it
+            node = await self.permissions.find("node", request.ref, peer)
+            assert isinstance(node, Node), "a lookup of kind node returns a Node"
+            disks = await self.disk_survey.take((), [node])
+        mutation = _Recorded(self.permissions.authorized(peer, stage, accepted, disks), self.factory)
         await self.controller.submit(mutation)
         return RisksResponse(risks=mutation.risks)
 

@@ -12,7 +12,7 @@ from manager.auth import authors, reserved_secrets
 from manager.auth.rbac import Access, access_of
 from manager.changes.factory import ObjectFactory
 from manager.changes.risks import table as risks
-from manager.changes.risks.staged import Staged
+from manager.changes.risks.staged import Disks, Staged
 from manager.controller import Controller
 from manager.notifications import protection
 from manager.planner import Transaction
@@ -20,6 +20,7 @@ from manager.state import View
 from pyswarm.api import DeployResponse
 from pyswarm.clock import Clock
 from pyswarm.objects import Kind, Object
+from pyswarm.status.risks import require_accepted
 from pyswarm.transport.rpc import Peer
 
 T = TypeVar("T")
@@ -46,11 +47,15 @@ class Permissions:
         return access
 
     def authorized(
-        self, peer: Peer, mutation: Callable[[Transaction], T], accepted_risks: Collection[str] | None = None
+        self,
+        peer: Peer,
+        mutation: Callable[[Transaction], T],
+        accepted_risks: Collection[str] | None = None,
+        disks: Disks | None = None,
     ) -> Callable[[Transaction], T]:
         """Wrap a state change so that it runs with the caller's permissions. If it changes an object that the caller
-        may not change, it raises PermissionDenied and has no effect. A risk outside `accepted_risks` does the same
-        with Unconfirmed."""
+        may not change, it raises PermissionDenied and has no effect. A refusing risk outside `accepted_risks` does the
+        same with Unconfirmed."""
 
         def authorized(tx: Transaction) -> T:
             access = self.begin(tx, peer)
@@ -59,8 +64,8 @@ class Permissions:
             if isinstance(result, DeployResponse):  # behind `pre_deploy`, its changes are no longer staged
                 tx.risks = result.all_risks
             else:
-                tx.risks = risks.find(Staged(tx, self.factory))
-            risks.require_accepted(tx.risks, accepted_risks)
+                tx.risks = risks.find(Staged(tx, self.factory, disks=disks or Disks()))
+            require_accepted(tx.risks, accepted_risks or ())
             if access.everything:
                 reserved_secrets.record_changed(tx, self.factory.unseal)
             else:

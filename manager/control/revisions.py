@@ -10,7 +10,7 @@ from manager.changes import notes
 from manager.changes.factory import ObjectFactory
 from manager.changes.sealed import inputs_of, unpack
 from manager.control.permissions import Permissions
-from manager.control.writes import dry_run, when_free, with_all_warnings
+from manager.control.writes import acceptances, dry_run, when_free, with_all_warnings
 from manager.controller import Controller
 from manager.git import sources as git_sources
 from manager.git.follower import GitFollower
@@ -78,7 +78,7 @@ class RevisionService:
         await self.supervisor.advance(request.stack)
         stage = partial(self.stage_rollback, request=request, peer=peer)
         mutation = await self.inventory.guarded(
-            self.permissions.authorized(peer, stage, request.accepted_risks)
+            self.permissions.authorized(peer, stage, acceptances(request))
         )
         if request.dry_run:
             mutation = partial(dry_run, mutation)

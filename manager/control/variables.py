@@ -41,6 +41,7 @@ from pyswarm.errors import Invalid, NoSuchObject, NotFound, PermissionDenied
 from pyswarm.generated_values import is_value, make_value, refuse_placeholders
 from pyswarm.objects import GitSource, PersonRole, StackVariables, Volume
 from pyswarm.stack_names import owner_of, stack_of
+from pyswarm.status.risks import require_accepted
 from pyswarm.transport.rpc import Peer
 from pyswarm.transport.wire import to_bytes
 
@@ -79,7 +80,7 @@ class VariableService:
         def write(tx: Transaction) -> RisksResponse:
             self.stage(tx, request, peer)
             risks = table.find(Staged(tx, self.factory))
-            table.require_accepted(risks, request.accepted_risks)
+            require_accepted(risks, request.accepted_risks or ())
             return RisksResponse(risks=risks)
 
         response = await self.controller.submit(write)

@@ -9,7 +9,7 @@ from typing import TypeVar
 from manager.changes.desired import RemovalPending
 from manager.controller import Controller
 from manager.planner import Transaction
-from pyswarm.api import DeployResponse
+from pyswarm.api import ALL_RISKS, DeployRequest, DeployResponse, RollbackStackRequest
 from pyswarm.clock import Clock
 from pyswarm.concurrency import within
 
@@ -41,6 +41,11 @@ def dry_run(mutation: Callable[[Transaction], T], tx: Transaction) -> T:
         return mutation(tx)
     finally:
         tx.undo()
+
+
+def acceptances(request: DeployRequest | RollbackStackRequest) -> tuple[str, ...]:
+    """Return the risks that a release accepts. A dry run changes nothing, and is how a client learns them."""
+    return (ALL_RISKS,) if request.dry_run else request.accepted_risks or ()
 
 
 def with_all_warnings(response: DeployResponse) -> DeployResponse:

@@ -497,6 +497,7 @@ def _with_failure(
         commit=entry.commit,
         revision=0,
         failure=failure,
+        refused_risks=result.refused_risks,
         trouble="",
         broken=(*earlier, entry)[-MAX_BROKEN:],
     )

@@ -10,7 +10,6 @@ from manager.auth import counts
 from manager.auth.authors import InputDenied
 from manager.auth.rbac import Access, access_of
 from manager.changes.factory import ObjectFactory
-from manager.changes.risks import table as risks
 from manager.image_lookup import OUTAGE
 from manager.planner import Transaction
 from manager.releases import deploys, retries
@@ -90,7 +89,15 @@ def idle(source: GitSource) -> GitSource:
     A running deploy is a child process, which may go on building images. If that process later submits the stack, the
     leader rejects the request.
     """
-    return replace(source, requested=False, requested_by="", keep_changes=False, attempt="", preparing="")
+    return replace(
+        source,
+        requested=False,
+        requested_by="",
+        keep_changes=False,
+        accepted_risks=(),
+        attempt="",
+        preparing="",
+    )
 
 
 def without_content(source: GitSource) -> GitSource:
@@ -140,11 +147,6 @@ def deploy(tx: Transaction, factory: ObjectFactory, request: DeployRequest, acce
     tx.by = source.requested_by or access.name
     request = replace(request, release=replace(request.release, keep_changes=source.keep_changes))
     response = _deploy(tx, factory, request, access, privileged=source.settings.privileged)
-    if source.preview_of:
-        risks.refuse_automatic(response.risks, "A preview that you remove starts afresh with its next push")
-    elif not source.requested:
-        way_forward = f"To deploy the commit anyway, run `pyswarm stack git deploy {request.stack}`"
-        risks.refuse_automatic(response.risks, way_forward)
     notes = tuple(line[:MAX_NOTE_LENGTH] for line in request.release.git_notes[:MAX_NOTES])
     number = response.stack_revision.number if response.stack_revision is not None else 0
     record_settings(tx, request, number)
@@ -154,6 +156,7 @@ def deploy(tx: Transaction, factory: ObjectFactory, request: DeployRequest, acce
             commit=source.preparing,
             revision=number,
             failure="",
+            refused_risks=(),
             notes=notes,
             has_new_variables=False,
             trouble="",

@@ -45,7 +45,10 @@ def control_handlers(parts: LeaderParts) -> Handlers:
     )
     pinning = ImagePinning(controller, permissions, parts.images)
     cluster = ClusterService(controller, permissions, factory, parts.info)
-    objects = ObjectService(controller, clock, permissions, factory, parts.info, pinning, parts.inventory)
+    disk_survey = DiskSurvey(controller, parts.inventory, dispatcher.usage_history)
+    objects = ObjectService(
+        controller, clock, permissions, factory, parts.info, pinning, parts.inventory, disk_survey
+    )
     deploys = DeployService(
         controller, clock, permissions, factory, pinning, supervisor, dispatcher.broker, parts.info.node_id
     )
@@ -55,7 +58,6 @@ def control_handlers(parts: LeaderParts) -> Handlers:
     release_logs = ReleaseLogService(controller, factory, clock, supervisor, follower, history.releases)
     git = GitService(controller, factory, clock, follower)
     variables = VariableService(controller, factory, clock, follower.check_soon)
-    disk_survey = DiskSurvey(controller, parts.inventory, dispatcher.usage_history)
     backups = BackupService(controller, permissions, factory, dispatcher.broker, parts.info)
     risks = RiskService(controller, permissions, objects, deploys, revisions, variables, disk_survey, backups)
     previews = PreviewService(controller, permissions)

@@ -14,6 +14,7 @@ from pyswarm.diagnosis.failed_releases import (
     rollback_hint,
     skip_hint,
 )
+from pyswarm.diagnosis.repositories import describe_retry
 from pyswarm.docker import human
 from pyswarm.objects import GitSource, Notice, Service, StackRevision
 from pyswarm.rules.exposure import list_guards
@@ -174,6 +175,8 @@ def log_excerpt(output: str, heading: str = "Last log lines:") -> str:
 
 def broken_commit(source: GitSource, retry_seconds: float = 0.0) -> Notice:
     """Return the notification for a commit that failed before any service was changed."""
+    if source.refused_risks:
+        return held_commit(source)
     advice = "Push a fix, or try again"
     if retry_seconds:
         advice = (
@@ -186,6 +189,16 @@ def broken_commit(source: GitSource, retry_seconds: float = 0.0) -> Notice:
         title=f"{source.id}: commit {source.commit[:7]} cannot be deployed",
         body=f"{body_of(source.failure)}\nNothing was changed. {advice} with "
         f"`pyswarm stack git deploy {source.id}`.",
+    )
+
+
+def held_commit(source: GitSource) -> Notice:
+    """Return the notification for a commit that has a refusing risk."""
+    return Notice(
+        topic="deploy-failure",
+        stack=source.id,
+        title=f"{source.id}: commit {source.commit[:7]} is held back",
+        body=f"{body_of(source.failure)}\nPush a fix, or go ahead with `{describe_retry(source)}`.",
     )
 
 

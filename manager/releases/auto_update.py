@@ -29,11 +29,12 @@ from manager.state import Changed, View
 from pyswarm.api import DeployRequest, Release
 from pyswarm.clock import Clock
 from pyswarm.concurrency import within
-from pyswarm.errors import Conflict, PyswarmError, Unavailable
+from pyswarm.errors import Conflict, PyswarmError, Unavailable, Unconfirmed, accept_flags
 from pyswarm.grouping import group_by
 from pyswarm.objects import GitSource, Grant, ImageWatch, Service, StackRevision
 from pyswarm.rules.revisions import in_progress, recorded_stack
 from pyswarm.specs import ServiceSpec
+from pyswarm.status.risks import require_accepted
 
 log = logging.getLogger(__name__)
 
@@ -241,6 +242,7 @@ class ImageUpdater:
                 release=Release(trigger="image", message=message, atomic=True),
             )
             response = deploys.deploy(tx, self.factory, request, Access())
+            require_accepted(response.all_risks, ())  # the images may have a risk together
             mentions = [mention_newer_image(spec) for spec in newest if choices[spec.name].why == "database"]
             unattended.record_image_update(tx, replace(response, warnings=(*response.warnings, *mentions)))
         unattended.record_refusals(tx, stack, refusals.values())
@@ -260,11 +262,12 @@ def _find_refusals(tx: Transaction, factory: ObjectFactory, specs: Sequence[Serv
         service, mark = tx.view.service_named(spec.name), len(tx.changes)
         assert service is not None
         changed_service(tx, service, spec)
-        way_forward = (
-            f"To update it anyway, run `pyswarm service update --image {tag_of(image_of(spec))} {spec.name}`"
-        )
-        if refusal := risks.describe_refusal(risks.find(Staged(tx, factory)), way_forward):
-            refusals[tag_of(image_of(spec))] = refusal
+        try:
+            require_accepted(risks.find(Staged(tx, factory)), ())
+        except Unconfirmed as error:
+            tag = tag_of(image_of(spec))
+            command = f"pyswarm service update {accept_flags(error.names)} --image {tag} {spec.name}"
+            refusals[tag] = f"{error}\nTo update it anyway, run `{command}`"
         tx.undo(mark)
     return refusals
 

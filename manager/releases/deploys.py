@@ -44,6 +44,7 @@ from pyswarm.specs import SecretSpec, ServiceSpec
 from pyswarm.stack_names import stack_of
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
+from pyswarm.status.risks import name_refusing
 from pyswarm.url_passwords import mask_passwords
 
 MAX_MESSAGE = 200
@@ -86,7 +87,9 @@ def deploy(
     if request.dry_run:
         return staged.response
     revision = _new_revision(tx.view, factory, request, access, staged.content)
-    revision = replace(revision, author=author or revision.author)
+    revision = replace(
+        revision, author=author or revision.author, accepted_risks=name_refusing(staged.response.all_risks)
+    )
     if (live := _repeated(factory, before, release, staged)) is not None:
         revision = _note_repetition(tx, live, revision, before)
     elif staged.commands:
@@ -163,7 +166,7 @@ def _stage_previews(
     Like a service, the settings outlast a deploy without them unless it prunes."""
     settings = request.previews or (PreviewSettings() if request.prune else None)
     stack_settings.apply_previews(tx, request.stack, None if request.preview else settings)
-    return risks.add_to_response(Staged(tx, factory, request.stack), response)
+    return risks.add_to_response(Staged(tx, factory, request.stack), response, request.release.risks)
 
 
 def _try_keeping_all_scaling(

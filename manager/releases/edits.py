@@ -17,6 +17,7 @@ from pyswarm.objects import (
 from pyswarm.rules.revisions import (
     recorded_stack,
 )
+from pyswarm.status.risks import name_refusing
 
 SAME_DEPLOY_WINDOW = 30.0
 """Changes by one user to different services of a stack are merged into one revision if they are at most this many
@@ -58,7 +59,13 @@ def _record_edit(
     before = history.baseline(tx, factory, stack, services_before)
     changed = scope.changed_services(before.running, contents.specs_by_name(content))
     revision = StackRevision(
-        id="", stack=stack, trigger="service", author=tx.by, changed=tuple(changed), applied_at=tx.now
+        id="",
+        stack=stack,
+        trigger="service",
+        author=tx.by,
+        changed=tuple(changed),
+        applied_at=tx.now,
+        accepted_risks=name_refusing(tx.risks),
     )
     revisions = tx.view.revisions(stack)
     if not revisions or not _continues(revisions[-1], revision):
@@ -88,5 +95,9 @@ def _continues(last: StackRevision, new: StackRevision) -> bool:
 
 def _merged(last: StackRevision, new: StackRevision) -> StackRevision:
     merged = updated(new, RevisionScope.of(last).merged_with(RevisionScope.of(new)))
-    merged = replace(merged, headlines=tuple(dict.fromkeys(last.headlines + new.headlines)))
+    merged = replace(
+        merged,
+        headlines=tuple(dict.fromkeys(last.headlines + new.headlines)),
+        accepted_risks=tuple(sorted({*last.accepted_risks, *new.accepted_risks})),
+    )
     return replace(merged, id=last.id, meta=last.meta, number=last.number, started_at=last.started_at)

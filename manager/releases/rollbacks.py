@@ -47,10 +47,14 @@ from pyswarm.specs import ServiceSpec, domain_secrets, with_replicas
 from pyswarm.stack_names import has_stack_label
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason, with_update_reason
-from pyswarm.status.risks import RiskCode
+from pyswarm.status.risks import LEFT_DATA, RiskCode, name_refusing, require_accepted, risk_name
 
 _History = list[tuple[bool, Specs]]
 """For each of several revisions: whether it is an edit of single services, and the stack's services."""
+
+_ACCEPTED_BY_UNDO = frozenset(map(risk_name, (*LEFT_DATA, RiskCode.DATA_DISCARDED)))
+"""Whoever asks for a failed release to be undone gives up what that release wrote to its own mounts. It stays in their
+volumes, or in the trash."""
 
 
 def rollback(
@@ -182,9 +186,8 @@ def _restore(
         services = keep_protection(read_routed_specs(tx.view), content.services, plan.removed)
         content = replace(content, services=services)
     response = apply_stored(tx, factory, stack, content, plan.removed)
-    if plan.automatic:  # the failed release's database may have converted its files
-        versions = (risk for risk in response.risks if risk.code == RiskCode.DATABASE_VERSION_MISMATCH)
-        risks.refuse_automatic(versions, "Correct the new version, or restore older data")
+    if plan.automatic:
+        require_accepted(response.all_risks, _ACCEPTED_BY_UNDO)
     restored = replace(contents.snapshot(tx.view, stack), sources=content.sources, declared=content.declared)
     steps = find_steps(restored.services) & contents.specs_by_name(restored).keys()
     skipped_before = (name for name, origin in plan.origins.items() if name in origin.skipped_steps)
@@ -209,6 +212,7 @@ def _restore(
         skipped_steps=tuple(skipped),
         keeps_secrets=plan.keep_secrets,
         automatic=plan.automatic,
+        accepted_risks=name_refusing(response.all_risks),
         from_watch=plan.automatic and plan.undone[-1].from_watch,
         reported=plan.automatic,  # the failed revision's notification covers it
     )

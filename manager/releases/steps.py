@@ -23,6 +23,7 @@ from pyswarm.rules.revisions import (
 )
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
+from pyswarm.status.risks import require_accepted
 
 
 def cancel(
@@ -102,7 +103,12 @@ def _continue(tx: Transaction, factory: ObjectFactory, revision: StackRevision) 
     scaled = order.scaled_since(order.of_stack(tx.view, revision.stack), revision.start)
     specs = (spec for spec in content.services if spec.name in scope.awaited)
     deployed = contents.with_current_scale(tx.view, specs, scaled)
-    rollbacks.apply_stored(tx, factory, revision.stack, replace(content, services=deployed), scope.removed)
+    response = rollbacks.apply_stored(
+        tx, factory, revision.stack, replace(content, services=deployed), scope.removed
+    )
+    require_accepted(
+        response.all_risks, revision.accepted_risks
+    )  # the cluster may have changed during the commands
     revision = updated(revision, progress.applied(tx.now), scope.without_rescaling(scaled))
     content = replace(
         contents.snapshot(tx.view, revision.stack), sources=content.sources, declared=content.declared

@@ -147,8 +147,8 @@ class CreateRequest(Message):
     resolve_image: str = "always"
     """For services: when to pin the image to its digest (always, changed or never)."""
     accepted_risks: tuple[str, ...] | None = None
-    """The `risk_id` of each risk that the user has accepted. Any other risk raises Unconfirmed, and nothing changes.
-    None accepts all. Managers before 0.8.0 ignore this, so call `CheckRisks` first."""
+    """The risks that the user accepts: each by its name or its `risk_id`, or `ALL_RISKS`. Any other risk that refuses
+    raises Unconfirmed, and nothing changes."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

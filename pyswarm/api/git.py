@@ -53,6 +53,8 @@ class ConnectGitRequest(Message):
     stack: str
     settings: GitSettings = field(default_factory=GitSettings)
     inputs: GitInputs = field(default_factory=GitInputs)
+    accepted_risks: tuple[str, ...] = ()
+    """As in CreateRequest. It also holds for the deploy of the latest commit, and for no later one."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -79,7 +81,7 @@ class PlanReport(Message):
     left_data: tuple[str, ...] = ()
     """The warnings about data that would stay behind. `notes` has them too."""
     risks: tuple[Reason, ...] = ()
-    """For a commit: `DeployResponse.risks`. Managers before 0.9.0 send none."""
+    """For a commit: `DeployResponse.all_risks`."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -90,6 +92,8 @@ class ChangeGitRequest(Message):
     branch or tag points to, even if that commit was already deployed or has failed before."""
     keep_changes: bool = False
     """For `deploy`: see `Release.keep_changes`."""
+    accepted_risks: tuple[str, ...] = ()
+    """For `deploy`: as in CreateRequest."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -144,3 +148,5 @@ class GitJobResult(Message):
     plan: PlanReport | None = None
     lacks_image: bool = False
     """Whether the commit is `broken` because a registry lacks its image. No other broken commit is retried."""
+    refused_risks: tuple[str, ...] = ()
+    """The names of the risks because of which the commit is `broken`."""

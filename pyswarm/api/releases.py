@@ -105,6 +105,8 @@ class Release(Message):
     """Whether this is a round of `deploy --watch`."""
     notes: tuple[Reason, ...] = ()
     """The lasting notes that the client found in the project, for the leader to remember."""
+    risks: tuple[Reason, ...] = ()
+    """The risks that only the client can find, for the leader to judge with its own."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -17,6 +17,9 @@ from pyswarm.api.variables import ChangeVariablesRequest
 from pyswarm.message import Message, dataclass
 from pyswarm.objects import Reason
 
+ALL_RISKS = "*"
+"""In `accepted_risks`: the user accepts any risk."""
+
 Write = (
     CreateRequest
     | UpdateRequest

@@ -90,6 +90,15 @@ _OLDEST_MAJOR: Mapping[str, int] = {
     REDIS.name: 3,
 }
 """A tag with a lower number, as in `team/postgres:1.2`, is the version of a user's own image."""
+_DATA_DIRECTORIES: Mapping[str, tuple[str, ...]] = {
+    POSTGRESQL.name: ("/var/lib/postgresql", "/var/lib/postgresql/data", "/bitnami/postgresql"),
+    MARIADB.name: ("/var/lib/mysql", "/bitnami/mariadb"),
+    MYSQL.name: ("/var/lib/mysql", "/bitnami/mysql"),
+    MONGODB.name: ("/data/db", "/bitnami/mongodb"),
+    VALKEY.name: ("/data", "/bitnami/valkey/data"),
+    REDIS.name: ("/data", "/bitnami/redis/data"),
+}
+"""The volumes of the official images, and of Bitnami's."""
 _MAX_VARIABLE = 200
 _POSTGRESQL_EXTENSIONS = (
     "pgvector",
@@ -174,6 +183,12 @@ def find_data_directory(task: TaskSpec) -> str | None:
     if server is None or task.built_image or references.parse(container.image).path != "library/postgres":
         return None
     return official_directory(int(server.version.partition(".")[0]))
+
+
+def list_data_directories(task: TaskSpec) -> tuple[str, ...]:
+    """Return the paths at which a mount usually holds the files of the task's server, if it runs a known one."""
+    server = server_of(task)
+    return _DATA_DIRECTORIES[server.engine] if server else ()
 
 
 def official_directory(major: int) -> str:

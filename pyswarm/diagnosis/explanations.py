@@ -29,6 +29,7 @@ from pyswarm.diagnosis.health import Health
 from pyswarm.diagnosis.lapses import Lapse, find_lapse
 from pyswarm.diagnosis.peer_paths import PathMap
 from pyswarm.diagnosis.reboots import describe_reboot
+from pyswarm.diagnosis.repositories import describe_retry
 from pyswarm.diagnosis.schedule_summary import summarize_schedule
 from pyswarm.docker import human
 from pyswarm.docker.labels import KEPT_OF
@@ -722,8 +723,11 @@ def repository(found: GitSource) -> Answer:
         )
     else:
         failure = "; ".join(filter(None, map(str.strip, found.failure.splitlines())))
-        text = f"Commit {found.commit[:7]} of {url} cannot be deployed: {failure}"
-        todo = f"Push a fix, or try again with `pyswarm stack git deploy {name}`."
+        state, retry = (
+            ("is held back", "go ahead") if found.refused_risks else ("cannot be deployed", "try again")
+        )
+        text = f"Commit {found.commit[:7]} of {url} {state}: {failure.replace(':; ', ': ')}"
+        todo = f"Push a fix, or {retry} with `{describe_retry(found)}`."
     return Answer(about=name, well=False, said=(_sentence(text),), todo=(todo,))
 
 

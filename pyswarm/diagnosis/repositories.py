@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from typing import Literal
 
 from pyswarm.diagnosis.failed_releases import failure_text
+from pyswarm.errors import accept_flags
 from pyswarm.objects import GitSource, StackRevision
 from pyswarm.rules.revisions import in_progress, live_commit
 
@@ -22,6 +23,11 @@ def state_of(source: GitSource) -> State:
     if not (source.settings.follow or source.preview_of):
         return "not following"
     return "paused" if source.paused else "retrying" if source.trouble else "following"
+
+
+def describe_retry(source: GitSource) -> str:
+    """Return the command that tries the commit again which could not be deployed."""
+    return f"pyswarm stack git deploy {source.id} {accept_flags(source.refused_risks)}".strip()
 
 
 def list_warnings(source: GitSource) -> list[str]:

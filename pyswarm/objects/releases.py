@@ -208,6 +208,8 @@ class StackRevision(Message):
     skipped_steps: tuple[str, ...] = ()
     """The steps that count as completed without having run, since this or an earlier rollback. A rollback to this
     revision skips them too."""
+    accepted_risks: tuple[str, ...] = ()
+    """The names of the refusing risks that its author has accepted."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -323,6 +325,10 @@ class GitSource(Message):
     missed_lookup_at: float = 0.0
     has_new_variables: bool = False
     """Whether a user has changed the variables since the last deploy."""
+    accepted_risks: tuple[str, ...] = ()
+    """The risks that the requested deploy accepts. See `pyswarm.api.CreateRequest`."""
+    refused_risks: tuple[str, ...] = ()
+    """The names of the risks that hold `commit` back, if that is its `failure`."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -10,7 +10,6 @@ from pyswarm.errors import PyswarmError
 from pyswarm.objects import Reason, Service
 from pyswarm.risks import left_data
 from pyswarm.risks.data_loss import anonymous_paths, anonymous_volume_warning
-from pyswarm.status.codes import Code
 
 if TYPE_CHECKING:
     from pyswarm.client import Client
@@ -51,7 +50,7 @@ async def reporting_left_data(
     finally:
         with suppress(PyswarmError):
             recorded = left_data.in_volumes(await client.volumes(), stack=stack, service=service)
-            notices = [*(notice for notice in planned if notice.code != Code.DATA_LEFT_IN_VOLUME), *recorded]
+            notices = [*(notice for notice in planned if not notice.argument("volume")), *recorded]
         for notice in notices:
             report(notice.text)
 

@@ -10,6 +10,7 @@ from typing import NamedTuple
 from pyswarm.data.contents import contents_of_task, place_of, server_contents
 from pyswarm.data.engines import SERVER_PROGRAMS
 from pyswarm.data.mounts import is_written
+from pyswarm.data.versions import list_data_directories
 from pyswarm.objects import SLOT_OF_LABEL, Reason, Service, Task, Volume
 from pyswarm.rules.steps import find_steps
 from pyswarm.rules.tasks import running, wanted
@@ -35,6 +36,8 @@ class Writer(NamedTuple):
     """How many of the service's tasks may have the same files at once."""
     is_remote: bool
     """Whether all nodes see the same files, as with NFS."""
+    is_server: bool
+    """Whether the service's image is known to run a database server on this mount."""
     constraints: frozenset[str] = frozenset()
     """For a node's path: where the service may run. Services on separate nodes have separate directories."""
 
@@ -64,16 +67,24 @@ def writers_of(spec: ServiceSpec, databases: Collection[str]) -> Iterator[Writer
             tasks = min(tasks, 1)
         program = _identify_program(spec, mount)
         constraints = frozenset(spec.task.placement.constraints if is_bind else ())
-        yield Writer(spec.name, name, place.subpath, place.target, program, tasks, is_remote, constraints)
+        is_server = not _list_own_words(spec) and place.target in list_data_directories(spec.task)
+        yield Writer(
+            spec.name, name, place.subpath, place.target, program, tasks, is_remote, is_server, constraints
+        )
 
 
 def _identify_program(spec: ServiceSpec, mount: Mount) -> tuple[str, ...]:
     container = spec.task.container
     image = posixpath.basename(container.image.partition("@")[0]).partition(":")[0]
-    words = (*(container.command or ()), *(container.args or ()))
-    if words and (words[0].startswith("-") or posixpath.basename(words[0]) in SERVER_PROGRAMS):
-        words = ()  # the image's own server, with other options
-    return image, mount.target, *words, *(entry for entry in container.env if entry.startswith("PGDATA="))
+    directories = (entry for entry in container.env if entry.startswith("PGDATA="))
+    return image, mount.target, *_list_own_words(spec), *directories
+
+
+def _list_own_words(spec: ServiceSpec) -> tuple[str, ...]:
+    """Return the service's command, or nothing if it runs its image's own program, perhaps with other options."""
+    words = (*(spec.task.container.command or ()), *(spec.task.container.args or ()))
+    is_default = not words or words[0].startswith("-") or posixpath.basename(words[0]) in SERVER_PROGRAMS
+    return () if is_default else words
 
 
 def mounts_volume(spec: ServiceSpec, volume: Volume) -> bool:
@@ -94,8 +105,7 @@ def added_writers(
 ) -> list[Reason]:
     """Compare all services before and after a change, and return a reason for each volume that gets several writers.
 
-    SECOND_WRITER is worth a question. NEW_SHARED_VOLUME is not, because no data exists yet. A reason names only
-    services that the change touches, since its user may not see the others."""
+    A reason names only services that the change touches, since its user may not see the others."""
     earlier, existing = _group_writers(before, volumes, databases), {spec.name for spec in before}
     with_data = {volume.spec.name for volume in volumes if volume.node_id or volume.scattered}
     reasons: list[Reason] = []
@@ -104,10 +114,13 @@ def added_writers(
         (old_total, old_copies), (total, copies) = _count_tasks(old), _count_tasks(new)
         names = {writer.service for writer in new if writer not in old}
         is_used = old or volume in with_data or volume in databases or names & existing
-        # Copies count by themselves, or a backup sidecar would hide a database's second server.
-        if old_copies <= 1 < copies or (is_used and old_total <= 1 < total):
+        if _count_servers(old, databases) <= 1 < _count_servers(new, databases):
+            code = Code.SECOND_DATABASE_SERVER
+        elif old_copies <= 1 < copies or (is_used and old_total <= 1 < total):
             code = Code.SECOND_WRITER if is_used else Code.NEW_SHARED_VOLUME
-            reasons.append(reason(code, volume=volume, service=", ".join(sorted(names))))
+        else:
+            continue
+        reasons.append(reason(code, volume=volume, service=", ".join(sorted(names))))
     return list(dict.fromkeys(reasons))
 
 
@@ -132,6 +145,13 @@ def _count_tasks(writers: Iterable[Writer]) -> tuple[int, int]:
     for writer in {writer.service: writer for writer in writers}.values():  # it may mount the volume twice
         counts[writer.program] += writer.tasks
     return counts.total(), max(counts.values(), default=0)
+
+
+def _count_servers(writers: Sequence[Writer], databases: Collection[str]) -> int:
+    """Return how many database servers run on the writers' files. A backup sidecar is none."""
+    by_image, _ = _count_tasks(writer for writer in writers if writer.is_server)
+    _, copies = _count_tasks(writer for writer in writers if writer.volume in databases)
+    return max(by_image, copies)
 
 
 def shared_database(service: Service, tasks: Sequence[Task], services: Collection[Service]) -> Reason | None:

@@ -145,6 +145,11 @@ _TRIGGERS: Mapping[str, str] = {
 
 def description(revision: StackRevision) -> str:
     """Return the revision's one-line description, as `stack history` shows it."""
+    change, accepted = _describe_change(revision), ", ".join(revision.accepted_risks)
+    return f"{change} (accepted: {accepted})" if accepted else change
+
+
+def _describe_change(revision: StackRevision) -> str:
     if revision.restores:
         return f"Rollback to {revision.restores}"
     if revision.headlines and not revision.message and revision.trigger in ("deploy", "web", "service"):

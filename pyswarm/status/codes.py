@@ -167,6 +167,7 @@ class Code(StrEnum):
     PROTECTION_KEPT = auto()
     SECOND_WRITER = auto()
     NEW_SHARED_VOLUME = auto()
+    SECOND_DATABASE_SERVER = auto()
     DATABASE_SHARED = auto()
     DATABASE_UNREADABLE = auto()
     ROLLBACK_REQUESTED = auto()

@@ -1,15 +1,16 @@
-"""Creates and identifies risks: the reasons that a user should know before a change. Does no I/O.
+"""Names the risks of a change, and says for each whether it refuses the change or only warns. Does no I/O.
 
-The leader's table finds them (`manager.changes.risks.table`), except the one about a deploy's files, which only the
-loader can know (`deployer.earlier_selection`)."""
+The leader's table finds them (`manager.changes.risks.table`)."""
 
 from __future__ import annotations
 
 import hashlib
 import json
-from collections.abc import Collection, Iterable
-from enum import StrEnum
+from collections.abc import Collection, Iterable, Mapping
+from enum import Enum, StrEnum, auto
 
+from pyswarm.api import ALL_RISKS
+from pyswarm.errors import Unconfirmed
 from pyswarm.objects import Argument, Reason
 from pyswarm.status.codes import Code
 
@@ -18,6 +19,7 @@ class RiskCode(StrEnum):
     """The risks that are worded where they are found. Those in the sets below have a `Code`."""
 
     DATA_DISCARDED = "data-discarded"
+    DATA_UNUSED = "data-unused"
     FOREIGN_VOLUME_WRITTEN = "foreign-volume-written"
     DATABASE_VERSION_MISMATCH = "database-version-mismatch"
     DATABASE_PORT_PUBLISHED = "database-port-published"
@@ -55,17 +57,91 @@ class RiskCode(StrEnum):
     GIT_DEPLOYS_END = "git-deploys-end"
     GIT_DEPLOYS_CONTINUE = "git-deploys-continue"
     SECRETS_KNOWN = "secrets-known"
-    FROM_OLDER_LEADER = "from-older-leader"
-    """A warning that release 0.7.0 sends only as text."""
 
 
-ADDED_WRITERS = frozenset({Code.SECOND_WRITER, Code.NEW_SHARED_VOLUME})
+ADDED_WRITERS = frozenset({Code.SECOND_WRITER, Code.NEW_SHARED_VOLUME, Code.SECOND_DATABASE_SERVER})
 OPENINGS = frozenset({Code.DOMAIN_OPENED, Code.GUARD_LOWERED, Code.GUARD_BYPASSED})
-LEFT_DATA = frozenset({Code.DATA_LEFT_IN_VOLUME, Code.DATA_LEFT_ON_NODE, Code.DATA_LEFT_IN_TRASH})
-NEVER_AUTOMATIC = frozenset(
-    {RiskCode.DATA_DISCARDED, RiskCode.FOREIGN_VOLUME_WRITTEN, RiskCode.DATABASE_VERSION_MISMATCH}
+LEFT_DATA = frozenset(
+    {Code.DATA_LEFT_IN_VOLUME, Code.DATA_LEFT_ON_NODE, Code.DATA_LEFT_IN_TRASH, RiskCode.DATA_UNUSED}
 )
-"""A deploy that no user has asked for is refused if it has one of these."""
+
+
+class Verdict(Enum):
+    REFUSE = auto()
+    """The change is not made until its request accepts the risk."""
+    WARN = auto()
+    """Only for a change that loses and leaks nothing, or that asks for exactly this effect."""
+
+
+VERDICTS: Mapping[str, Verdict] = {
+    # A service would run on empty or older data.
+    RiskCode.DATA_DISCARDED: Verdict.REFUSE,
+    Code.DATA_LEFT_IN_VOLUME: Verdict.REFUSE,
+    Code.DATA_LEFT_ON_NODE: Verdict.REFUSE,
+    Code.DATA_LEFT_IN_TRASH: Verdict.REFUSE,
+    RiskCode.REPLICA_PASSED_OVER: Verdict.REFUSE,
+    RiskCode.LIVE_DATA_PASSED_OVER: Verdict.REFUSE,
+    # Data would get two writers.
+    Code.SECOND_DATABASE_SERVER: Verdict.REFUSE,
+    RiskCode.FOREIGN_VOLUME_WRITTEN: Verdict.REFUSE,
+    RiskCode.HOME_MAY_STILL_WRITE: Verdict.REFUSE,
+    RiskCode.RUN_MAY_OVERLAP: Verdict.REFUSE,
+    # Data would become unusable, or no longer match other data.
+    RiskCode.DATABASE_VERSION_MISMATCH: Verdict.REFUSE,
+    RiskCode.OLD_PASSWORD_NEEDED: Verdict.REFUSE,
+    RiskCode.OTHER_DATA_RESTORED: Verdict.REFUSE,
+    RiskCode.MEMBER_NOT_RESTORED: Verdict.REFUSE,
+    RiskCode.GROUP_SPLIT: Verdict.REFUSE,
+    # The only copy would go.
+    RiskCode.NODE_HAS_DATA: Verdict.REFUSE,
+    RiskCode.NODE_HAS_IMAGES: Verdict.REFUSE,
+    RiskCode.RETENTION_SHORTENED: Verdict.REFUSE,
+    # Something private would open, or another configuration would go live.
+    Code.DOMAIN_OPENED: Verdict.REFUSE,
+    Code.GUARD_LOWERED: Verdict.REFUSE,
+    Code.GUARD_BYPASSED: Verdict.REFUSE,
+    RiskCode.DATABASE_PORT_PUBLISHED: Verdict.REFUSE,
+    RiskCode.OTHER_FILES_READ: Verdict.REFUSE,
+    # Sharing uploads is normal, and a removed service's data stays.
+    Code.SECOND_WRITER: Verdict.WARN,
+    Code.NEW_SHARED_VOLUME: Verdict.WARN,
+    RiskCode.DATA_UNUSED: Verdict.WARN,
+    # Only an explicit value ends a protection.
+    RiskCode.BACKUPS_END: Verdict.WARN,
+    RiskCode.BACKUP_SCHEDULE_ENDS: Verdict.WARN,
+    RiskCode.BACKUP_HOOK_REMOVED: Verdict.WARN,
+    RiskCode.REPLICAS_END: Verdict.WARN,
+    RiskCode.FAILOVER_ENDS: Verdict.WARN,
+    # A restore was requested, and keeps the data that it replaces.
+    RiskCode.DATA_HAS_OTHER_PASSWORD: Verdict.WARN,
+    RiskCode.DATA_LACKS_MIGRATION: Verdict.WARN,
+    # Work pauses or fails, and the data stays.
+    RiskCode.LAST_NODE_DRAINED: Verdict.WARN,
+    RiskCode.SERVICE_STRANDED: Verdict.WARN,
+    RiskCode.DEPENDENCY_STRANDED: Verdict.WARN,
+    RiskCode.QUORUM_NEEDS_NODE: Verdict.WARN,
+    RiskCode.REBOOT_PAUSES_SERVICES: Verdict.WARN,
+    RiskCode.REBOOT_REPEATED: Verdict.WARN,
+    RiskCode.TARGET_DISK_FULL: Verdict.WARN,
+    RiskCode.RUN_STOPPED_BY_MOVE: Verdict.WARN,
+    RiskCode.RUN_STOPPED_BY_REBOOT: Verdict.WARN,
+    # Access only narrows, and nothing may delay a revocation.
+    RiskCode.SIGN_INS_END: Verdict.WARN,
+    RiskCode.PROVIDER_CALLBACK_CHANGES: Verdict.WARN,
+    RiskCode.CREDENTIALS_END: Verdict.WARN,
+    RiskCode.GIT_DEPLOYS_END: Verdict.WARN,
+    RiskCode.GIT_DEPLOYS_CONTINUE: Verdict.WARN,
+    RiskCode.SECRETS_KNOWN: Verdict.WARN,
+}
+"""By the risk's code. A risk that is missing here refuses."""
+
+
+def risk_name(code: str) -> str:
+    """Return the name by which a user accepts the risks with this code."""
+    return code.replace("_", "-")
+
+
+RISK_NAMES = frozenset(map(risk_name, (*VERDICTS, *RiskCode)))
 
 
 def new_risk(code: RiskCode, text: str, /, **subject: str) -> Reason:
@@ -75,11 +151,36 @@ def new_risk(code: RiskCode, text: str, /, **subject: str) -> Reason:
 
 
 def risk_id(risk: Reason) -> str:
-    """Return the name by which a request accepts the risk. It does not depend on the wording."""
+    """Return the id by which a request accepts exactly this risk. It does not depend on the wording."""
     identity = [risk.code, *([argument.name, argument.value] for argument in risk.arguments)]
     return hashlib.sha256(json.dumps(identity).encode()).hexdigest()[:16]
 
 
+def is_refusing(risk: Reason) -> bool:
+    return VERDICTS.get(risk.code) is not Verdict.WARN
+
+
+def name_refusing(risks: Iterable[Reason]) -> tuple[str, ...]:
+    """Return the names of the risks that need an acceptance."""
+    return tuple(sorted({risk_name(risk.code) for risk in risks if is_refusing(risk)}))
+
+
 def select_questions(risks: Iterable[Reason], accepted: Collection[str] = ()) -> list[Reason]:
-    """Return the risks that still need the user's consent. A new shared volume needs none, since it has no data."""
-    return [risk for risk in risks if risk.code != Code.NEW_SHARED_VOLUME and risk_id(risk) not in accepted]
+    """Return the risks to ask a user about. A new shared volume needs no question, since it has no data."""
+    return [
+        risk for risk in risks if risk.code != Code.NEW_SHARED_VOLUME and not _is_accepted(risk, accepted)
+    ]
+
+
+def require_accepted(risks: Iterable[Reason], accepted: Collection[str]) -> None:
+    """Raise Unconfirmed unless every refusing risk is accepted."""
+    if refused := [risk for risk in risks if is_refusing(risk) and not _is_accepted(risk, accepted)]:
+        cause = "these risks" if len(refused) > 1 else "this risk"
+        lines = (f"{risk_name(risk.code)}: {risk.text}" for risk in refused)
+        raise Unconfirmed(
+            "\n".join((f"nothing was changed, because of {cause}:", *lines)), name_refusing(refused)
+        )
+
+
+def _is_accepted(risk: Reason, accepted: Collection[str]) -> bool:
+    return ALL_RISKS in accepted or risk_name(risk.code) in accepted or risk_id(risk) in accepted

@@ -385,6 +385,11 @@ TEXT: dict[str, Template] = {
         "the tasks of {service} share the volume {volume}. That is fine for uploads, but corrupts a database. "
         "`x-pyswarm: {{volumes_per_slot: true}}` gives each replica its own volume"
     ),
+    Code.SECOND_DATABASE_SERVER: lambda fields: (
+        f"with this change to {fields['service']}, a second server would run on the database in {_place(fields)}, "
+        "which corrupts it. Keep one replica, or give each its own, empty volume with "
+        "`x-pyswarm: {volumes_per_slot: true}`"
+    ),
     Code.DATABASE_SHARED: lambda fields: (
         f"several tasks write to the database in {_place(fields)}, which corrupts it"
     ),

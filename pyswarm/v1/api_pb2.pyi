@@ -510,7 +510,7 @@ class StackSources(_message.Message):
     def __init__(self, root: _Optional[str] = ..., directory: _Optional[str] = ..., compose_files: _Optional[_Iterable[str]] = ..., env_files: _Optional[_Iterable[str]] = ..., profiles: _Optional[_Iterable[str]] = ..., variables: _Optional[_Mapping[str, str]] = ..., files: _Optional[_Iterable[_Union[SourceFile, _Mapping]]] = ..., secret_variables: _Optional[_Mapping[str, str]] = ..., stored_variables: _Optional[_Iterable[str]] = ..., recipe_variables: _Optional[_Iterable[str]] = ..., generated_variables: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class Release(_message.Message):
-    __slots__ = ("trigger", "commit", "message", "sources", "atomic", "timeout", "git_attempt", "git_notes", "git_warnings", "build_log", "commit_author", "min_wait", "start", "build_node", "git_given", "keep_changes", "from_watch", "notes")
+    __slots__ = ("trigger", "commit", "message", "sources", "atomic", "timeout", "git_attempt", "git_notes", "git_warnings", "build_log", "commit_author", "min_wait", "start", "build_node", "git_given", "keep_changes", "from_watch", "notes", "risks")
     TRIGGER_FIELD_NUMBER: _ClassVar[int]
     COMMIT_FIELD_NUMBER: _ClassVar[int]
     MESSAGE_FIELD_NUMBER: _ClassVar[int]
@@ -529,6 +529,7 @@ class Release(_message.Message):
     KEEP_CHANGES_FIELD_NUMBER: _ClassVar[int]
     FROM_WATCH_FIELD_NUMBER: _ClassVar[int]
     NOTES_FIELD_NUMBER: _ClassVar[int]
+    RISKS_FIELD_NUMBER: _ClassVar[int]
     trigger: str
     commit: str
     message: str
@@ -547,7 +548,8 @@ class Release(_message.Message):
     keep_changes: bool
     from_watch: bool
     notes: _containers.RepeatedCompositeFieldContainer[_objects_pb2.Reason]
-    def __init__(self, trigger: _Optional[str] = ..., commit: _Optional[str] = ..., message: _Optional[str] = ..., sources: _Optional[_Union[StackSources, _Mapping]] = ..., atomic: _Optional[bool] = ..., timeout: _Optional[float] = ..., git_attempt: _Optional[str] = ..., git_notes: _Optional[_Iterable[str]] = ..., git_warnings: _Optional[_Iterable[str]] = ..., build_log: _Optional[str] = ..., commit_author: _Optional[str] = ..., min_wait: _Optional[float] = ..., start: _Optional[_Union[_objects_pb2.DeployStart, _Mapping]] = ..., build_node: _Optional[str] = ..., git_given: _Optional[_Iterable[str]] = ..., keep_changes: _Optional[bool] = ..., from_watch: _Optional[bool] = ..., notes: _Optional[_Iterable[_Union[_objects_pb2.Reason, _Mapping]]] = ...) -> None: ...
+    risks: _containers.RepeatedCompositeFieldContainer[_objects_pb2.Reason]
+    def __init__(self, trigger: _Optional[str] = ..., commit: _Optional[str] = ..., message: _Optional[str] = ..., sources: _Optional[_Union[StackSources, _Mapping]] = ..., atomic: _Optional[bool] = ..., timeout: _Optional[float] = ..., git_attempt: _Optional[str] = ..., git_notes: _Optional[_Iterable[str]] = ..., git_warnings: _Optional[_Iterable[str]] = ..., build_log: _Optional[str] = ..., commit_author: _Optional[str] = ..., min_wait: _Optional[float] = ..., start: _Optional[_Union[_objects_pb2.DeployStart, _Mapping]] = ..., build_node: _Optional[str] = ..., git_given: _Optional[_Iterable[str]] = ..., keep_changes: _Optional[bool] = ..., from_watch: _Optional[bool] = ..., notes: _Optional[_Iterable[_Union[_objects_pb2.Reason, _Mapping]]] = ..., risks: _Optional[_Iterable[_Union[_objects_pb2.Reason, _Mapping]]] = ...) -> None: ...
 
 class RevisionContent(_message.Message):
     __slots__ = ("services", "networks", "volumes", "secrets", "configs", "sources", "declared", "previews")
@@ -724,14 +726,16 @@ class GitInputs(_message.Message):
     def __init__(self, variables: _Optional[_Mapping[str, str]] = ..., logins: _Optional[_Mapping[str, str]] = ..., env_files: _Optional[_Iterable[_Union[SourceFile, _Mapping]]] = ..., variable_files: _Optional[_Iterable[str]] = ..., edited: _Optional[_Iterable[str]] = ..., generated: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class ConnectGitRequest(_message.Message):
-    __slots__ = ("stack", "settings", "inputs")
+    __slots__ = ("stack", "settings", "inputs", "accepted_risks")
     STACK_FIELD_NUMBER: _ClassVar[int]
     SETTINGS_FIELD_NUMBER: _ClassVar[int]
     INPUTS_FIELD_NUMBER: _ClassVar[int]
+    ACCEPTED_RISKS_FIELD_NUMBER: _ClassVar[int]
     stack: str
     settings: _objects_pb2.GitSettings
     inputs: GitInputs
-    def __init__(self, stack: _Optional[str] = ..., settings: _Optional[_Union[_objects_pb2.GitSettings, _Mapping]] = ..., inputs: _Optional[_Union[GitInputs, _Mapping]] = ...) -> None: ...
+    accepted_risks: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, stack: _Optional[str] = ..., settings: _Optional[_Union[_objects_pb2.GitSettings, _Mapping]] = ..., inputs: _Optional[_Union[GitInputs, _Mapping]] = ..., accepted_risks: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class PlanGitRequest(_message.Message):
     __slots__ = ("connection", "name_only", "format", "unchanged")
@@ -764,14 +768,16 @@ class PlanReport(_message.Message):
     def __init__(self, stack: _Optional[str] = ..., notes: _Optional[_Iterable[str]] = ..., text: _Optional[str] = ..., has_changes: _Optional[bool] = ..., refused: _Optional[bool] = ..., left_data: _Optional[_Iterable[str]] = ..., risks: _Optional[_Iterable[_Union[_objects_pb2.Reason, _Mapping]]] = ...) -> None: ...
 
 class ChangeGitRequest(_message.Message):
-    __slots__ = ("stack", "action", "keep_changes")
+    __slots__ = ("stack", "action", "keep_changes", "accepted_risks")
     STACK_FIELD_NUMBER: _ClassVar[int]
     ACTION_FIELD_NUMBER: _ClassVar[int]
     KEEP_CHANGES_FIELD_NUMBER: _ClassVar[int]
+    ACCEPTED_RISKS_FIELD_NUMBER: _ClassVar[int]
     stack: str
     action: str
     keep_changes: bool
-    def __init__(self, stack: _Optional[str] = ..., action: _Optional[str] = ..., keep_changes: _Optional[bool] = ...) -> None: ...
+    accepted_risks: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, stack: _Optional[str] = ..., action: _Optional[str] = ..., keep_changes: _Optional[bool] = ..., accepted_risks: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class GitSourcesResponse(_message.Message):
     __slots__ = ("sources",)
@@ -824,18 +830,20 @@ class GitJob(_message.Message):
     def __init__(self, source: _Optional[_Union[_objects_pb2.GitSource, _Mapping]] = ..., inputs: _Optional[_Union[GitInputs, _Mapping]] = ..., subject: _Optional[str] = ..., checkout: _Optional[str] = ..., control: _Optional[str] = ..., plan: _Optional[_Union[PlanGitRequest, _Mapping]] = ..., commit_author: _Optional[str] = ...) -> None: ...
 
 class GitJobResult(_message.Message):
-    __slots__ = ("outcome", "error", "warnings", "plan", "lacks_image")
+    __slots__ = ("outcome", "error", "warnings", "plan", "lacks_image", "refused_risks")
     OUTCOME_FIELD_NUMBER: _ClassVar[int]
     ERROR_FIELD_NUMBER: _ClassVar[int]
     WARNINGS_FIELD_NUMBER: _ClassVar[int]
     PLAN_FIELD_NUMBER: _ClassVar[int]
     LACKS_IMAGE_FIELD_NUMBER: _ClassVar[int]
+    REFUSED_RISKS_FIELD_NUMBER: _ClassVar[int]
     outcome: str
     error: str
     warnings: _containers.RepeatedScalarFieldContainer[str]
     plan: PlanReport
     lacks_image: bool
-    def __init__(self, outcome: _Optional[str] = ..., error: _Optional[str] = ..., warnings: _Optional[_Iterable[str]] = ..., plan: _Optional[_Union[PlanReport, _Mapping]] = ..., lacks_image: _Optional[bool] = ...) -> None: ...
+    refused_risks: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, outcome: _Optional[str] = ..., error: _Optional[str] = ..., warnings: _Optional[_Iterable[str]] = ..., plan: _Optional[_Union[PlanReport, _Mapping]] = ..., lacks_image: _Optional[bool] = ..., refused_risks: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class VariablesRequest(_message.Message):
     __slots__ = ("stack", "reveal")

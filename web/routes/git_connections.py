@@ -16,7 +16,6 @@ from pyswarm.specs import SecretSpec
 from pyswarm.stack_names import stack_labels
 from pyswarm.validation.git import uses_ssh
 from pyswarm.validation.stacks import check_name
-from web.consent import confirm_commit
 from web.forms import Form
 from web.request import Call, Route, json_response
 from web.routes.variables import parse_variables
@@ -72,7 +71,7 @@ async def _save(call: Call, previous: GitSettings) -> None:
         raise Invalid(f"{settings.url} needs an SSH key: paste the private half of a deploy key")
     connection = ConnectGitRequest(stack=stack, settings=settings, inputs=inputs)
     try:
-        await confirm_commit(call.client, connection)
+        await call.client.expect_commit(connection)
         await call.client.connect_git(connection)
     except (Invalid, NotFound, PermissionDenied, Unconfirmed):
         if credentials:

@@ -7,7 +7,6 @@ from typing import Any, cast
 
 from aiohttp import web
 
-from deployer.risks import find_risks
 from pyswarm.api import JoinTokensResponse, RemoveRequest, RotateRequest
 from pyswarm.api.node_commands import DescribeProgram, DiskUse
 from pyswarm.diagnosis.peer_paths import PathMap
@@ -68,7 +67,7 @@ async def set_labels(call: Call) -> web.StreamResponse:
 async def removal(call: Call) -> web.StreamResponse:
     """Return the risks of removing a node, so that one dialog can ask about the removal and about them."""
     request = RemoveRequest(kind="node", ref=(await call.get_object(Node)).id, force=True)
-    risks = await find_risks(call.client, [request])
+    risks = await call.client.check_risks([request])
     return json_response({"warnings": [risk.text for risk in risks], "risks": describe_risks(risks)})
 
 

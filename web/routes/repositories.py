@@ -10,7 +10,6 @@ from pyswarm.api import ChangeGitRequest, ConnectGitRequest
 from pyswarm.diagnosis.repositories import commit_status, state_of
 from pyswarm.errors import NoSuchObject
 from pyswarm.objects import GitSource, StackRevision
-from web.consent import confirm_commit
 from web.forms import Form
 from web.request import Call, Route, json_response
 
@@ -60,7 +59,7 @@ async def change(call: Call) -> web.StreamResponse:
     keep = Form(await call.body()).flag("keep_changes")
     for source in await call.client.git_sources() if action == "deploy" else ():
         if source.id == call.part("name"):
-            await confirm_commit(call.client, ConnectGitRequest(stack=source.id, settings=source.settings))
+            await call.client.expect_commit(ConnectGitRequest(stack=source.id, settings=source.settings))
     await call.client.change_git(ChangeGitRequest(stack=call.part("name"), action=action, keep_changes=keep))
     return json_response({})
 

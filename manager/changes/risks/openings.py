@@ -44,9 +44,15 @@ def find_database_ports(staged: Staged) -> Iterator[Reason]:
 
 
 def _joins_stack(staged: Staged, service: Service) -> bool:
-    """Return whether the service's stack had services before the transaction."""
+    """Return whether the service's stack had services before the change, not counting those that its own `pre_deploy`
+    commands needed."""
     stack = stack_of(service)
-    return bool(stack) and any(map(staged.tx.original, staged.view.stack(stack).members(Service)))
+    if not stack:
+        return False
+    waiting = (revision for revision in staged.view.revisions(stack) if revision.state == "pre_deploy")
+    early = {id for revision in waiting for id in revision.started_early}
+    members = staged.view.stack(stack).members(Service)
+    return any(staged.tx.original(member) for member in members if member.id not in early)
 
 
 def _is_container(spec: ServiceSpec) -> bool:

@@ -22,8 +22,6 @@ from pyswarm.stack_names import stack_of
 
 def find_replaced_passwords(staged: Staged) -> Iterator[Reason]:
     view, factory = staged.view, staged.factory
-    if factory is None:
-        return
     # A stack's variables are in its git connection, its own record, or both.
     sources = {obj.id: old for old, new in staged.changed(GitSource) if (obj := old or new)}
     records = {obj.id: old for old, new in staged.changed(StackVariables) if (obj := old or new)}
@@ -43,9 +41,8 @@ def find_replaced_passwords(staged: Staged) -> Iterator[Reason]:
 
 
 def find_outdated_data(staged: Staged) -> Iterator[Reason]:
-    if staged.factory is not None:
-        for data in find_arriving_data(staged):
-            yield from compare_with_release(staged.view, staged.factory, data, staged.tx.operates)
+    for data in find_arriving_data(staged):
+        yield from compare_with_release(staged.view, staged.factory, data, staged.tx.operates)
 
 
 def compare_with_release(

@@ -6,12 +6,15 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from manager.changes.risks.staged import Staged
+from manager.mount_contents import find_contents
 from manager.orchestrator.volumes.left_data import review
-from pyswarm.data.mounts import database_sources
+from pyswarm.data.contents import server_contents
 from pyswarm.objects import Reason, Service
-from pyswarm.risks.left_data import outside_volumes
+from pyswarm.risks.left_data import MountTable, outside_volumes
 from pyswarm.risks.volume_writers import added_writers, lasting_specs
 from pyswarm.rules.revisions import recorded_stack
+from pyswarm.status.codes import Code
+from pyswarm.status.risks import RiskCode
 from pyswarm.workloads import HAS_REVISIONS
 
 
@@ -31,7 +34,8 @@ def find_added_writers(staged: Staged) -> list[Reason]:
     wanted = [
         replace(spec, stopped=False) if spec.name in created else spec for spec in lasting_specs(services)
     ]
-    databases = {source for service in services for source in database_sources(service)}
+    contents = (content for service in services for content in find_contents(staged.view, service.spec))
+    databases = {content.source for content in server_contents(contents) if content.source}
     return added_writers(lasting_specs(originals), wanted, list(staged.view.volumes()), databases)
 
 
@@ -49,11 +53,18 @@ def find_left_data(staged: Staged) -> Iterator[Reason]:
 
 def _find_left_by(staged: Staged, stack: str) -> Iterator[Reason]:
     view = staged.view
-    yield from review(view, {stack}, staged.tx.now).left
+    left = review(view, {stack}, staged.tx.now).left
     remaining = [s.spec for s in view.services() if recorded_stack(s.spec) == stack and not s.pending_delete]
     for before, after in staged.updated(Service):
         if recorded_stack(before.spec) == stack:
             successors = remaining if after.pending_delete else [after.spec]
-            yield from outside_volumes(
-                before.spec, successors, view.tasks_of_service(before.id), view.nodes()
-            )
+            left += outside_volumes(before.spec, successors, view.tasks_of_service(before.id), view.nodes())
+    created = [after.spec for before, after in staged.changed(Service) if after and not before]
+    for notice in left:
+        is_removed = all(spec.name != notice.argument("service") for spec in remaining)
+        # A service that is created meanwhile may be the removed one under a new name, and would start empty.
+        is_replaced = notice.argument("heir") or any(
+            MountTable(spec.task.container.mounts).at(notice.argument("path")) for spec in created
+        )
+        is_harmless = is_removed and not is_replaced and notice.code != Code.DATA_LEFT_IN_TRASH
+        yield replace(notice, code=RiskCode.DATA_UNUSED.value) if is_harmless else notice

@@ -28,12 +28,12 @@ class Disks:
 @dataclass(frozen=True, slots=True)
 class Staged:
     tx: Transaction
-    factory: ObjectFactory | None
-    """Opens revisions and variables. None in a client that stands in for an older leader."""
+    factory: ObjectFactory
+    """Opens revisions and variables."""
     deployed: str = ""
     """The stack that the transaction deploys or rolls back, if any."""
     disks: Disks = field(default_factory=Disks)
-    """Only `CheckRisks` fills this: a write does not wait for the nodes."""
+    """Only `CheckRisks` and a node's removal fill this: other writes do not wait for the nodes."""
 
     @property
     def view(self) -> View:

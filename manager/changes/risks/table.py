@@ -5,7 +5,7 @@ A row yields reasons, and must return quickly for a change that does not concern
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import replace
 
 from manager.changes.risks import (
@@ -25,15 +25,12 @@ from manager.changes.risks import (
 from manager.changes.risks.staged import Staged
 from manager.names import Names
 from pyswarm.api import DeployResponse
-from pyswarm.errors import Invalid, Unconfirmed
 from pyswarm.objects import Reason
 from pyswarm.status.risks import (
     ADDED_WRITERS,
     LEFT_DATA,
-    NEVER_AUTOMATIC,
     OPENINGS,
     RiskCode,
-    select_questions,
 )
 
 ROWS: Sequence[Callable[[Staged], Iterable[Reason]]] = (
@@ -87,29 +84,12 @@ def find(staged: Staged) -> tuple[Reason, ...]:
     return tuple(dict.fromkeys(map(names.in_reason, kept)))
 
 
-def require_accepted(risks: Iterable[Reason], accepted: Collection[str] | None) -> None:
-    """Raise Unconfirmed if the request lists accepted risks, and lacks one of these."""
-    if accepted is not None and (questions := select_questions(risks, accepted)):
-        listed = "\n".join(risk.text for risk in questions)
-        raise Unconfirmed(f"nothing was changed, because these risks were not accepted:\n{listed}")
-
-
-def describe_refusal(risks: Iterable[Reason], way_forward: str) -> str | None:
-    """Return why a deploy with these risks is refused if no user has asked for it, or None if it is not."""
-    harmful = [risk.text for risk in risks if risk.code in NEVER_AUTOMATIC]
-    if not harmful:
-        return None
-    return "\n".join(harmful) + f". An automatic deploy never does that, so it changed nothing. {way_forward}"
-
-
-def refuse_automatic(risks: Iterable[Reason], way_forward: str) -> None:
-    if refusal := describe_refusal(risks, way_forward):
-        raise Invalid(refusal)
-
-
-def add_to_response(staged: Staged, response: DeployResponse) -> DeployResponse:
-    """Add the risks to a stack's response. Call this while the whole change is staged."""
-    risks = find(staged)
+def add_to_response(
+    staged: Staged, response: DeployResponse, reported: Iterable[Reason] = ()
+) -> DeployResponse:
+    """Add the risks to a stack's response, with those that its client has `reported`. Call this while the whole change
+    is staged."""
+    risks = (*reported, *find(staged))
     return replace(
         response,
         left_data=tuple(risk for risk in risks if risk.code in LEFT_DATA),

@@ -1,4 +1,5 @@
-"""The alarms for what will keep new versions from being deployed: a repository, a registry or an expiring context.
+"""The alarms for what will keep new versions from being deployed: a repository, a held-back commit, a registry or
+an expiring context.
 
 A stack's other problems are outcomes of deploys, which `manager.notifications.deploys` reports."""
 
@@ -6,7 +7,8 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from manager.notifications.alarms.alarm import Alarm
+from manager.notifications.alarms.alarm import MINOR_GRACE, Alarm
+from manager.notifications.deploys import held_commit
 from manager.notifications.quoting import body_of
 from manager.state import View
 from pyswarm.contexts import context_expiry
@@ -31,6 +33,11 @@ def update_alarms(view: View) -> Iterator[Alarm]:
                 f"git/{source.id}",
                 Notice(topic="deploy-failure", stack=source.id, title=title, body=body_of(source.trouble)),
                 subject_id=source.id,
+            )
+        elif source.refused_risks and not source.preview_of and not explanations.repository(source).well:
+            # The commit had its own message at once. This one follows if nobody decides.
+            yield Alarm(
+                f"held/{source.id}", held_commit(source), subject_id=source.id, extra_grace=MINOR_GRACE
             )
     for watch in view.all(ImageWatch):
         service = view.get(Service, watch.id)
