@@ -51,7 +51,7 @@ def _before_command(args: list[str]) -> list[str]:
 
 
 class _RunCommand(GoCommand):
-    """Points out options that were probably meant for the container's command, as in `db psql -h db`."""
+    """Refuses options that were probably meant for the container's command, as in `db psql -h db`."""
 
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
         _, arguments = self._split_options(_before_command(args), interspersed=False)
@@ -61,7 +61,7 @@ class _RunCommand(GoCommand):
         rest = super().parse_args(ctx, args)
         command: tuple[str, ...] = ctx.params.get("command") or ()
         if command and "--" not in words and words[-len(command) :] != command and not ctx.resilient_parsing:
-            warn(f"warning: an option after {command[0]} was taken as pyswarm's: {_SEPARATE}")
+            raise click.UsageError(f"an option after {command[0]} is ambiguous: {_SEPARATE}", ctx)
         return rest
 
     def _omitted(self, ctx: click.Context, args: list[str]) -> list[str]:

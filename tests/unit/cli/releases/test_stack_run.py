@@ -95,3 +95,10 @@ def test_a_service_may_have_the_name_of_its_stack(swarm, project, monkeypatch, w
     swarm("deploy")
     swarm("stack", "run", *words.split())
     assert swarm.started[-1].spec.container.args == command
+
+
+def test_a_command_does_not_run_without_an_option_that_follows_it(swarm, project):
+    deploy(swarm, project)
+    started = len(swarm.started)
+    assert "put -- before" in swarm("stack", "run", "shop", "web", "pg_dump", "-T", "logs", code=2).stderr
+    assert len(swarm.started) == started
