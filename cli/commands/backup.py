@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from cli.app import current_app, format_option, warn
+from cli.app import App, current_app, format_option
 from cli.backups import setting, status
 from cli.backups.rehearsal import warn_if_rehearsal
 from cli.backups.rendering import rendering, show_notice
@@ -222,19 +222,26 @@ def _manager_config() -> NodeConfig:
     from pyswarm.host import nodeconfig
 
     app = current_app()
-    if not app.is_local and app.host != f"unix://{app.socket}":
-        if not (app.state_dir / "node.json").exists():
-            raise Conflict(
-                f"`backup` needs a manager's files, which {app.cluster_description} cannot provide: "
-                "run it as root on a manager, or with `-H ssh://root@MANAGER`"
-            )
-        warn(f"warning: `backup` reads this machine's state, although {app.cluster_description} is selected")
+    if not app.is_local and app.host != f"unix://{app.socket}" and not _is_node_of_selected_cluster(app):
+        raise Conflict(
+            f"`backup` needs a manager's files, which {app.cluster_description} cannot provide: "
+            "run it as root on a manager of that cluster, or with `-H ssh://root@MANAGER`"
+        )
     config = nodeconfig.load(app.state_dir)
     if config.role != "manager":
         raise Conflict(
             "this node is a worker, which has no copy of the cluster's state: run this on a manager"
         )
     return config
+
+
+def _is_node_of_selected_cluster(app: App) -> bool:
+    from pyswarm.host import nodeconfig
+
+    if not (app.state_dir / "node.json").exists():
+        return False
+    cluster = app.run(lambda client: client.info()).cluster
+    return cluster is not None and cluster.id == nodeconfig.load(app.state_dir).cluster_id
 
 
 def _show_list(options: Options) -> None:

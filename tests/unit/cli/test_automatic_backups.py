@@ -2,14 +2,18 @@
 
 from pathlib import Path
 
+import pytest
 from click.testing import CliRunner
 
 from cli.backups import state_table
 from cli.machine import state_backups as state
 from manager.backups import files
 from manager.keys.sealer import Sealer, new_key
+from pyswarm.host import nodeconfig
 from pyswarm.host.nodeconfig import SEAL_KEY
-from tests.unit.cli_manager import Program
+from pyswarm.objects import Cluster
+from tests.unit.cli.machine.sample_config import config
+from tests.unit.cli_manager import CliManager, Program
 
 SEALER = Sealer(new_key())
 
@@ -48,3 +52,21 @@ def test_a_client_without_ssh_is_told_where_backups_work(tmp_path: Path) -> None
         arguments = ["--state-dir", str(tmp_path), "-H", "tcp://127.0.0.1:2378", "backup", argument]
         result = CliRunner().invoke(Program("pyswarm"), arguments)
         assert result.exit_code == 1 and "-H ssh://" in result.stderr
+
+
+@pytest.mark.parametrize(("own_cluster", "code"), [("selected", 0), ("other", 1)])
+def test_this_machines_state_does_not_stand_in_for_another_clusters(tmp_path, own_cluster, code) -> None:
+    nodeconfig.save(config(tmp_path, cluster_id=own_cluster))
+    back_up(tmp_path, b"state")
+    (tmp_path / "remote").mkdir()
+    with CliManager(tmp_path / "remote", objects=[Cluster(id="selected")]) as manager:
+        arguments = [
+            "--state-dir",
+            str(tmp_path),
+            "-H",
+            f"unix://{manager.run_dir}/pyswarm.sock",
+            "backup",
+            "--list",
+        ]
+        result = CliRunner().invoke(Program("pyswarm"), arguments)
+    assert (result.exit_code, "a manager of that cluster" in result.stderr) == (code, bool(code))
