@@ -11,10 +11,8 @@ from manager.planner import Transaction
 from manager.scheduler import path_affinity
 from manager.scheduler.volume_group import tmpfs_obstacles
 from manager.state import View
-from pyswarm.objects import Reason, Service, Volume
+from pyswarm.objects import Reason, Service
 from pyswarm.risks.data_loss import anonymous_volume_warning, bound_paths, device_paths
-from pyswarm.rules.generations import has_data
-from pyswarm.specs import VolumeSpec
 from pyswarm.status.note_codes import NoteCode
 from pyswarm.status.notes import lasting_note
 from pyswarm.validation.constraints import meets_placement
@@ -45,16 +43,6 @@ def anonymous_volume_notes(view: View, services: Iterable[Service]) -> Iterator[
     for service in services:
         if note := anonymous_volume_warning(service.spec, view.tasks_of_service(service.id), view.nodes()):
             yield note
-
-
-def unused_data_warnings(view: View, volume: Volume, spec: VolumeSpec) -> Iterator[str]:
-    """Yield a warning if tasks may no longer get a volume's data once it has this spec."""
-    added = {"per_node": spec.per_node and not volume.spec.per_node, "driver_opts": spec.driver.options}
-    for key in filter(added.get, added) if has_data(volume) else ():
-        yield (
-            f"{describe_volume(volume)}: with `{key}`, new tasks may start without its data, which stays on "
-            f"{view.hostname(volume.node_id)}. To use that data, remove `{key}` again and restart the services"
-        )
 
 
 def notes_on_named_volumes(tx: Transaction, stack: str) -> list[str]:

@@ -10,7 +10,6 @@ from manager import query, replica_volumes
 from manager.changes import handover, holds, leftovers, notes
 from manager.changes.data_warnings import (
     notes_on_named_volumes,
-    unused_data_warnings,
 )
 from manager.changes.desired import (
     RemovalPending,
@@ -62,7 +61,7 @@ from pyswarm.specs import (
     domain_secrets,
     with_container,
 )
-from pyswarm.stack_names import stack_of
+from pyswarm.stack_names import stack_labels, stack_of
 from pyswarm.status.notes import select_new
 from pyswarm.status.risks import OPENINGS
 from pyswarm.validation import validate, volume_groups
@@ -174,6 +173,7 @@ def _deploy_volume(
         return DeployAction(kind="volume", name=spec.name, id=factory.volume(tx, spec).id)
     stack = stack_of(found)
     if own_spec(found) != spec and stack != stack_of(spec):
+        _refuse_skipped_protection(found, spec)
         advice = "declare it with `external: true`"
         if stack:
             advice = f"remove its `name` to give the stack its own volume, or to share it, {advice}"
@@ -181,9 +181,21 @@ def _deploy_volume(
             f"volume {spec.name} exists and does not belong to the stack, so it is left unchanged; {advice}"
         )
     elif own_spec(found) != spec:
-        warnings += unused_data_warnings(tx.view, found, spec)
         return _change_volume(tx, found, spec)
     return DeployAction(kind="volume", name=spec.name, id=found.id, action="unchanged")
+
+
+def _refuse_skipped_protection(found: Volume, spec: VolumeSpec) -> None:
+    """Raise Conflict if the spec asks for replicas or backups that a volume outside its stack lacks."""
+    if spec.copies <= max(found.spec.copies, 1) and (spec.backup is None or found.spec.backup is not None):
+        return
+    labels = " ".join(f"{key}={value}" for key, value in stack_labels(stack_of(spec)).items())
+    advice = f"Hand it over with `pyswarm volume update --label-add {labels} {spec.name}`"
+    if stack_of(found):
+        advice = "Remove its `name` to give the stack its own volume, or set them in the stack that has it"
+    raise Conflict(
+        f"volume {spec.name} exists and does not belong to the stack, so `copies` and `backup` cannot apply. {advice}"
+    )
 
 
 def _change_volume(tx: Transaction, found: Volume, spec: VolumeSpec) -> DeployAction:

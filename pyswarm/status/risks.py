@@ -22,6 +22,8 @@ class RiskCode(StrEnum):
     DATA_UNUSED = "data-unused"
     FOREIGN_VOLUME_WRITTEN = "foreign-volume-written"
     DATABASE_VERSION_MISMATCH = "database-version-mismatch"
+    VOLUME_DATA_HIDDEN = "volume-data-hidden"
+    TRAEFIK_GUARD_IGNORED = "traefik-guard-ignored"
     DATABASE_PORT_PUBLISHED = "database-port-published"
     OTHER_FILES_READ = "other-files-read"
     OLD_PASSWORD_NEEDED = "old-password-needed"
@@ -79,6 +81,7 @@ VERDICTS: Mapping[str, Verdict] = {
     Code.DATA_LEFT_IN_VOLUME: Verdict.REFUSE,
     Code.DATA_LEFT_ON_NODE: Verdict.REFUSE,
     Code.DATA_LEFT_IN_TRASH: Verdict.REFUSE,
+    RiskCode.VOLUME_DATA_HIDDEN: Verdict.REFUSE,
     RiskCode.REPLICA_PASSED_OVER: Verdict.REFUSE,
     RiskCode.LIVE_DATA_PASSED_OVER: Verdict.REFUSE,
     # Data would get two writers.
@@ -100,6 +103,7 @@ VERDICTS: Mapping[str, Verdict] = {
     Code.DOMAIN_OPENED: Verdict.REFUSE,
     Code.GUARD_LOWERED: Verdict.REFUSE,
     Code.GUARD_BYPASSED: Verdict.REFUSE,
+    RiskCode.TRAEFIK_GUARD_IGNORED: Verdict.REFUSE,
     RiskCode.DATABASE_PORT_PUBLISHED: Verdict.REFUSE,
     RiskCode.OTHER_FILES_READ: Verdict.REFUSE,
     # Sharing uploads is normal, and a removed service's data stays.

@@ -12,11 +12,13 @@ from manager.routing.previews import guard_preview
 from pyswarm.objects import Object, PreviewSettings, Reason, Service, StackPreviews
 from pyswarm.risks.database_ports import find_new_ports
 from pyswarm.risks.private_domains import describe_openings
+from pyswarm.risks.traefik_labels import list_ignored_guards
 from pyswarm.rules.exposure import Specs
 from pyswarm.specs import Route, ServiceSpec
 from pyswarm.stack_names import stack_of
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
+from pyswarm.status.risks import RiskCode, new_risk
 from pyswarm.workloads import is_project_service
 
 
@@ -41,6 +43,20 @@ def find_database_ports(staged: Staged) -> Iterator[Reason]:
         if after and after.spec.endpoint.ports and not (after.pending_delete or _is_container(after.spec)):
             nodes, is_first = list(staged.view.nodes()), before is None and not _joins_stack(staged, after)
             yield from find_new_ports(before and before.spec, after.spec, nodes, only_public=is_first)
+
+
+def find_ignored_traefik_guards(staged: Staged) -> Iterator[Reason]:
+    """Find the services that begin to serve everyone at a domain, although their labels ask Traefik for a guard."""
+    for before, after in staged.changed(Service):
+        if after is None or after.pending_delete or (before and list_ignored_guards(before.spec)):
+            continue
+        if middlewares := ", ".join(list_ignored_guards(after.spec)):
+            name = after.spec.name
+            text = (
+                f"the domains of {name} are public: Traefik's middleware {middlewares} does not protect them. Give "
+                "them `sign_in`, `basic_auth` or `allow`, or remove the middleware from the labels"
+            )
+            yield new_risk(RiskCode.TRAEFIK_GUARD_IGNORED, text, service=name)
 
 
 def _joins_stack(staged: Staged, service: Service) -> bool:

@@ -2,13 +2,18 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 import pytest
 
 from pyswarm.api import DeployRequest
+from pyswarm.objects import Service
 from pyswarm.risks.traefik_labels import traefik_warnings
 from pyswarm.specs import ContainerSpec, Route, ServiceSpec, TaskSpec
+from pyswarm.status.risks import RiskCode
 from pyswarm.transport.rpc import Peer
 from tests.unit.leader import leading
+from tests.unit.staged_risks import risks_of
 
 
 @pytest.mark.parametrize(
@@ -33,3 +38,35 @@ def test_middlewares_beside_domains_get_a_warning():
     )
     [warning] = traefik_warnings([ServiceSpec(name="web", task=task, domains=(Route(host="a.test"),))], [])
     assert "do not protect its domains" in warning.text
+
+
+PUBLIC = Route(host="a.test")
+
+
+def behind_traefik(middlewares, *domains):
+    labels = {
+        "traefik.http.routers.a.middlewares": middlewares,
+        "traefik.http.middlewares.staff.basicAuth.users": "ann:hash",
+    }
+    return Service(id="s", spec=ServiceSpec(name="web", labels=labels, domains=domains))
+
+
+def opens(before, after):
+    risks = risks_of([before], lambda tx: tx.put(replace(tx.view.get(Service, "s"), spec=after.spec)))
+    return RiskCode.TRAEFIK_GUARD_IGNORED in [risk.code for risk in risks]
+
+
+@pytest.mark.parametrize(
+    ("middlewares", "route", "is_risk"),
+    [
+        ("gzip, staff@docker", PUBLIC, True),
+        ("authelia@file", PUBLIC, True),
+        ("staff", replace(PUBLIC, allow=("192.0.2.1",)), False),
+        ("staff", replace(PUBLIC, redirect="https://b.test"), False),
+        ("gzip,chain-no-auth@file", PUBLIC, False),
+    ],
+)
+def test_a_public_domain_for_an_app_that_traefik_guarded_is_a_risk(middlewares, route, is_risk):
+    published = behind_traefik(middlewares, route)
+    assert opens(behind_traefik(middlewares), published) == is_risk
+    assert not opens(published, behind_traefik(middlewares, replace(route, port=81)))

@@ -37,6 +37,7 @@ from pyswarm.specs import (
     INGRESS,
     STACK_LABEL,
     VERSION_OF_LABEL,
+    BackupSpec,
     ConfigSpec,
     ContainerSpec,
     Driver,
@@ -301,6 +302,14 @@ def test_a_deploy_updates_volume_options_and_network_labels() -> None:
     response = world.deploy(volumes=(replace(volume, labels={}),))
     assert actions(response) == [("volume", "shop_data", "unchanged")]
     assert "does not belong to the stack" in response.warnings[0]
+
+
+@pytest.mark.parametrize("setting", [{"copies": 2}, {"backup": BackupSpec(to="/backups", secret="restic")}])
+def test_a_deploy_does_not_skip_the_protection_of_a_volume_outside_its_stack(setting) -> None:
+    world = World()
+    world.do(lambda tx: tx.put(Volume(id="v", spec=VolumeSpec(name="shop_data"))))
+    with pytest.raises(Invalid, match=r"--label-add com\.docker\.stack\.namespace=shop shop_data"):
+        world.deploy(volumes=(VolumeSpec(name="shop_data", labels=LABELS, **setting),))
 
 
 def test_a_network_with_different_settings_is_refused() -> None:

@@ -5,7 +5,6 @@ from dataclasses import replace
 import pytest
 
 from manager import query
-from manager.changes.data_warnings import unused_data_warnings
 from manager.changes.removal import remove
 from manager.changes.volume_copy import copy_volume
 from manager.changes.volume_notes import notes_on_protection
@@ -25,7 +24,7 @@ from pyswarm.risks.data_loss import removal_warnings
 from pyswarm.risks.held_volumes import held_volumes
 from pyswarm.risks.left_data import notices
 from pyswarm.rules.generations import StoredData, from_json, generation_of, has_data, to_json
-from pyswarm.specs import BackupSpec, Driver
+from pyswarm.specs import BackupSpec
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
 from tests.unit.manager.orchestrator.staged_volumes import DATABASE, REPLICATED, home, staged
@@ -240,13 +239,6 @@ def test_data_that_per_node_has_left_is_offered_once_the_volume_has_a_home_again
     run(stage, "update db constraint=node.id==n2", "tick 1m")
     stage._put(with_new_spec(record(stage), spec))
     assert "stays on n1" in advice(stage)
-
-
-@pytest.mark.parametrize("setting", [{"per_node": True}, {"driver": Driver(options={"type": "tmpfs"})}])
-def test_a_setting_that_hides_a_volumes_data_gets_a_warning(setting):
-    stage = staged(*DATABASE, "new-leader")
-    (warning,) = unused_data_warnings(stage.view, record(stage), replace(record(stage).spec, **setting))
-    assert "stays on n1" in warning
 
 
 def test_a_slot_does_not_take_its_replica_before_the_old_node_is_fenced():
