@@ -1,7 +1,7 @@
 """Answers the tasks' DNS queries while the node has no agent: `python -m node_agent.dns_stand_in DESCRIPTOR`.
 
 `node_agent.network.dns_handover` starts it, with a `Handover` in the file DESCRIPTOR. The names come from the network
-tables that the agent saved for its successor.
+tables and tasks that the agent saved for its successor.
 """
 
 from __future__ import annotations
@@ -27,11 +27,13 @@ _POLL = 0.1
 async def serve(handover: Handover) -> None:
     """Answer queries until the next agent takes the sockets, or they are no longer needed."""
     paths = Paths(state=Path(handover.state), run=Path(handover.run))
-    saved = Records(paths).load_assignment()
+    records = Records(paths)
+    saved = records.load_assignment()
     zones = {table.network.id: service_names.zone(table) for table in saved.networks} if saved else {}
     server = dns.DnsServer(zones, ContainerFiles(paths, Path(handover.resolv_conf)).host_nameservers)
     for client in handover.clients:
         server.serve(client.open(paths))
+    server.reserve_names(record.task for record in records.load().values())
     _report_ready()
     with dns_handover.inherited_socket(handover.listener) as listener:
         while _is_needed(paths, handover):

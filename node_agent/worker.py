@@ -246,7 +246,8 @@ class Worker:
             self._context.records.save_task(task)
             return
         advanced = not self._shutting_down and supervisor.advance_to(task.desired_state)
-        if advanced or task.dependencies != supervisor.task.dependencies:
+        known = supervisor.task
+        if advanced or task.dependencies != known.dependencies or task.reserved_names != known.reserved_names:
             self._context.records.save_task(task)
         supervisor.assigned.update(task)
 

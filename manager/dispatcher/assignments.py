@@ -222,6 +222,7 @@ def same_for_agent(one: Task, other: Task) -> bool:
         and one.asked_at == other.asked_at
         and one.trial == other.trial
         and one.raised_grace_period == other.raised_grace_period
+        and one.reserved_names == other.reserved_names
     )
 
 

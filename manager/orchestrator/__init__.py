@@ -24,6 +24,7 @@ from manager.orchestrator.nodes.eviction import ConstraintEnforcer
 from manager.orchestrator.nodes.rebalance import Rebalancer
 from manager.orchestrator.nodes.reboots import RebootSequencer
 from manager.orchestrator.reaper import TaskReaper
+from manager.orchestrator.reserved_names import NameReserver
 from manager.orchestrator.rollouts.canary import CanaryReconciler
 from manager.orchestrator.services import ServiceOrchestrator
 from manager.orchestrator.serving.reconciler import ServingReconciler
@@ -82,6 +83,7 @@ def reconcilers(
         Rebalancer(),
         RebootSequencer(),
         DrainRecorder(),
+        NameReserver(),
         TaskReaper(),
         LogRecorder(),
         VersionCollector(),

@@ -34,6 +34,7 @@ from pyswarm.rules.exposure import keep_protection
 from pyswarm.rules.jobs import overlap_warnings
 from pyswarm.rules.revisions import (
     current,
+    dns_names,
     in_progress,
     live_commit,
     recorded_stack,
@@ -209,6 +210,7 @@ def _note_repetition(
     live = replace(
         live,
         declared_replicas=repetition.declared_replicas,
+        declared_names=repetition.declared_names,
         build_node=repetition.build_node or live.build_node,
     )
     tx.put(live)
@@ -252,6 +254,7 @@ def _new_revision(
         timeout=max(0.0, release.timeout),
         start=order.effective_start(order.of_stack(view, request.stack), release.start),
         declared_replicas=contents.replica_counts(request.services),
+        declared_names=dns_names(request.services),
     )
     retried = scope.retried(view.revisions(request.stack), contents.digest(content))
     return updated(revision, RevisionScope(awaited=retried))

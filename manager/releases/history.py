@@ -74,7 +74,10 @@ def successor(
         tx.put(previous)
         if revision.trigger in ("service", "image", "existing"):
             revision = replace(
-                revision, live_commit=live_commit([previous]), declared_replicas=previous.declared_replicas
+                revision,
+                live_commit=live_commit([previous]),
+                declared_replicas=previous.declared_replicas,
+                declared_names=previous.declared_names,
             )
     return scope.scoped(revision, replace(before, revision=previous), contents.specs_by_name(content))
 

@@ -208,6 +208,7 @@ def _restore(
             if name in good_services(origin) and not plan.keep_secrets
         ),
         declared_replicas=target.declared_replicas,
+        declared_names=target.declared_names,
         steps=tuple(sorted(steps)),
         skipped_steps=tuple(skipped),
         keeps_secrets=plan.keep_secrets,

@@ -20,7 +20,7 @@ import logging
 import secrets
 import socket
 import struct
-from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from operator import is_
 from pathlib import Path
@@ -32,6 +32,7 @@ from node_agent.network.plan.resolv_conf import RESOLVER
 from node_agent.network.plan.service_names import Zone, linked, lookup, reverse_lookup, seen_by
 from pyswarm.concurrency import Background, within
 from pyswarm.hostport import parse_ip
+from pyswarm.objects import Task
 
 _log = logging.getLogger(__name__)
 
@@ -182,15 +183,22 @@ def reverse_address(name: str) -> str | None:
     return None if address is None else str(address)
 
 
-def answer(query: Query, zones: Sequence[Zone], rotation: int, limit: int, stack: str = "") -> bytes | None:
+def answer(
+    query: Query,
+    zones: Sequence[Zone],
+    rotation: int,
+    limit: int,
+    stack: str = "",
+    reserved: Collection[str] = (),
+) -> bytes | None:
     """Answer a task's DNS query from `zones`, the DNS zones of the task's networks. Returns None if the name is in
     none of the zones, so that the query must be forwarded.
 
-    `stack` is the stack that the task belongs to. The addresses in the answer are rotated by `rotation` positions, to
+    `stack` and `reserved` are as in `lookup`. The addresses in the answer are rotated by `rotation` positions, to
     spread the load of clients that always use the first address; only a zone's `first` addresses stay in front. `limit`
     is the maximum size of the response.
     """
-    addresses = lookup(zones, query.name, stack)
+    addresses = lookup(zones, query.name, stack, reserved)
     if addresses is not None:
         wanted = [a for a in addresses if query.type in ((AAAA, ANY) if ":" in a else (A, ANY))]
         if len(wanted) > 1:
@@ -230,6 +238,8 @@ class Client:
     links: Mapping[str, str] = field(default_factory=dict[str, str])
     """The task's `links`: maps each lower-case alias to the name that it stands for."""
     stack: str = ""
+    reserved_names: tuple[str, ...] = ()
+    """The names that resolve only within `stack`."""
     upstream: tuple[str, ...] = ()
     """The upstream servers for external names. If it is empty, queries for external names get SERVFAIL."""
     netns: Path | None = None
@@ -312,6 +322,14 @@ class DnsServer:
     def client(self, task_id: str) -> Client | None:
         return self._clients.get(task_id)
 
+    def reserve_names(self, tasks: Iterable[Task]) -> None:
+        """Apply the tasks' current `reserved_names` to their resolvers."""
+        for task in tasks:
+            client = self._clients.get(task.id)
+            if client is not None and client.reserved_names != task.reserved_names:
+                client.reserved_names = task.reserved_names
+                client.cache.clear()
+
     def drop(self, task_id: str) -> None:
         """Stop answering a task's DNS queries, and close its resolver sockets."""
         client = self._clients.pop(task_id, None)
@@ -366,14 +384,16 @@ class DnsServer:
             query = parse(data)
         except Malformed as exc:
             return exc.reply
-        searched = [seen_by(zone, client.task_id, client.stack) for zone in zones]
+        stack, reserved = client.stack, client.reserved_names
+        searched = [seen_by(zone, client.task_id, stack) for zone in zones]
         if client.links:
-            searched.insert(0, linked(searched, client.links, client.stack))
-        reply = answer(query, searched, client.rotation, 65535 if tcp else query.limit, client.stack)
+            searched.insert(0, linked(searched, client.links, stack, reserved))
+        reply = answer(query, searched, client.rotation, 65535 if tcp else query.limit, stack, reserved)
         if reply is not None and not tcp and _is_usable_answer(reply):
             count = max(1, _records(reply))
             rotations = (
-                answer(query, searched, rotation, 65535, client.stack) or reply for rotation in range(count)
+                answer(query, searched, rotation, 65535, stack, reserved) or reply
+                for rotation in range(count)
             )
             client.add_to_cache(data[2:], CachedAnswer(zones, tuple(rotated[2:] for rotated in rotations)))
         # The name may be in a missing zone, and an upstream server would deny that it exists.

@@ -237,6 +237,7 @@ class NetworkManager:
         """
         async with self._changing:
             self._tasks = tasks
+            self._dns.reserve_names(tasks.values())
             self._apply_peers(peers)
             self._networks.update(networks, tuple(ingress), self._attached_networks())
             if not self._adopted:
@@ -559,6 +560,7 @@ class NetworkManager:
                 search=service_names.by_priority(task),
                 links=_links(task),
                 stack=labels.project_of(task),
+                reserved_names=self._tasks.get(task.id, task).reserved_names,  # `task` may predate an `apply`
                 upstream=dns.upstream(task.spec.container.dns_nameservers, forwards=forwards),
                 netns=self._paths.netns(task.id),
                 udp=sockets.udp,

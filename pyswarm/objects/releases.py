@@ -210,6 +210,8 @@ class StackRevision(Message):
     revision skips them too."""
     accepted_risks: tuple[str, ...] = ()
     """The names of the refusing risks that its author has accepted."""
+    declared_names: tuple[str, ...] = ()
+    """The DNS names of the services in the stack's Compose files, whether or not those services exist."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -313,6 +313,8 @@ class Task(Message):
     no `depends_on`, and is not restarted if its process fails to start."""
     previous_exit_code: int = 0
     """If the task is a restart of a project's container: the exit code of the run before it."""
+    reserved_names: tuple[str, ...] = ()
+    """The DNS names that resolve only within the task's stack. See `manager.orchestrator.reserved_names`."""
 
     @property
     def kept_container(self) -> str:

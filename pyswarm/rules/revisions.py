@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import heapq
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 
 from pyswarm.objects import GitSource, StackRevision
 from pyswarm.specs import ServiceSpec
@@ -17,6 +17,15 @@ def recorded_stack(spec: ServiceSpec) -> str:
     """Return the stack whose revisions record this service. Returns "" for services outside stacks, for one-off jobs,
     and for the containers of `compose up`."""
     return stack_of(spec) if HAS_REVISIONS.holds(spec) else ""
+
+
+def dns_names(specs: Iterable[ServiceSpec]) -> tuple[str, ...]:
+    """Return the services' names, aliases and host names in lower case, sorted."""
+    names: set[str] = set()
+    for spec in specs:
+        names.update((spec.name, spec.task.container.hostname))
+        names.update(alias for attachment in spec.task.networks for alias in attachment.aliases)
+    return tuple(sorted({name.lower() for name in names if name}))
 
 
 def in_progress(revision: StackRevision) -> bool:

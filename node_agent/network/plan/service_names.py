@@ -9,7 +9,7 @@ In a Compose project, a service's name resolves to its containers, as under Dock
 from __future__ import annotations
 
 import ipaddress
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
 from node_agent.network.plan.addresses import by_address
@@ -207,24 +207,30 @@ def _service_names(entry: ServiceEntry) -> list[str]:
     return list(dict.fromkeys(name.lower() for name in (*entry.names, entry.replica_hostname) if name))
 
 
-def linked(zones: Sequence[Zone], links: Mapping[str, str], stack: str = "") -> Zone:
+def linked(
+    zones: Sequence[Zone], links: Mapping[str, str], stack: str = "", reserved: Collection[str] = ()
+) -> Zone:
     """Build the DNS zone for one task's container links (as from `--link target:alias`).
 
     Each alias resolves to the addresses that its target has in `zones`, and is omitted if the target is not found. This
     zone takes precedence over all others.
     """
     names = {
-        alias: found for alias, target in links.items() if (found := lookup(zones, target, stack)) is not None
+        alias: found
+        for alias, target in links.items()
+        if (found := lookup(zones, target, stack, reserved)) is not None
     }
     return Zone(network="", names=names, reverse={}, stacks={stack: names})
 
 
-def lookup(zones: Sequence[Zone], name: str, stack: str = "") -> tuple[str, ...] | None:
+def lookup(
+    zones: Sequence[Zone], name: str, stack: str = "", reserved: Collection[str] = ()
+) -> tuple[str, ...] | None:
     """Resolve a lower-case name (without the final dot) for a task in `stack`. Returns None if no network has the
     name.
 
     The names that belong to `stack` are searched first, in all of the task's networks. If none matches, the first
-    network that has the name provides the answer.
+    network that has the name provides the answer, unless it is one of the task's `reserved` names.
     """
     for zone in zones if stack else ():
         found = _named(zone.stacks.get(stack, {}), name, zone.network)
@@ -232,9 +238,15 @@ def lookup(zones: Sequence[Zone], name: str, stack: str = "") -> tuple[str, ...]
             return found
     for zone in zones:
         found = _named(zone.names, name, zone.network)
-        if found is not None:
+        if found is not None and not _is_reserved(name, zone.network, reserved):
             return found
     return None
+
+
+def _is_reserved(name: str, network: str, reserved: Collection[str]) -> bool:
+    """Return whether the name is a reserved one, also in the forms `NAME.NETWORK` and `tasks.NAME`."""
+    forms = (name, name.removesuffix(f".{network}"))
+    return any(form in reserved or form.removeprefix("tasks.") in reserved for form in forms)
 
 
 def _named(names: Names, name: str, network: str) -> tuple[str, ...] | None:

@@ -9,6 +9,7 @@ from hypothesis import strategies as st
 
 from node_agent.network import dns
 from node_agent.network.plan.service_names import Zone
+from pyswarm.objects import Task
 
 ZONE = Zone(
     network="front",
@@ -146,3 +147,13 @@ def test_names_are_read_as_the_library_writes_them(labels: list[str]) -> None:
 )
 def test_reverse_names(name: str, expected: str | None) -> None:
     assert dns.reverse_address(name) == expected
+
+
+async def test_a_cached_answer_ends_when_its_name_becomes_reserved() -> None:
+    server = dns.DnsServer({"front": ZONE}, tuple)
+    client = dns.Client(task_id="t", search=("front",), stack="shop", upstream=(dns.HOST,))
+    server.serve(client)
+    question = bytes(dnslib.DNSRecord.question("web").pack())
+    assert found(dnslib.DNSRecord.parse(server._answer(client, question, tcp=False))) == ["10.0.1.2"]
+    server.reserve_names([Task(id="t", reserved_names=("web",))])
+    assert server._answer(client, question, tcp=False) is None, "forwarded, like any unknown name"
