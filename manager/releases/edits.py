@@ -54,8 +54,10 @@ def _record_edit(
     order.refuse_during_pre_deploy(tx.view, stack)
     content = contents.snapshot(tx.view, stack)
     if not content.services:
-        _record_removal(tx, stack)
-        return
+        _pause_repository(tx, stack)
+        if not _was_deployed(tx.view.revisions(stack)):
+            _forget(tx, stack)
+            return
     before = history.baseline(tx, factory, stack, services_before)
     changed = scope.changed_services(before.running, contents.specs_by_name(content))
     revision = StackRevision(
@@ -76,13 +78,23 @@ def _record_edit(
     order.note_change(tx, revision)
 
 
-def _record_removal(tx: Transaction, stack: str) -> None:
+def _was_deployed(revisions: Sequence[StackRevision]) -> bool:
+    """Return whether the history outlasts the last service: it may have the only copy of the stack's files.
+
+    A stack that only Docker's client has made has none, and ends with its last service, as in Swarm."""
+    return any(revision.trigger in ("deploy", "web", "git") for revision in revisions)
+
+
+def _forget(tx: Transaction, stack: str) -> None:
     for revision in tx.view.revisions(stack):
         tx.delete(revision)
+    order.note_removal(tx, stack)
+
+
+def _pause_repository(tx: Transaction, stack: str) -> None:
     if (source := tx.view.stack(stack).repository) is not None and source.settings.follow:
         # Docker's client removes a stack one service at a time. The next git commit must not deploy it again.
         tx.put(replace(source, paused=True, requested=False, attempt="", preparing=""))
-    order.note_removal(tx, stack)
 
 
 def _continues(last: StackRevision, new: StackRevision) -> bool:

@@ -217,10 +217,10 @@ def worst(levels: Iterable[Level]) -> Level:
 
 
 def names(cluster: Snapshot) -> list[str]:
-    """Return the names of all stacks, including those whose first deploy has not created a service. Previews are
-    part of their stacks' summaries."""
+    """Return the names of all stacks, including those that have only a history. Previews are part of
+    their stacks' summaries."""
     stacks = {stack_of(service) for service in cluster.known.services.values()}
-    stacks |= {revision.stack for revision in cluster.revisions if not revision.applied_at}
+    stacks |= {revision.stack for revision in cluster.revisions}
     stacks |= {source.id for source in cluster.repositories if not explanations.repository(source).well}
     originals = original_stacks(cluster)
     stacks |= {preview.stack for record in cluster.previews for preview in record.active}
@@ -365,8 +365,10 @@ def _stack_state(
         )
     if level != "healthy":
         return State.NEEDS_ATTENTION
+    if not services:
+        return State.NOT_DEPLOYED
     idle = (State.SCHEDULED, State.PAUSED, State.STOPPED, State.SCALED_TO_0, State.COMPLETED)
-    return next(state for state in idle if state in states) if states and states <= {*idle} else State.HEALTHY
+    return next(state for state in idle if state in states) if states <= {*idle} else State.HEALTHY
 
 
 # ---------------------------------------------------------------------------------------------- services

@@ -289,6 +289,23 @@ def test_changes_to_single_services_are_revisions_but_scaling_is_not(swarm):
     assert history(swarm) == []
 
 
+def test_the_history_and_the_files_of_a_deployed_stack_outlast_its_last_service(swarm, project):
+    write(project, {"web": service(1), "db": service(1)}, name="shop")
+    swarm("stack", "deploy")
+    deployed = specs(swarm)
+    swarm("service", "rm", "shop_web", "shop_db")
+    settled(swarm, (1, "succeeded"), (2, "succeeded"))
+    swarm.wait_for(lambda view: not list(view.services()) or None)
+    swarm("network", "rm", "shop_default")  # as `docker stack rm` ends
+    assert "not deployed" in swarm("status").stdout
+    assert history(swarm)[0].has_sources
+    swarm("stack", "rollback", "shop")
+    assert specs(swarm).keys() == deployed.keys()
+    swarm("service", "rm", "shop_web", "shop_db")
+    swarm("stack", "rm", "shop")
+    assert history(swarm) == []
+
+
 def test_a_new_leader_records_what_an_earlier_release_deployed(tmp_path, project):
     def state(manager):
         return manager.objects(lambda view: list(view.objects()))
