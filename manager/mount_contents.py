@@ -49,6 +49,8 @@ def _volume_of(view: View, task: Task, content: MountContent) -> Volume | None:
 
 def _record_on_volume(tx: Transaction, volume: Volume, content: MountContent) -> None:
     known = database_in(volume, content.subpath)
+    if known and not content.image and content.database == replace(known, c_library=""):
+        return  # a task that is not the database's server does not know its library
     has_new_image = bool(content.image) and content not in volume.contents
     if (content.database == known and not has_new_image) or (known and _is_from_older_agent(content)):
         return
@@ -57,7 +59,7 @@ def _record_on_volume(tx: Transaction, volume: Volume, content: MountContent) ->
     ended = [
         PastContent(content=old, until=tx.now)
         for old in server_contents(volume.contents)
-        if old.subpath == content.subpath and _series(old.database) != _series(content.database)
+        if old.subpath == content.subpath and _has_other_format(old.database, content.database)
     ]
     tx.put(
         replace(
@@ -67,6 +69,11 @@ def _record_on_volume(tx: Transaction, volume: Volume, content: MountContent) ->
             past_contents=(*volume.past_contents, *ended)[-_KEPT_VERSIONS:],
         )
     )
+
+
+def _has_other_format(old: DatabaseFiles | None, new: DatabaseFiles | None) -> bool:
+    libraries = {files.c_library for files in (old, new) if files and files.c_library}
+    return _series(old) != _series(new) or len(libraries) > 1
 
 
 def _series(database: DatabaseFiles | None) -> tuple[str, Series | None] | None:

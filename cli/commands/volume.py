@@ -243,7 +243,7 @@ async def update(client: Client, ref: str, node: str | None, label_add: tuple[st
     """Set a volume's labels, or the node that holds its data.
 
     With --node, tasks that mount the volume move to that node, and tasks that were waiting for the previous
-    node can start. No data is copied: on a node that never had the volume, it starts empty."""
+    node can start. No data is copied: use `volume move` for that. An empty start must be accepted."""
     if node is None and not label_add:
         raise Invalid("nothing to update: specify the node with --node, or a label with --label-add")
     if node is not None and label_add:

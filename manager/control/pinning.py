@@ -103,8 +103,7 @@ class ImagePinning:
         """Pin the stack's images to digests, as the request's `resolve_image` option specifies. An image that this
         deploy has just built is pinned regardless of that option, because without a digest other nodes would look for
         the image in a registry. A dry run may come before the builds, so it asks no registry for their images."""
-        to_build = request.built_images if request.dry_run and not request.skips_builds else ()
-        pin = partial(self.pinned, peer, keep=True, to_build=to_build)
+        pin = partial(self.pinned, peer, keep=True, to_build=request.pending_builds)
         services, kept_builds = request.services, list[Reason]()
         if request.unbuilt_images and await self._may_look_up(peer, services):
             services, kept_builds = await keep_running_builds(self.controller, self.images, request)

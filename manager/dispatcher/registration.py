@@ -194,6 +194,7 @@ def _is_plain_content(content: MountContent) -> bool:
         database.engine,
         database.version,
         database.path,
+        database.c_library,
     )
     is_short = len(content.unknown) + len(database.unknown) <= MAX_NAME
     return is_short and all(len(text) <= MAX_NAME and text.isprintable() for text in texts)

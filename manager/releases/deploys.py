@@ -167,7 +167,8 @@ def _stage_previews(
     Like a service, the settings outlast a deploy without them unless it prunes."""
     settings = request.previews or (PreviewSettings() if request.prune else None)
     stack_settings.apply_previews(tx, request.stack, None if request.preview else settings)
-    return risks.add_to_response(Staged(tx, factory, request.stack), response, request.release.risks)
+    staged = Staged(tx, factory, request.stack, unbuilt=request.pending_builds)
+    return risks.add_to_response(staged, response, request.release.risks)
 
 
 def _try_keeping_all_scaling(

@@ -3,17 +3,20 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Iterable
+from collections.abc import Awaitable, Callable, Iterable
 from dataclasses import replace
+from functools import partial
 
-from node_agent.interfaces import StoragePort
+from node_agent.interfaces import ImageConfig, StoragePort
 from node_agent.task.assigned import AssignedTask
+from node_agent.task.context import NodeContext
 from pyswarm.data.contents import declared_place, server_contents
 from pyswarm.data.mounts import inspected_mounts
-from pyswarm.objects import MountContent, Node
+from pyswarm.objects import MountContent
 from pyswarm.objects.anonymous_volumes import clean_path
+from pyswarm.risks.sort_order import with_c_library
 from pyswarm.rules.node_paths import bound_device
-from pyswarm.specs import Mount
+from pyswarm.specs import Mount, TaskSpec
 from pyswarm.validation.templating import expand_container
 
 MIN_PAUSE, MAX_PAUSE = 0.5, 600.0
@@ -24,42 +27,53 @@ REMOTE_PAUSE = 60.0
 thread for each task."""
 
 
-async def watch(assigned: AssignedTask, storage: StoragePort, node: Node) -> None:
+async def watch(assigned: AssignedTask, image: ImageConfig | None, context: NodeContext) -> None:
     """Inspect the task's mounts, ever less often: most databases create their files at the start."""
-    declared = expand_container(assigned.with_status(), node).mounts
+    declared = expand_container(assigned.with_status(), context.node).mounts
     mounts = inspected_mounts(declared, assigned.status.image_volumes)
+    # The spec may lack the image's variables, as it does if the managers have not looked the image up.
+    spec = replace(assigned.task.spec, image_env=image.env) if image else assigned.task.spec
+    report = partial(_report, assigned, context.storage, spec)
     pause = MIN_PAUSE
     while mounts:
-        await _report(assigned, storage, mounts)
-        await _wait(assigned, storage, mounts, pause)
+        await report(mounts)
+        await _wait(assigned, report, mounts, pause)
         pause = min(2 * pause, MAX_PAUSE)
         if pause >= REMOTE_PAUSE:
             mounts = [mount for mount in mounts if not _is_remote(mount)]
 
 
-async def _wait(assigned: AssignedTask, storage: StoragePort, mounts: Iterable[Mount], pause: float) -> None:
+async def _wait(
+    assigned: AssignedTask,
+    report: Callable[[Iterable[Mount]], Awaitable[None]],
+    mounts: Iterable[Mount],
+    pause: float,
+) -> None:
     """Sleep for `pause` seconds, and meanwhile keep looking into the empty mounts."""
     targets = {content.target for content in assigned.status.contents if not content.has_content}
     empty = [mount for mount in mounts if clean_path(mount.target) in targets]
     while empty and pause > MAX_PAUSE_WHILE_EMPTY:
         await asyncio.sleep(MAX_PAUSE_WHILE_EMPTY)
-        await _report(assigned, storage, empty)
+        await report(empty)
         pause -= MAX_PAUSE_WHILE_EMPTY
     await asyncio.sleep(pause)
 
 
-async def _report(assigned: AssignedTask, storage: StoragePort, mounts: Iterable[Mount]) -> None:
+async def _report(
+    assigned: AssignedTask, storage: StoragePort, spec: TaskSpec, mounts: Iterable[Mount]
+) -> None:
     """Update the status. A mount that cannot be read keeps its last report, and never counts as empty."""
     by_target: dict[str, MountContent] = {content.target: content for content in assigned.status.contents}
     for mount in mounts:
         if found := await storage.inspect(assigned.task, mount):
             place = declared_place(assigned.task.spec.container.mounts, clean_path(mount.target))
-            by_target[place.target] = replace(
+            content = replace(
                 place,
                 has_content=found.has_content,
                 database=found.database,
                 is_on_own_disk=found.is_on_own_disk,
             )
+            by_target[place.target] = with_c_library(content, spec)
     contents = tuple(by_target[target] for target in sorted(by_target))
     if contents != assigned.status.contents:
         database_paths = tuple(content.target for content in server_contents(contents))

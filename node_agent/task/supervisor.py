@@ -244,7 +244,7 @@ class Supervisor:
             run_concurrently(self.monitor.run()) as (monitor,),
             run_concurrently(self.container.watch_for_data()),
             run_concurrently(written_volumes.watch(self.assigned, self._context.storage)),
-            run_concurrently(contents.watch(self.assigned, self._context.storage, self._context.node)),
+            run_concurrently(contents.watch(self.assigned, self.container.image, self._context)),
         ):
             async with run_concurrently(self.restarter.requested.wait()) as (restart_requested,):
                 await until_first(waiter, monitor, restart_requested)

@@ -298,6 +298,11 @@ class DeployRequest(Message):
     """For a Compose project: only create the new containers, so that the client can start them. A service is left
     stopped unless its containers run and stay. Leaders before 0.9.0 ignore this, and follow `ServiceSpec.stopped`."""
 
+    @property
+    def pending_builds(self) -> tuple[str, ...]:
+        """Return the images that may not be built yet: a dry run comes before the builds."""
+        return self.built_images if self.dry_run and not self.skips_builds else ()
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class DeployAction(Message):

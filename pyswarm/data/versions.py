@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import posixpath
 import re
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
@@ -80,7 +81,9 @@ _IMAGES = (
     _Images(engine=VALKEY, variables=("VALKEY_VERSION",), names=("valkey",)),
     _Images(engine=REDIS, variables=("REDIS_VERSION",), names=("redis",)),
 )
-READ_VARIABLES = frozenset({"PGDATA", *(name for images in _IMAGES for name in images.variables)})
+READ_VARIABLES = frozenset(
+    {"PGDATA", "PG_VERSION", *(name for images in _IMAGES for name in images.variables)}
+)
 _OLDEST_MAJOR: Mapping[str, int] = {
     POSTGRESQL.name: 9,
     MARIADB.name: 5,
@@ -111,6 +114,8 @@ _POSTGRESQL_EXTENSIONS = (
 """Their tags start with the extension's version, and name the server's as in `0.8.0-pg17`."""
 _CONVERTING_IMAGES = ("pgautoupgrade", "postgres-upgrade")
 """They are built from the official image, but convert older files when they start."""
+_IDLE_PROGRAMS = ("sleep", "tail", "cron", "crond")
+"""A service that runs one of these has a database's image only for its tools."""
 
 _VERSION = re.compile(r"(?:\d:)?(\d{1,2}(?:\.\d{1,3}){0,2})(?!\d)")
 """The start of a tag, or of a package's version with its epoch. A date or a build number does not match."""
@@ -155,20 +160,26 @@ _LAST_SHARED_RDB_FORMAT = 11
 
 def select_variables(image_env: Iterable[str]) -> tuple[str, ...]:
     """Return those of an image's variables that this module reads, for `TaskSpec.image_env`."""
-    values = _by_name(image_env)
+    values = read_variables(image_env)
     entries = (f"{name}={values[name]}" for name in sorted(READ_VARIABLES & values.keys()))
     return tuple(entry for entry in entries if len(entry) <= _MAX_VARIABLE and entry.isprintable())
 
 
-def _by_name(env: Iterable[str]) -> dict[str, str]:
+def read_variables(env: Iterable[str]) -> dict[str, str]:
     return {name: value for name, _, value in (entry.partition("=") for entry in env)}
 
 
 def server_of(task: TaskSpec) -> Server | None:
     """Return the server that a task's image runs, or None if that is unknown."""
     if task.built_image:  # its tag is the user's own version
-        return _read_variables(task.image_env)
+        return _find_in_variables(task.image_env)
     return find_server(task.container.image, task.image_env)
+
+
+def runs_no_server(task: TaskSpec) -> bool:
+    """Any other command may be a script that starts the server."""
+    words = (*(task.container.command or ()), *(task.container.args or ()))
+    return bool(words) and posixpath.basename(words[0]) in _IDLE_PROGRAMS
 
 
 def find_data_directory(task: TaskSpec) -> str | None:
@@ -177,7 +188,7 @@ def find_data_directory(task: TaskSpec) -> str | None:
     words = " ".join((*(container.command or ()), *(container.args or ())))
     if _NAMES_DIRECTORY.search(words):
         return None
-    if directory := _by_name((*task.image_env, *container.env)).get("PGDATA"):
+    if directory := read_variables((*task.image_env, *container.env)).get("PGDATA"):
         return clean_path(directory)
     server = server_of(task)
     if server is None or task.built_image or references.parse(container.image).path != "library/postgres":
@@ -207,11 +218,11 @@ def find_server(image: str, image_env: Iterable[str] = ()) -> Server | None:
     name = reference.path.rpartition("/")[2]
     if name in _CONVERTING_IMAGES:
         return None
-    return _read_variables(image_env) or _read_tag(name, reference.tag)
+    return _find_in_variables(image_env) or _read_tag(name, reference.tag)
 
 
-def _read_variables(image_env: Iterable[str]) -> Server | None:
-    values = _by_name(image_env)
+def _find_in_variables(image_env: Iterable[str]) -> Server | None:
+    values = read_variables(image_env)
     for images in _IMAGES:
         for name in images.variables:
             if match := _VERSION.match(values.get(name, "")):

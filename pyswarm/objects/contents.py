@@ -15,6 +15,8 @@ class DatabaseFiles(Message):
     """The version that the files state, such as `16` or `10.11.6`; "" if they state none."""
     path: str = ""
     """Their directory below the mount's target, such as `18/docker`; "" for the target itself."""
+    c_library: str = ""
+    """That of the PostgreSQL server that last ran on them (`pyswarm.data.c_libraries`); "" if unknown."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

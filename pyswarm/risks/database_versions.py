@@ -15,6 +15,7 @@ from pyswarm.data.versions import (
     find_data_directory,
     find_obstacle,
     is_same_family,
+    runs_no_server,
     series_of,
     server_of,
 )
@@ -37,14 +38,12 @@ from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
 
 _POSTGRESQL_HOME = "/var/lib/postgresql"
-_IDLE_PROGRAMS = ("sleep", "tail", "cron", "crond")
-"""A service that runs one of these has a database's image only for its tools."""
 
 
 def find_unreadable(spec: ServiceSpec, contents: Iterable[MountContent]) -> Reason | None:
     """Return DATABASE_UNREADABLE if the service's server can open none of its engine's databases in `contents`."""
     server = server_of(spec.task)
-    if server is None or _runs_no_server(spec):
+    if server is None or runs_no_server(spec.task):
         return None
     by_directory = {
         clean_path(posixpath.join(content.target, files.path)): files
@@ -65,12 +64,6 @@ def find_unreadable(spec: ServiceSpec, contents: Iterable[MountContent]) -> Reas
         }
     problems = [_check(server, expected, path, files) for path, files in sorted(by_directory.items())]
     return problems[0] if problems and all(problems) else None
-
-
-def _runs_no_server(spec: ServiceSpec) -> bool:
-    """Any other command may be a script that starts the server."""
-    words = (*(spec.task.container.command or ()), *(spec.task.container.args or ()))
-    return bool(words) and posixpath.basename(words[0]) in _IDLE_PROGRAMS
 
 
 def find_opening_image(task: TaskSpec, content: MountContent) -> str:

@@ -4,10 +4,13 @@ The managers choose `Task.awaited_ports` (`manager.orchestrator.serving.ports`),
 
 from __future__ import annotations
 
-from collections.abc import Collection, Set
+from collections.abc import Collection, Iterable, Set
+from typing import NamedTuple
 
 from pyswarm.objects import Task
 from pyswarm.rules import route_ports, startup
+from pyswarm.rules.tasks import running
+from pyswarm.specs import ContainerSpec, ServiceSpec
 from pyswarm.workloads import PROVES_IT_SERVES
 
 FIRST_RANDOM_PORT = 32768
@@ -51,6 +54,32 @@ def find_unpublished_move(task: Task, listening: Set[int]) -> frozenset[int]:
 def awaits_ports(task: Task) -> bool:
     """Return whether the task's container runs, and only its `awaited_ports` decide when it is ready."""
     return bool(task.awaited_ports) and startup.starting(task) and not task.status.health
+
+
+class OpenPorts(NamedTuple):
+    ports: frozenset[int]
+    task: Task
+    """One of the tasks that have reported them."""
+
+
+def find_open_ports(spec: ServiceSpec, tasks: Iterable[Task]) -> OpenPorts | None:
+    """Return where a task of `spec` will listen, or None unless a running task with the same program has shown it."""
+    witnesses = [
+        task
+        for task in tasks
+        if running(task)
+        and has_own_listeners(task)
+        and task.status.listening_ports is not None
+        and _program(task.spec.container) == _program(spec.task.container)
+    ]
+    ports = frozenset(port for task in witnesses for port in task.status.listening_ports or ())
+    return OpenPorts(ports, witnesses[0]) if witnesses else None
+
+
+def _program(container: ContainerSpec) -> tuple[object, ...]:
+    """Return the settings from which a server may take its port."""
+    command = container.image, container.command, container.args, container.dir
+    return *command, sorted(container.env), container.configs, container.secrets, container.mounts
 
 
 def describe_ports(ports: Collection[int]) -> str:

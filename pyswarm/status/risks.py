@@ -24,6 +24,9 @@ class RiskCode(StrEnum):
     DATABASE_VERSION_MISMATCH = "database-version-mismatch"
     VOLUME_DATA_HIDDEN = "volume-data-hidden"
     TRAEFIK_GUARD_IGNORED = "traefik-guard-ignored"
+    SORT_ORDER_CHANGES = "sort-order-changes"
+    DOMAIN_PORT_CLOSED = "domain-port-closed"
+    VOLUME_STARTS_EMPTY = "volume-starts-empty"
     DATABASE_PORT_PUBLISHED = "database-port-published"
     OTHER_FILES_READ = "other-files-read"
     OLD_PASSWORD_NEEDED = "old-password-needed"
@@ -84,6 +87,7 @@ VERDICTS: Mapping[str, Verdict] = {
     RiskCode.VOLUME_DATA_HIDDEN: Verdict.REFUSE,
     RiskCode.REPLICA_PASSED_OVER: Verdict.REFUSE,
     RiskCode.LIVE_DATA_PASSED_OVER: Verdict.REFUSE,
+    RiskCode.VOLUME_STARTS_EMPTY: Verdict.REFUSE,
     # Data would get two writers.
     Code.SECOND_DATABASE_SERVER: Verdict.REFUSE,
     RiskCode.FOREIGN_VOLUME_WRITTEN: Verdict.REFUSE,
@@ -91,6 +95,7 @@ VERDICTS: Mapping[str, Verdict] = {
     RiskCode.RUN_MAY_OVERLAP: Verdict.REFUSE,
     # Data would become unusable, or no longer match other data.
     RiskCode.DATABASE_VERSION_MISMATCH: Verdict.REFUSE,
+    RiskCode.SORT_ORDER_CHANGES: Verdict.REFUSE,
     RiskCode.OLD_PASSWORD_NEEDED: Verdict.REFUSE,
     RiskCode.OTHER_DATA_RESTORED: Verdict.REFUSE,
     RiskCode.MEMBER_NOT_RESTORED: Verdict.REFUSE,
@@ -106,6 +111,8 @@ VERDICTS: Mapping[str, Verdict] = {
     RiskCode.TRAEFIK_GUARD_IGNORED: Verdict.REFUSE,
     RiskCode.DATABASE_PORT_PUBLISHED: Verdict.REFUSE,
     RiskCode.OTHER_FILES_READ: Verdict.REFUSE,
+    # A domain would fail, and its working task may be stopped.
+    RiskCode.DOMAIN_PORT_CLOSED: Verdict.REFUSE,
     # Sharing uploads is normal, and a removed service's data stays.
     Code.SECOND_WRITER: Verdict.WARN,
     Code.NEW_SHARED_VOLUME: Verdict.WARN,

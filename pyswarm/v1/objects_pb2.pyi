@@ -1188,14 +1188,16 @@ class Reason(_message.Message):
     def __init__(self, code: _Optional[str] = ..., arguments: _Optional[_Iterable[_Union[Argument, _Mapping]]] = ..., causes: _Optional[_Iterable[_Union[Reason, _Mapping]]] = ..., since: _Optional[float] = ..., text: _Optional[str] = ...) -> None: ...
 
 class DatabaseFiles(_message.Message):
-    __slots__ = ("engine", "version", "path")
+    __slots__ = ("engine", "version", "path", "c_library")
     ENGINE_FIELD_NUMBER: _ClassVar[int]
     VERSION_FIELD_NUMBER: _ClassVar[int]
     PATH_FIELD_NUMBER: _ClassVar[int]
+    C_LIBRARY_FIELD_NUMBER: _ClassVar[int]
     engine: str
     version: str
     path: str
-    def __init__(self, engine: _Optional[str] = ..., version: _Optional[str] = ..., path: _Optional[str] = ...) -> None: ...
+    c_library: str
+    def __init__(self, engine: _Optional[str] = ..., version: _Optional[str] = ..., path: _Optional[str] = ..., c_library: _Optional[str] = ...) -> None: ...
 
 class MountContent(_message.Message):
     __slots__ = ("target", "source", "subpath", "has_content", "database", "image", "is_on_own_disk")

@@ -112,6 +112,16 @@ def report_database(manager: CliManager, name: str) -> None:
     manager._call(report)
 
 
+def report_ports(manager: CliManager, name: str, ports: tuple[int, ...]) -> None:
+    """Report that the service's tasks listen on these ports."""
+
+    def report(tx) -> None:
+        for task in list(tx.view.tasks_of_service(tx.view.service_named(name).id)):
+            tx.put(replace(task, status=replace(task.status, listening_ports=ports)))
+
+    manager._call(report)
+
+
 @contextmanager
 def agents(manager: CliManager) -> Iterator[list[Task]]:
     """Simulate the agents of all nodes. Yields the tasks in the order in which they were started."""

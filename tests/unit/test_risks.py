@@ -35,7 +35,7 @@ from pyswarm.specs import BackupSpec, DataBackupSpec, VolumeSpec, with_replicas
 from pyswarm.status.risks import risk_id
 from pyswarm.transport.rpc import Peer
 from tests.unit.leader_parts import call
-from tests.unit.manager.orchestrator.staged_volumes import REPLICATED, staged
+from tests.unit.manager.orchestrator.staged_volumes import DATABASE, REPLICATED, staged
 from tests.unit.rest_client import Rest
 from tests.unit.stack_releases import NODES, agents, service, specs, write
 from tests.unit.staged_risks import risks_of
@@ -467,3 +467,24 @@ def test_a_switch_to_a_replica_suggests_a_move_while_the_home_node_is_up(home_st
     view = staged(*REPLICATED, f"{home_state} n1").view
     risks = risks_of(view.objects(), lambda tx: bind_volume(tx, view.by_name(Volume, "data"), "n2"))
     assert any("`pyswarm volume move data n2`" in risk.text for risk in risks) == is_advised
+
+
+@pytest.mark.parametrize(
+    ("lines", "node", "advice"),
+    [
+        (DATABASE, "n2", "`pyswarm volume move data n2`"),
+        (DATABASE, "", "`pyswarm volume move data NODE`"),
+        ((*DATABASE, "down n1"), "n2", "bring back n1"),
+        (DATABASE, "n1", None),
+        ((*REPLICATED, "down n1"), "n2", None),
+        (("node n1 n2", "volume data"), "n2", None),
+    ],
+)
+def test_an_empty_start_is_a_risk_if_it_gives_up_data(lines, node, advice):
+    view = staged(*lines).view
+    objects = [
+        replace(obj, stored_on=obj.node_id) if isinstance(obj, Volume) else obj for obj in view.objects()
+    ]
+    risks = risks_of(objects, lambda tx: bind_volume(tx, tx.view.by_name(Volume, "data"), node))
+    texts = [risk.text for risk in risks if risk.code == "volume-starts-empty"]
+    assert [advice in text for text in texts] == ([True] if advice else [])

@@ -11,8 +11,10 @@ from pyswarm import specs
 from pyswarm.api import Domain
 from pyswarm.diagnosis import dns
 from pyswarm.diagnosis import domains as described
-from pyswarm.errors import Conflict, NotFound
+from pyswarm.errors import Conflict, Invalid, NotFound
 from pyswarm.objects import Service
+from pyswarm.rules.readiness import FIRST_RANDOM_PORT, describe_ports, find_open_ports
+from pyswarm.rules.route_ports import first_http, image_port, published_port
 from pyswarm.validation.constraints import node_matches
 from pyswarm.validation.domains import UI_SERVICE_ID, split_address
 from web.forms import Form
@@ -65,12 +67,29 @@ async def _change(
     await change_domains(call.client, service, change)
 
 
-async def _read_route(call: Call, form: Form, service: Service, old: specs.Route) -> specs.Route:
-    """Return `old` with the form's address, port and sign-in. Its other options are kept."""
+async def _choose_port(call: Call, service: Service) -> int:
+    """Return the port for a form without one: the one that a Compose file would get, unless the service listens
+    elsewhere. Raises Invalid if that leaves a choice."""
     from deployer.outside_changes import fetch_exposed_port
 
+    exposed = await fetch_exposed_port(call.client, service.spec)
+    seen = find_open_ports(service.spec, await call.client.tasks([("service", service.id)]))
+    if seen is None or not seen.ports:
+        return exposed
+    if (exposed or published_port(service.spec) or image_port(seen.task)) in seen.ports:
+        return exposed
+    candidates = [port for port in seen.ports if port < FIRST_RANDOM_PORT and first_http([port])]
+    if len(candidates) != 1:
+        raise Invalid(
+            f"service {service.spec.name} listens on {describe_ports(seen.ports)}: enter the one for this domain"
+        )
+    return candidates[0]
+
+
+async def _read_route(call: Call, form: Form, service: Service, old: specs.Route) -> specs.Route:
+    """Return `old` with the form's address, port and sign-in. Its other options are kept."""
     host, path = split_address(form.text("address").strip().removeprefix("https://"))
-    port = int(form.number("port")) or await fetch_exposed_port(call.client, service.spec)
+    port = int(form.number("port")) or await _choose_port(call, service)
     route = replace(old, host=host, path=path, port=port)
     if any(other.address == route.address for other in service.spec.domains if other != old):
         raise Conflict(f"service {service.spec.name} already has the domain {route.address}")

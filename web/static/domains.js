@@ -18,7 +18,7 @@ const STATES = {
   failed: { tone: "bad", label: "Failed" },
 };
 const ADDRESS = { name: "address", label: "Domain", required: true, placeholder: "shop.example.com", hint: "A host name, with a path if you need one. It gets a certificate once its DNS records point at your nodes." };
-const PORT = { name: "port", label: "Container port", type: "number", min: 1, max: 65535, placeholder: "The port that the service publishes or exposes" };
+const PORT = { name: "port", label: "Container port", type: "number", min: 1, max: 65535, placeholder: "The port on which the service listens" };
 const SIGN_IN = { name: "sign_in", label: "Only for users who sign in", type: "checkbox" };
 
 customElements.define(

@@ -1,4 +1,4 @@
-"""Finds the restores and copies that give a database's server the files of a version that it cannot open."""
+"""Finds the restores and copies that give a database's server files that do not fit its version or its C library."""
 
 from __future__ import annotations
 
@@ -16,6 +16,7 @@ from pyswarm.docker.labels import KEPT_OF
 from pyswarm.objects import MountContent, Reason, Volume
 from pyswarm.risks.database_remedies import describe_way_back
 from pyswarm.risks.database_versions import find_unreadable
+from pyswarm.risks.sort_order import describe_harm, find_other_order
 from pyswarm.status.risks import RiskCode, new_risk
 from pyswarm.volume_owners import display_name
 
@@ -58,6 +59,14 @@ def _check_writers(staged: Staged, volume: Volume, origin: Volume, at: float) ->
             if service.last_upgrade:
                 text += f". {describe_way_back(service)}"
             yield new_risk(RiskCode.DATABASE_VERSION_MISMATCH, text, service=name, files=files)
+        elif (change := find_other_order(service.spec.task, contents)) and staged.tx.sees(service):
+            name = service.spec.name
+            text = (
+                f"with the new data of {display_name(volume)}, service {name} would run {describe_harm(change)}. "
+                f"Load a dump instead (`pyswarm database load {name}`), or run `REINDEX DATABASE` in each database "
+                "before any client writes"
+            )
+            yield new_risk(RiskCode.SORT_ORDER_CHANGES, text, service=name, library=change.new)
 
 
 def _is_in(content: MountContent, volume: Volume) -> bool:

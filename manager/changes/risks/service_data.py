@@ -134,9 +134,11 @@ def find_unreadable_databases(staged: Staged) -> Iterator[Reason]:
             continue
         if (before and before.spec.task == after.spec.task) or server_of(after.spec.task) is None:
             continue
-        problem = find_unreadable(after.spec, _list_next_contents(view, before, after))
+        if staged.awaits_build(after.spec):
+            continue
+        problem = find_unreadable(after.spec, list_next_contents(view, before, after))
         if problem is None or (
-            before and problem == find_unreadable(before.spec, _list_contents(view, before))
+            before and problem == find_unreadable(before.spec, list_contents(view, before))
         ):
             continue
         name = after.spec.name
@@ -151,7 +153,7 @@ def find_unreadable_databases(staged: Staged) -> Iterator[Reason]:
         yield new_risk(RiskCode.DATABASE_VERSION_MISMATCH, text, service=name, **subject)
 
 
-def _list_contents(view: View, service: Service) -> list[MountContent]:
+def list_contents(view: View, service: Service) -> list[MountContent]:
     """Return what the next task of a service finds in its mounts, including the anonymous volumes that it inherits."""
     inherited = replica_volumes.of_replica(view, service, 1, "")
     on_volumes = (
@@ -164,12 +166,12 @@ def _list_contents(view: View, service: Service) -> list[MountContent]:
     return [*on_volumes, *found]
 
 
-def _list_next_contents(view: View, before: Service | None, after: Service) -> list[MountContent]:
+def list_next_contents(view: View, before: Service | None, after: Service) -> list[MountContent]:
     """Add the data that the service still has after a change to its mounts, which the records do not connect yet."""
-    earlier = _list_contents(view, before) if before else []
+    earlier = list_contents(view, before) if before else []
     mounts = [mount for mount in after.spec.task.container.mounts if mount.source and not mount.read_only]
     moved = (_follow(view, content, mount) for content in earlier for mount in mounts)
-    return [*filter(None, moved), *_list_contents(view, after)]
+    return [*filter(None, moved), *list_contents(view, after)]
 
 
 def _follow(view: View, content: MountContent, mount: Mount) -> MountContent | None:

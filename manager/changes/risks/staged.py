@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection
 from dataclasses import dataclass, field
 from typing import TypeVar, cast
 
@@ -9,6 +10,7 @@ from manager.changes.factory import ObjectFactory
 from manager.planner import Transaction
 from manager.state import View
 from pyswarm.objects import Object
+from pyswarm.specs import ServiceSpec
 
 ObjectT = TypeVar("ObjectT", bound=Object)
 
@@ -34,6 +36,12 @@ class Staged:
     """The stack that the transaction deploys or rolls back, if any."""
     disks: Disks = field(default_factory=Disks)
     """Only `CheckRisks` and a node's removal fill this: other writes do not wait for the nodes."""
+    unbuilt: Collection[str] = ()
+    """The images that a deploy will build after this dry run."""
+
+    def awaits_build(self, spec: ServiceSpec) -> bool:
+        """Return whether an earlier build stands in for the spec's image, which is then judged once it is built."""
+        return spec.task.container.image.partition("@")[0] in self.unbuilt
 
     @property
     def view(self) -> View:

@@ -10,6 +10,7 @@ from dataclasses import replace
 
 from manager.changes.risks import (
     arriving_databases,
+    domain_ports,
     drains,
     hidden_data,
     nodes,
@@ -20,6 +21,7 @@ from manager.changes.risks import (
     service_data,
     services,
     sign_in,
+    sort_order,
     users,
     volumes,
 )
@@ -37,6 +39,7 @@ from pyswarm.status.risks import (
 ROWS: Sequence[Callable[[Staged], Iterable[Reason]]] = (
     service_data.find_unreadable_databases,
     arriving_databases.find_unreadable_arrivals,
+    sort_order.find_changed_c_libraries,
     service_data.find_discarded_data,
     service_data.find_foreign_volumes,
     services.find_left_data,
@@ -45,9 +48,10 @@ ROWS: Sequence[Callable[[Staged], Iterable[Reason]]] = (
     openings.find_shown,
     openings.find_database_ports,
     openings.find_ignored_traefik_guards,
+    domain_ports.find_closed_ports,
     sign_in.find_broken_sign_ins,
     volumes.find_stopped_runs,
-    volumes.find_passed_over_replicas,
+    volumes.find_empty_starts,
     volumes.find_needless_failovers,
     volumes.find_members_without_replica,
     volumes.find_cut_off_writers,

@@ -9,17 +9,19 @@ from manager.backup_series import destination_of
 from manager.changes.restore_sources import source_of
 from manager.changes.risks.staged import Staged
 from manager.orchestrator.volumes.groups import restore_group, staged_group
-from manager.orchestrator.volumes.users import is_data_missing
+from manager.orchestrator.volumes.users import is_data_missing, is_disk_awaited
 from manager.scheduler.volume_affinity import writers
+from manager.state import View
 from manager.volume_generations import copy_on
 from pyswarm.backups.reference import LATEST, BackupReference
 from pyswarm.backups.volume_rules import exclusion
 from pyswarm.docker.labels import KEPT_OF
-from pyswarm.objects import SLOT_OF_LABEL, Reason, Volume, VolumeMove, volume_name
+from pyswarm.objects import SLOT_OF_LABEL, Node, Reason, Volume, VolumeMove, volume_name
 from pyswarm.objects.anonymous_volumes import mounts_of
 from pyswarm.risks.data_loss import second_writer_warning
 from pyswarm.risks.held_volumes import title
 from pyswarm.risks.left_data import format_moment
+from pyswarm.rules.generations import generation_of, has_data
 from pyswarm.rules.tasks import running
 from pyswarm.stack_names import stack_of
 from pyswarm.status.risks import RiskCode, new_risk
@@ -61,19 +63,39 @@ def find_stopped_runs(staged: Staged) -> Iterator[Reason]:
                 yield new_risk(RiskCode.RUN_STOPPED_BY_MOVE, text, service=job, volume=volume.spec.name)
 
 
-def find_passed_over_replicas(staged: Staged) -> Iterator[Reason]:
-    """Find the volumes that start empty on their new home node, although another node has a replica."""
+def find_empty_starts(staged: Staged) -> Iterator[Reason]:
+    """Find the volumes that give up their data, because their new home node has none of it."""
     view = staged.view
     for before, after in staged.updated(Volume):
         name, home = before.spec.name, view.node(after.node_id)
-        if home is None or home.id == before.node_id or after.move:
+        if after.generation == before.generation or generation_of(after).origin != "empty":
             continue
-        replicas = [copy.node_id for copy in before.copies]
-        has_data = home.id in replicas or name in home.description.volumes
-        hosts = ", ".join(view.hostname(id) for id in replicas if view.is_ready(id))
-        if hosts and not has_data:
-            text = f"{home.hostname_or_id} has no copy of {name}, but there is one on {hosts}"
+        is_other_node = after.node_id != before.node_id
+        if home and is_other_node and name in home.description.volumes:
+            continue  # as after a node has joined again under a new id
+        replicas = ", ".join(
+            view.hostname(copy.node_id) for copy in before.copies if view.is_ready(copy.node_id)
+        )
+        if home and is_other_node and replicas:
+            text = f"{home.hostname_or_id} has no copy of {name}, but there is one on {replicas}"
             yield new_risk(RiskCode.REPLICA_PASSED_OVER, text, volume=name, node=home.id)
+        elif has_data(before):
+            place = home.hostname_or_id if home else "any node without its data"
+            text = f"{display_name(before)} would start empty on {place}. {_describe_way_to_data(view, before, home)}"
+            yield new_risk(RiskCode.VOLUME_STARTS_EMPTY, text, volume=name, node=after.node_id)
+
+
+def _describe_way_to_data(view: View, volume: Volume, target: Node | None) -> str:
+    name, host = volume.spec.name, target.hostname_or_id if target else "NODE"
+    if (
+        view.is_ready(volume.node_id)
+        and not is_data_missing(view, volume)
+        and not is_disk_awaited(view, volume)
+    ):
+        return f"To move it with its data, run `pyswarm volume move {name} {host}`"
+    if volume.backups.at:
+        return f"To start from its backup, run `pyswarm volume restore --node {host} {name}`"
+    return f"To keep its data, bring back {view.hostname(volume.node_id)} with the disk that has it"
 
 
 def find_needless_failovers(staged: Staged) -> Iterator[Reason]:

@@ -10,7 +10,7 @@ from aiohttp.test_utils import TestClient, TestServer
 from pyswarm.client import Client
 from pyswarm.clock import SystemClock
 from tests.unit.previews import running_with_domains
-from tests.unit.stack_releases import pinned, specs
+from tests.unit.stack_releases import pinned, report_ports, specs
 from tests.unit.web_client import WebClient
 from web.app import application
 from web.auth.authenticator import TokenAuth
@@ -234,3 +234,16 @@ async def test_the_history_names_changes_without_their_values(ui):
     ).splitlines() == expected
     revisions = (await ui("GET", "/api/stacks/shop/revisions"))["revisions"]
     assert [revision["description"] for revision in revisions] == expected
+
+
+@pytest.mark.parametrize(
+    ("listening", "ports"),
+    [((8080,), [8080]), ((22, 8080, 40000), [8080]), ((80, 8080), [0]), ((8080, 9000), [])],
+)
+async def test_the_form_takes_an_empty_port_from_what_listens_or_asks(ui, listening, ports):
+    await asyncio.to_thread(report_ports, ui.manager, "shop_web", listening)
+    answer = await ui(
+        "POST", "/api/services/shop_web/domains", {"address": "a.test"}, status=200 if ports else 400
+    )
+    assert [route.port for route in specs(ui.manager)["shop_web"].domains] == ports
+    assert ports or "listens on ports 8080, 9000" in str(answer)

@@ -50,6 +50,7 @@ from pyswarm.risks.database_remedies import (
     describe_dump_steps,
     describe_way_back,
 )
+from pyswarm.risks.sort_order import describe_harm, find_other_order
 from pyswarm.rules.tasks import live, running
 from pyswarm.specs import Mount, ServiceSpec, tag_of, with_container
 from pyswarm.stack_names import member_key, stack_of
@@ -138,6 +139,7 @@ async def plan_upgrade(
     files = replace(data.files, version=next(iter(facts.get("version", ())), data.files.version))
     server = _identify(spec, files, facts)
     require_one_step(service, files, server)
+    _require_same_order(service, _Data(files, data.mount), spec, facts)
     old = await _find_old_side(client, service, replace(data, files=files), spec, server, anonymous)
     if not files.version:  # only the old image tells
         require_one_step(service, replace(files, version=old.server.version), server)
@@ -333,6 +335,14 @@ def require_one_step(service: Service, files: DatabaseFiles, new: Server) -> Non
             f"service {name} cannot go from {old} to {new}, because its vendor requires each release in turn: "
             f"upgrade to {obstacle.next_version} first"
         )
+
+
+def _require_same_order(service: Service, data: _Data, new: ServiceSpec, facts: Facts) -> None:
+    """Raise Invalid for another C library within one version. A new version rebuilds the indexes anyway."""
+    task = replace(new.task, image_env=tuple(facts["variable"]))
+    content = replace(place_of(data.mount), database=data.files)
+    if change := find_other_order(task, [content], service.spec.task):
+        raise _refusal(new, data.files, f"{tag_of(new)} would run {describe_harm(change)}")
 
 
 async def _find_old_side(

@@ -4,7 +4,7 @@ import asyncio
 
 import pytest
 
-from node_agent.interfaces import Finding
+from node_agent.interfaces import Finding, ImageConfig
 from pyswarm.objects import DatabaseFiles, MountContent, TaskState
 from pyswarm.specs import Mount
 from tests.agent_fakes import FakeStorage
@@ -65,3 +65,14 @@ async def test_late_content_is_noticed_soon_and_an_unreadable_mount_is_not_empty
         disk["/data"] = None
         await asyncio.sleep(3000)
         assert bench.last("t1").contents[0].has_content
+
+
+async def test_postgresql_is_reported_with_the_c_library_of_its_image(bench, disk):
+    env = ("PG_MAJOR=16", "PG_VERSION=16.9")
+    bench.machine.images["db"] = ImageConfig(id="db", digest="sha256:db", env=env)
+    disk["/data"] = Finding(True, POSTGRES)
+    async with bench.agent() as worker:
+        await worker.apply(full(task(image="db", mounts=(Mount(target="/data"),))))
+        await bench.reaches("t1", TaskState.RUNNING)
+        await bench.until(lambda: bool(bench.last("t1").contents))
+        assert bench.last("t1").contents[0].database.c_library == "musl"
