@@ -16,6 +16,7 @@ from pyswarm.remote import node_client
 from pyswarm.rules.generations import has_data
 from pyswarm.rules.tasks import awaited_disk
 from pyswarm.status.codes import DiskProblem
+from pyswarm.status.risks import RiskCode
 
 if TYPE_CHECKING:
     from pyswarm.client import Client
@@ -81,7 +82,7 @@ async def _give_up_volumes(client: Client, wait: DiskWait) -> None:
     missing = set(wait.volumes) - {row["Name"] for row in rows}
     for volume in await client.volumes():
         if volume.spec.name in missing and volume.node_id == wait.node_id and has_data(volume):
-            await client.bind(volume, wait.node_id)
+            await client.accepting(RiskCode.VOLUME_STARTS_EMPTY).bind(volume, wait.node_id)
 
 
 async def _until_lifted(client: Client, service: Service, waits: Sequence[DiskWait]) -> None:
