@@ -52,6 +52,7 @@ LONG = (
     "unit/pyswarm/contexts/test_ssh.py",
     "unit/pyswarm/status/test_reasons.py",
     "unit/test_parts.py",
+    "unit/test_refusals.py",
     "unit/test_risks.py",
 )
 """These get the marker `long`. They need no root, but have too many variants for `make test`."""

@@ -17,8 +17,8 @@ from pyswarm import __version__, api
 from pyswarm.api import methods
 from pyswarm.client import Client, update_request
 from pyswarm.clock import SystemClock
-from pyswarm.consent import Asking, Consent
-from pyswarm.errors import Unconfirmed, UnknownRequest
+from pyswarm.consent import Consent
+from pyswarm.errors import Unconfirmed
 from pyswarm.host.nodeconfig import NodeConfig
 from pyswarm.objects import (
     Cluster,
@@ -31,13 +31,13 @@ from pyswarm.objects import (
     TaskStatus,
     Volume,
 )
-from pyswarm.specs import BackupSpec, DataBackupSpec, VolumeSpec, with_replicas
+from pyswarm.specs import BackupSpec, DataBackupSpec, VolumeSpec, with_container
 from pyswarm.status.risks import risk_id
 from pyswarm.transport.rpc import Peer
 from tests.unit.leader_parts import call
 from tests.unit.manager.orchestrator.staged_volumes import DATABASE, REPLICATED, staged
 from tests.unit.rest_client import Rest
-from tests.unit.stack_releases import NODES, agents, service, specs, write
+from tests.unit.stack_releases import NODES, agents, pinned, report_database, service, specs, write
 from tests.unit.staged_risks import risks_of
 from tests.unit.web_client import web_client_over
 
@@ -108,6 +108,8 @@ class Row(NamedTuple):
     """The fields of shop_db that a Docker client changes, if its API has a response with warnings for this."""
     prepare: object = None
     roles: tuple = ("admin", "operator")
+    accept: str = ""
+    """The risk's name, if it refuses."""
 
 
 OPENED = "makes a.test/admin public"
@@ -124,20 +126,27 @@ ROWS = {
         docker={"Mode": {"Replicated": {"Replicas": 2}}},
     ),
     "guard's service removed": Row(
-        OPENED, "service rm shop_db shop_admin", ("DELETE", "/api/services/shop_admin")
+        OPENED,
+        "service rm shop_db shop_admin",
+        ("DELETE", "/api/services/shop_admin"),
+        accept="domain-opened",
     ),
-    "guard's stack removed": Row(OPENED, "stack rm -d shop", ("DELETE", "/api/stacks/shop")),
+    "guard's stack removed": Row(
+        OPENED, "stack rm -d shop", ("DELETE", "/api/stacks/shop"), accept="domain-opened"
+    ),
     "data left": Row(
         "stays in volume shop_data",
         "stack deploy -d",
         ("POST", "/api/compose/deploy", {"stack": "shop", "files": {"compose.yml": json.dumps(shop("new"))}}),
         docker={"TaskTemplate": {"ContainerSpec": {"Image": service()["image"]}}},
         prepare=rename_volume,
+        accept="data-left-in-volume",
     ),
     "password replaced": Row(
         "may need the old value of PASSWORD",
         "stack env set shop PASSWORD=second",
         ("POST", "/api/stacks/shop/variables/PASSWORD", {"value": "second"}),
+        accept="old-password-needed",
     ),
     "job stopped": Row(
         "shop_dump is working on",
@@ -156,6 +165,7 @@ ROWS = {
         f"volume update --node {OTHER.id} shop_data",
         ("POST", "/api/volumes/shop_data/fail-over", TO_OTHER),
         prepare=lose_home,
+        accept="home-may-still-write",
     ),
     "last node drained": Row("no other node is available", *DRAIN, prepare=pause_other, roles=("admin",)),
     "service stranded": Row("shop_admin stops while", *DRAIN, prepare=pin_to_home, roles=("admin",)),
@@ -218,13 +228,13 @@ async def in_terminal(world, row, monkeypatch):
     return shown
 
 
-async def with_older_leader(world, row, monkeypatch):
-    async def unknown(*_):
-        raise UnknownRequest
-
-    monkeypatch.setattr(Client, "check_risks", unknown)
-    monkeypatch.setattr("manager.changes.risks.table.require_accepted", lambda *_: None)
-    return await in_terminal(world, row, monkeypatch)
+async def in_script(world, row, monkeypatch):
+    before = desired(world.manager)
+    if row.accept:
+        refusal = await run(world, row, code=1)
+        assert row.text in refusal and f"`--accept {row.accept}`" in refusal
+        assert desired(world.manager) == before
+    return await run(world, row, *(["--accept", row.accept] if row.accept else []))
 
 
 async def with_yes(world, row, monkeypatch):
@@ -251,13 +261,16 @@ async def with_docker(world, row, monkeypatch):
         networks = {"Networks": found["Spec"]["TaskTemplate"]["Networks"]}
         spec = found["Spec"] | row.docker
         spec["TaskTemplate"] = spec["TaskTemplate"] | networks
-        answer = await rest("POST", f"/services/shop_db/update?version={found['Version']['Index']}", spec)
-    return str(answer["Warnings"])
+        path = f"/services/shop_db/update?version={found['Version']['Index']}"
+        answer = await rest("POST", path, spec, status=409 if row.accept else 200)
+    if row.accept:
+        await run(world, row, "--accept", row.accept)
+    return str(answer["message" if row.accept else "Warnings"])
 
 
 def list_cases():
     for name, row in ROWS.items():
-        cases = [(with_yes, "admin"), (with_older_leader, "admin")]
+        cases = [(with_yes, "admin"), (in_script, "admin")]
         clients = [in_terminal, in_browser, with_docker] if row.docker else [in_terminal, in_browser]
         cases += [(client, role) for client in clients for role in row.roles]
         for client, role in cases:
@@ -276,8 +289,6 @@ async def test_the_user_learns_the_risk_and_can_make_the_change(cluster, monkeyp
 
 @pytest.mark.parametrize("client", [in_terminal, in_browser])
 async def test_a_restore_names_a_removed_member_of_the_backup(cluster, monkeypatch, client):
-    """It has no place in `ROWS`: an older leader records no groups."""
-
     def back_up_with_log(manager, project):
         backup = {"id": "a" * 64, "time": 1.0, "series": "s", "checksum": "", "provisional": False}
         manager.played.answers["volume.backups"] = [backup | {"group": ["shop_data", "shop_log"]}]
@@ -291,8 +302,6 @@ async def test_a_restore_names_a_removed_member_of_the_backup(cluster, monkeypat
 
 @pytest.mark.parametrize("client", [in_terminal, in_browser])
 async def test_removing_a_user_lists_what_to_rotate(cluster, monkeypatch, client):
-    """It has no place in `ROWS`: an older leader does not know this risk."""
-
     def add_user(manager, project):
         manager(
             "user", "create", "eve", "--role", "operator=shop", "--password-stdin", input="a long password"
@@ -305,7 +314,7 @@ async def test_removing_a_user_lists_what_to_rotate(cluster, monkeypatch, client
 
 
 async def test_a_reboot_waits_for_consent_to_its_pauses(cluster, monkeypatch):
-    """It has no place in `ROWS`: its command waits for a machine, and an older leader refuses it."""
+    """It has no place in `ROWS`: its command waits for a machine."""
 
     def upgrade(manager, project):
         manager.played.answers["node.reboot"] = {}
@@ -404,41 +413,87 @@ async def test_an_operator_is_not_told_the_risks_of_the_clusters_backup_settings
         assert not await world.client.check_risks([shorter])
 
 
-async def test_only_a_request_with_a_list_is_stopped(cluster):
+async def test_a_request_accepts_one_risk_by_its_id(cluster):
     async with cluster() as world:
         manager, before = world.manager, desired(world.manager)
         removal = api.RemoveRequest(kind="service", ref="shop_admin")
-        with pytest.raises(Unconfirmed, match=OPENED):
-            call(manager, manager.control.remove(replace(removal, accepted_risks=()), Peer("admin")))
+        (risk,) = await world.client.check_risks([removal])
+        for accepted in (None, (), (risk_id(replace(risk, arguments=())),)):
+            with pytest.raises(Unconfirmed, match=OPENED):
+                call(
+                    manager, manager.control.remove(replace(removal, accepted_risks=accepted), Peer("admin"))
+                )
         assert desired(manager) == before
-        (risk,) = call(manager, manager.control.remove(removal, Peer("admin"))).risks
-        assert OPENED in risk.text
+        removal = replace(removal, accepted_risks=(risk_id(replace(risk, text="reworded")),))
+        assert call(manager, manager.control.remove(removal, Peer("admin"))).risks == (risk,)
+
+
+async def test_a_risk_that_the_commands_next_write_removes_needs_no_acceptance(cluster):
+    async with cluster() as world:
+        await asyncio.to_thread(world.manager, "service", "rm", "shop_admin", "site_web")
+        assert not {"shop_admin", "site_web"} & world.manager.objects(list_lasting)
+
+
+def list_lasting(view):
+    return {service.spec.name for service in view.services() if not service.pending_delete}
 
 
 async def test_a_risk_that_arises_after_the_check_is_asked_about_before_the_change(cluster):
     async with cluster() as world:
         asked = []
-        asking = Asking(world.client.check_risks, lambda risks: asked.append((risks, desired(world.manager))))
-        client = world.client.with_consent(Consent(warn=pytest.fail, asking=asking))
+        consent = Consent(
+            pytest.fail, lambda risks: asked.append((risks, desired(world.manager))), checks_first=True
+        )
+        client = world.client.with_consent(consent)
         db = await client.get(Service, "shop_db")
         await client.expect([update_request(db, db.spec)])
         before = desired(world.manager)
-        await client.update(db, with_replicas(db.spec, 2))
+        await client.update(db, with_container(db.spec, mounts=()))
         (((risk,), when_asked),) = asked
         assert risk.argument("volume") == "shop_data"
         assert when_asked == before
         assert desired(world.manager) != before
-        assert risk_id(replace(risk, text="reworded")) == risk_id(risk)
 
 
 async def test_a_deploy_that_waits_for_pre_deploy_is_stopped_too(cluster):
     async with cluster() as world:
-        db = specs(world.manager)["shop_db"]
-        migrated = replace(with_replicas(db, 2), pre_deploy=("migrate",))
-        with pytest.raises(Unconfirmed, match="several tasks"):
-            await world.client.deploy(
-                api.DeployRequest(stack="shop", services=(migrated,), accepted_risks=())
-            )
+        migrated = replace(
+            with_container(specs(world.manager)["shop_db"], mounts=()), pre_deploy=("migrate",)
+        )
+        with pytest.raises(Unconfirmed, match="stays in volume shop_data"):
+            await world.client.deploy(api.DeployRequest(stack="shop", services=(migrated,)))
+
+
+def deploy_services(swarm, project, services, *flags, code=0):
+    write(project, services, name="shop", volumes={"data": {}, "other": {}})
+    return swarm("stack", "deploy", *flags, code=code).stderr
+
+
+def test_a_databases_files_get_no_second_server_but_a_sidecar(swarm, project):
+    db = service(volumes=["data:/db"])
+    deploy_services(swarm, project, {"db": db})
+    report_database(swarm, "shop_db")
+    assert "second-database-server: " in swarm("service", "scale", "-d", "shop_db=2", code=1).stderr
+    assert "second-database-server: " in deploy_services(swarm, project, {"db": db, "copy": db}, code=1)
+    sidecar = db | {"command": ["backup"]}
+    assert "several tasks can write" in deploy_services(swarm, project, {"db": db, "backup": sidecar}, "-d")
+
+
+@pytest.mark.parametrize(("path", "code"), [("/var/lib/postgresql/data", 1), ("/archive", 0)])
+def test_a_new_database_is_known_by_its_image(swarm, project, path, code):
+    db = service(image="postgres:16@" + pinned(1).partition("@")[2], volumes=[f"data:{path}"])
+    shown = deploy_services(swarm, project, {"db": db, "standby": db}, "-d", code=code)
+    assert ("second-database-server: " in shown) == bool(code)
+
+
+@pytest.mark.parametrize(("successor", "code"), [({}, 0), ({"new": service(volumes=["other:/db"])}, 1)])
+def test_pruning_a_service_with_data_is_refused_only_if_a_successor_starts_empty(
+    swarm, project, successor, code
+):
+    deploy_services(swarm, project, {"web": service(), "db": service(volumes=["data:/db"])})
+    shown = deploy_services(swarm, project, {"web": service(), **successor}, "--prune", code=code)
+    assert shown.count("volume shop_data") >= 1
+    assert ("data-left-in-volume: " in shown) == bool(code)
 
 
 async def test_an_operator_is_not_told_the_name_of_another_teams_job(cluster):
