@@ -5,13 +5,14 @@ is real. `test_risks.py` has the situations that the other rows find."""
 
 import json
 from contextlib import asynccontextmanager
+from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
 from aiohttp.test_utils import TestClient, TestServer
 
 from deployer.deployment import Options, deploy
-from deployer.loading import Loader
+from deployer.loading import load
 from engine_api import app as engine_api
 from engine_api.http.request import Backend
 from manager.changes.risks import table
@@ -88,6 +89,12 @@ def test_every_risk_has_a_verdict():
     assert set(RiskCode) <= set(VERDICTS)
 
 
+def test_the_manual_lists_the_risks_that_refuse():
+    page = (Path(__file__).parents[2] / "docs/reference/risks.md").read_text()
+    listed = page.partition("## What refuses")[2].partition("\n## ")[0]
+    assert [name for name in sorted(RISK_NAMES) if f"`{name}`" in listed] == NAMES
+
+
 COMMANDS = [
     ("stack", "deploy", "-d"),
     ("stack", "deploy", "--atomic", "-c", "compose.yml", "shop"),
@@ -125,7 +132,7 @@ def test_a_risk_without_a_verdict_refuses(shop, risks):
 
 def test_yes_accepts_everything_and_a_mistyped_name_nothing(shop, risks):
     risks += REFUSING
-    assert "no risk is called 'data'" in shop("stack", "deploy", "--accept", "data", code=125).stderr
+    assert "no risk is called 'data'" in shop("stack", "deploy", "--accept", "data", code=2).stderr
     shop("stack", "deploy", "--yes")
     assert_accepted(shop)
 
@@ -172,7 +179,7 @@ async def test_a_program_accepts_the_names_of_the_error(shop, risks):
 
 async def test_the_deploy_library_needs_an_acceptance_or_a_confirmation(shop, risks, project):
     risks += REFUSING
-    stack, confirmed = Loader([project / "compose.yml"]).load(), []
+    stack, confirmed = load(str(project / "compose.yml")), []
     async with connected(shop) as client:
         with pytest.raises(Unconfirmed) as refusal:
             await deploy(client, stack)

@@ -37,6 +37,7 @@ from pyswarm.transport.rpc import Peer
 from tests.unit.leader_parts import call
 from tests.unit.manager.orchestrator.staged_volumes import DATABASE, REPLICATED, staged
 from tests.unit.rest_client import Rest
+from tests.unit.service_data import POSTGRES_16, report_content
 from tests.unit.stack_releases import NODES, agents, pinned, report_database, service, specs, write
 from tests.unit.staged_risks import risks_of
 from tests.unit.web_client import web_client_over
@@ -72,7 +73,7 @@ def run_job(manager, project):
 def change_password(manager, project):
     made_at = SystemClock().now()
     manager.note(volume(manager), backups=replace(volume(manager).backups, at=made_at))
-    manager("stack", "env", "set", "shop", "PASSWORD=second")
+    manager("stack", "env", "set", "shop", "PASSWORD=second", "--accept", "old-password-needed")
     manager("stack", "deploy")
     manager.played.answers["volume.backups"] = []
 
@@ -377,9 +378,9 @@ async def test_a_rollback_keeps_the_longer_retention_and_names_a_lost_hook(clust
     def deploy_twice(manager, project):
         backup = {"to": "/backups", "secret": "restic"}
         write_data_settings(project, {"backup": backup | {"keep": {"last": 2, "daily": 7}}})
-        manager("stack", "deploy")
+        manager("stack", "deploy", "--accept", "retention-shortened")
         write_data_settings(project, {"backup": backup | {"keep": {"last": 10}}, "before": ["dump"]})
-        manager("stack", "deploy")
+        manager("stack", "deploy", "--accept", "retention-shortened")
 
     async with cluster(prepare=deploy_twice) as world:
         undone = await asyncio.to_thread(world.manager, "stack", "rollback", "-d", "shop")
@@ -543,3 +544,16 @@ def test_an_empty_start_is_a_risk_if_it_gives_up_data(lines, node, advice):
     risks = risks_of(objects, lambda tx: bind_volume(tx, tx.view.by_name(Volume, "data"), node))
     texts = [risk.text for risk in risks if risk.code == "volume-starts-empty"]
     assert [advice in text for text in texts] == ([True] if advice else [])
+
+
+@pytest.mark.parametrize(
+    ("name", "database", "code"),
+    [("SMTP_PASSWORD", None, 0), ("ENCRYPTION_KEY", None, 1), ("DB_PASSWORD", POSTGRES_16, 1)],
+)
+def test_a_password_that_no_data_needs_can_be_rotated(swarm, project, name, database, code):
+    swarm("stack", "env", "set", "shop", f"{name}=first")
+    deploy_services(
+        swarm, project, {"app": service(volumes=["data:/data"], environment=[f"{name}=${{{name}}}"])}
+    )
+    report_content(swarm, "shop_app", "/data", database)
+    swarm("stack", "env", "set", "shop", f"{name}=second", code=code)

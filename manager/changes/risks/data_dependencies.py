@@ -14,17 +14,20 @@ from manager.changes.factory import ObjectFactory
 from manager.changes.sealed import unpack
 from manager.state import View
 from pyswarm.api import ChangeVariablesRequest, GitInputs, StackSources
-from pyswarm.data.mounts import database_sources
+from pyswarm.data.contents import contents_of_task, server_contents
+from pyswarm.data.mounts import database_sources, is_written
 from pyswarm.docker.labels import KEPT_OF
 from pyswarm.generated_values import hide_values
 from pyswarm.objects import Config, Reason, Secret, StackRevision, Volume
 from pyswarm.risks.volume_writers import mounts_volume
 from pyswarm.rules.revisions import current, files_revision
+from pyswarm.rules.tasks import running
 from pyswarm.specs import ServiceSpec
 from pyswarm.stack_names import member_key, stack_of
 from pyswarm.status.risks import RiskCode, new_risk
 from pyswarm.volume_owners import display_name
 
+_ENCRYPTION_KEY = re.compile(r"CRYPT|SALT|MASTER|APP_KEY", re.IGNORECASE)
 _PASSWORD = re.compile(r"PASS|PWD|SECRET|SALT|(^|_)(KEY|PW)($|_)", re.IGNORECASE)
 
 
@@ -36,6 +39,8 @@ class Password:
     """The stack's volumes whose services get the value."""
     directories: Sequence[str]
     """The node paths in which those services have a database."""
+    may_have_database: bool
+    """False if the nodes have seen all the volumes of those services, and have found no database server's files."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -79,13 +84,30 @@ def find_dependencies(
         if value and (is_generated or name in secrets or _PASSWORD.search(name)):
             users = [spec for spec, text in inputs if value in text]
             written = [volume for volume in volumes if any(mounts_volume(spec, volume) for spec in users)]
-            running = filter(None, (view.service_named(spec.name) for spec in users))
+            deployed = filter(None, (view.service_named(spec.name) for spec in users))
             paths = {
-                path for service in running for path in database_sources(service) if path.startswith("/")
+                path for service in deployed for path in database_sources(service) if path.startswith("/")
             }
-            passwords[name] = Password(value, is_generated, written, sorted(paths))
+            passwords[name] = Password(
+                value,
+                is_generated,
+                written,
+                sorted(paths),
+                any(_may_have_database(view, spec) for spec in users),
+            )
     migrations = {member_key(stack, spec.name): spec for spec in services if spec.pre_deploy}
     return Dependencies(stack, files.number, passwords, migrations)
+
+
+def _may_have_database(view: View, spec: ServiceSpec) -> bool:
+    service = view.service_named(spec.name)
+    tasks = filter(running, view.tasks_of_service(service.id) if service else ())
+    seen = [content for task in tasks for content in contents_of_task(task)]
+    volumes = {
+        mount.source for mount in spec.task.container.mounts if mount.type == "volume" and is_written(mount)
+    }
+    has_unseen_volume = not volumes <= {content.source for content in seen}
+    return has_unseen_volume or bool(server_contents(seen)) or bool(service and database_sources(service))
 
 
 def find_writer(view: View, factory: ObjectFactory, source: Volume, at: float | None) -> Dependencies | None:
@@ -119,6 +141,8 @@ def replacement_warnings(
     for name in sorted({*change.values, *change.unset}):
         old, new, volumes, directories = stored.variables.get(name), change.values.get(name), (), ()
         if now and (password := now.passwords.get(name)):
+            if not (password.may_have_database or password.is_generated or _ENCRYPTION_KEY.search(name)):
+                continue  # such as the mail password of an app with uploads
             old, volumes, directories = password.value, password.volumes, password.directories
         elif now is None and old and (name in stored.generated or _PASSWORD.search(name)):
             # `stack rm` keeps the volumes and deletes the history, so the stored value is the last copy.
