@@ -470,7 +470,7 @@ class Client:
 
     async def refill(self, request: api.RefillRequest) -> tuple[Volume, ...]:
         """Take one step of a refill, and return its volumes. `pyswarm.operations.refilling` takes all of them."""
-        return (await self._stub.unary(methods.REFILL, request)).volumes
+        return (await self._send_write(methods.REFILL, request)).volumes
 
     async def bind(self, volume: Volume, node: str, *, loaded: bool = False) -> Volume:
         """Make `node` (a name or id) the volume's home node, the node on which the cluster expects its data. No data is

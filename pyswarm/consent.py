@@ -6,13 +6,22 @@ from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass, field, replace
 from typing import TypeVar
 
-from pyswarm.api import DeployResponse, Empty, ObjectBox, RisksResponse, SetUpBackupsResponse, Write
+from pyswarm.api import (
+    DeployResponse,
+    Empty,
+    ObjectBox,
+    RefillResponse,
+    RisksResponse,
+    SetUpBackupsResponse,
+    Write,
+)
 from pyswarm.errors import Unconfirmed
 from pyswarm.objects import Reason, User
 
 WriteT = TypeVar("WriteT", bound=Write)
 AnswerT = TypeVar(
-    "AnswerT", bound=ObjectBox | RisksResponse | DeployResponse | SetUpBackupsResponse | User | Empty
+    "AnswerT",
+    bound=ObjectBox | RisksResponse | RefillResponse | DeployResponse | SetUpBackupsResponse | User | Empty,
 )
 OnRisks = Callable[[Sequence[Reason]], object]
 FindRisks = Callable[[Sequence[Write]], Awaitable[Sequence[Reason]]]
@@ -86,11 +95,12 @@ class Consent:
 
     def _review(self, risks: Sequence[Reason]) -> None:
         """Have the user accept the risks. Raises if that does not happen."""
-        from pyswarm.status.risks import require_accepted, select_questions
+        from pyswarm.status.risks import is_refusing, require_accepted, select_questions
 
+        askable = risks if self.checks_first else filter(is_refusing, risks)
         if self.ask is None:
             require_accepted(risks, self.acceptances)
-        elif questions := select_questions(risks, self.acceptances):
+        elif questions := select_questions(askable, self.acceptances):
             self.ask(questions)
             self.record_answer(questions)
         self._warn(risks)

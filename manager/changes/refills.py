@@ -27,8 +27,12 @@ from pyswarm.volume_owners import display_name
 _ID = re.compile(r"[0-9a-z]{8,32}")
 
 
-def stage_refill(tx: Transaction, service: Service, request: RefillRequest) -> Sequence[Volume]:
-    """Apply a request about the service's refill, and return that refill's volumes. Raises Invalid or Conflict."""
+def stage_refill(
+    tx: Transaction, service: Service, request: RefillRequest, *, is_trial: bool = False
+) -> Sequence[Volume]:
+    """Apply a request about the service's refill, and return that refill's volumes. Raises Invalid or Conflict.
+
+    A trial, which the caller undoes, may commit without waiting for the services to stop."""
     volumes = volumes_of_refill(tx.view, request.id)
     refill = volumes[0].refill if volumes else None
     if refill is not None and refill.service_id != service.id:
@@ -45,7 +49,9 @@ def stage_refill(tx: Transaction, service: Service, request: RefillRequest) -> S
             f"them for {LEASE:g} s, or because its volume has changed nodes"
         )
     elif request.action == "commit":
-        volumes = _commit(tx, service, refill, volumes, request)
+        volumes = _commit(
+            tx, service, replace(refill, state="open") if is_trial else refill, volumes, request
+        )
     else:
         volumes = with_refill(volumes, replace(refill, expires_at=tx.now + LEASE))
     for volume in volumes:

@@ -276,18 +276,22 @@ class ObjectService:
         return desired.update_service(tx, service, spec, force=request.force, commanded=request.commanded)
 
     async def refill(self, request: RefillRequest, peer: Peer) -> RefillResponse:
-        def stage(tx: Transaction) -> RefillResponse:
-            access = self.permissions.access(tx.view, peer)
-            service = query.find(tx.view, "service", request.service, access.sees)
-            assert isinstance(service, Service), "a lookup of kind service returns a Service"
-            access.authorize_change(tx.view, service)
-            if not access.everything and not access.may_replace_image(tx.view, service):
-                raise PermissionDenied(
-                    f"{access.name} may not change what service {service.spec.name} runs: this requires the admin role"
-                )
-            return RefillResponse(volumes=tuple(stage_refill(tx, service, request)))
+        mutation = self._recorded(peer, request, lambda tx: self.stage_refill(tx, request, peer))
+        response = await self.controller.submit(mutation)
+        return replace(response, risks=mutation.risks)
 
-        return await self.controller.submit(_Recorded(self.permissions.authorized(peer, stage), self.factory))
+    def stage_refill(
+        self, tx: Transaction, request: RefillRequest, peer: Peer, *, is_trial: bool = False
+    ) -> RefillResponse:
+        access = self.permissions.access(tx.view, peer)
+        service = query.find(tx.view, "service", request.service, access.sees)
+        assert isinstance(service, Service), "a lookup of kind service returns a Service"
+        access.authorize_change(tx.view, service)
+        if not access.everything and not access.may_replace_image(tx.view, service):
+            raise PermissionDenied(
+                f"{access.name} may not change what service {service.spec.name} runs: this requires the admin role"
+            )
+        return RefillResponse(volumes=tuple(stage_refill(tx, service, request, is_trial=is_trial)))
 
     async def remove(self, request: RemoveRequest, peer: Peer) -> RisksResponse:
         stage, accepted, disks = partial(self.stage_remove, request=request), request.accepted_risks, None

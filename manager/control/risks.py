@@ -145,4 +145,6 @@ class RiskService:
             users.stage_save(tx, write.save_user)
         elif write.remove_user:
             users.stage_removal(tx, write.remove_user)
+        elif write.refill:
+            self.objects.stage_refill(tx, write.refill, peer, is_trial=True)
         access.authorize(tx.view, tx.changes[mark:])

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Literal
 
 from pyswarm.message import Message, dataclass
-from pyswarm.objects import Volume
+from pyswarm.objects import Reason, Volume
 from pyswarm.specs import ServiceSpec
 
 LEASE = 30.0
@@ -28,9 +28,11 @@ class RefillRequest(Message):
     """For `commit`: the spec that opens the replaced data, if this is a database's upgrade."""
     is_revert: bool = False
     """For `commit`: whether the new data is that from before the last upgrade."""
+    accepted_risks: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RefillResponse(Message):
     volumes: tuple[Volume, ...] = ()
     """The refill's volumes, each with its `move`."""
+    risks: tuple[Reason, ...] = ()

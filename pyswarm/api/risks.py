@@ -11,6 +11,7 @@ from pyswarm.api.control import (
     UpdateRequest,
 )
 from pyswarm.api.reboots import RebootNodesRequest
+from pyswarm.api.refills import RefillRequest
 from pyswarm.api.releases import RollbackStackRequest
 from pyswarm.api.users import RemoveUserRequest, SaveUserRequest
 from pyswarm.api.variables import ChangeVariablesRequest
@@ -32,6 +33,7 @@ Write = (
     | SetUpBackupsRequest
     | SaveUserRequest
     | RemoveUserRequest
+    | RefillRequest
 )
 """The requests that have `accepted_risks`."""
 
@@ -47,6 +49,7 @@ _FIELDS = {
     SetUpBackupsRequest: "set_up_backups",
     SaveUserRequest: "save_user",
     RemoveUserRequest: "remove_user",
+    RefillRequest: "refill",
 }
 
 
@@ -65,6 +68,7 @@ class WriteBox(Message):
     set_up_backups: SetUpBackupsRequest | None = None
     save_user: SaveUserRequest | None = None
     remove_user: RemoveUserRequest | None = None
+    refill: RefillRequest | None = None
 
     @classmethod
     def of(cls, write: Write) -> WriteBox:

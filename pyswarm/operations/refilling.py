@@ -51,12 +51,16 @@ class Refill:
         self._request = RefillRequest(id=RandomIds().new_id(), service=replacement.service.id)
         self.is_committed = False
 
+    async def check_risks(self) -> None:
+        """Have the client's user accept the risks of the whole refill. Call this before `run` stops anything."""
+        await self._client.expect([self._begin_request(), self._commit_request(self._replacement.service)])
+
     async def run(self, fill: Callable[[Mapping[str, str]], Awaitable[None]]) -> list[ReplacedData]:
         """Stop the services, call `fill`, and swap the new data into place. Returns where the old data is kept.
 
         `fill` gets the name of each volume's scratch volume, which it creates with `SeedVolume`."""
         try:
-            volumes = await self._begin()
+            volumes = await self._send(self._begin_request())
             async with run_concurrently(self._fill_when_open(volumes, fill), self._keep_lease()) as works:
                 await until_first(*works)
                 filling, leasing = works
@@ -82,10 +86,20 @@ class Refill:
     async def _send(self, request: RefillRequest) -> tuple[Volume, ...]:
         return await outlast_outages(self._client, partial(self._client.refill, request), ignore)
 
-    async def _begin(self) -> tuple[Volume, ...]:
+    def _begin_request(self) -> RefillRequest:
         volumes = tuple(volume.spec.name for volume in self._replacement.volumes)
         paused = tuple(service.spec.name for service in self._replacement.paused)
-        return await self._send(replace(self._request, action="begin", volumes=volumes, paused=paused))
+        return replace(self._request, action="begin", volumes=volumes, paused=paused)
+
+    def _commit_request(self, service: Service) -> RefillRequest:
+        replacement = self._replacement
+        return replace(
+            self._request,
+            action="commit",
+            spec=replacement.change_spec(service.spec),
+            upgraded_from=replacement.upgraded_from,
+            is_revert=replacement.is_revert,
+        )
 
     async def _keep_lease(self) -> None:
         while True:
@@ -103,15 +117,7 @@ class Refill:
         await fill({volume.spec.name: volume.move.source for volume in volumes if volume.move})
 
     async def _commit(self, volumes: Sequence[Volume]) -> None:
-        replacement = self._replacement
-        spec = replacement.change_spec((await self._client.get(Service, replacement.service.id)).spec)
-        request = replace(
-            self._request,
-            action="commit",
-            spec=spec,
-            upgraded_from=replacement.upgraded_from,
-            is_revert=replacement.is_revert,
-        )
+        request = self._commit_request(await self._client.get(Service, self._replacement.service.id))
         try:
             await self._send(request)
         except Conflict:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 
+from pyswarm.api import UpdateRequest
 from pyswarm.client import Client, update_request
 from pyswarm.errors import Invalid, PyswarmError
 from pyswarm.objects import Service, TaskState
@@ -19,6 +20,11 @@ class RestartResult:
     skipped: Sequence[Service]
     failures: Mapping[str, PyswarmError]
     """By the service's name."""
+
+
+def restart_request(service: Service) -> UpdateRequest:
+    """Return the write of `restart_service`, for `Client.expect`."""
+    return replace(update_request(service, service.spec), force=True)
 
 
 async def restart_service(client: Client, service: Service) -> Service:
@@ -42,11 +48,7 @@ async def restart_services(
     skipped = {service.id: service for service in services if await runs_once(client, service)}
     for service in skipped.values():
         on_event(RestartSkipped(service))
-    await client.expect(
-        replace(update_request(service, service.spec), force=True)
-        for service in services
-        if service.id not in skipped
-    )
+    await client.expect(restart_request(service) for service in services if service.id not in skipped)
     restarted: list[Service] = []
     failures: dict[str, PyswarmError] = {}
     for service in services:

@@ -1557,7 +1557,7 @@ class RebootNodesRequest(_message.Message):
     def __init__(self, node_ids: _Optional[_Iterable[str]] = ..., cancel: _Optional[bool] = ..., accepted_risks: _Optional[_Union[_objects_pb2.StringList, _Mapping]] = ...) -> None: ...
 
 class RefillRequest(_message.Message):
-    __slots__ = ("action", "id", "service", "volumes", "paused", "spec", "upgraded_from", "is_revert")
+    __slots__ = ("action", "id", "service", "volumes", "paused", "spec", "upgraded_from", "is_revert", "accepted_risks")
     ACTION_FIELD_NUMBER: _ClassVar[int]
     ID_FIELD_NUMBER: _ClassVar[int]
     SERVICE_FIELD_NUMBER: _ClassVar[int]
@@ -1566,6 +1566,7 @@ class RefillRequest(_message.Message):
     SPEC_FIELD_NUMBER: _ClassVar[int]
     UPGRADED_FROM_FIELD_NUMBER: _ClassVar[int]
     IS_REVERT_FIELD_NUMBER: _ClassVar[int]
+    ACCEPTED_RISKS_FIELD_NUMBER: _ClassVar[int]
     action: str
     id: str
     service: str
@@ -1574,13 +1575,16 @@ class RefillRequest(_message.Message):
     spec: _objects_pb2.ServiceSpec
     upgraded_from: _objects_pb2.ServiceSpec
     is_revert: bool
-    def __init__(self, action: _Optional[str] = ..., id: _Optional[str] = ..., service: _Optional[str] = ..., volumes: _Optional[_Iterable[str]] = ..., paused: _Optional[_Iterable[str]] = ..., spec: _Optional[_Union[_objects_pb2.ServiceSpec, _Mapping]] = ..., upgraded_from: _Optional[_Union[_objects_pb2.ServiceSpec, _Mapping]] = ..., is_revert: _Optional[bool] = ...) -> None: ...
+    accepted_risks: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, action: _Optional[str] = ..., id: _Optional[str] = ..., service: _Optional[str] = ..., volumes: _Optional[_Iterable[str]] = ..., paused: _Optional[_Iterable[str]] = ..., spec: _Optional[_Union[_objects_pb2.ServiceSpec, _Mapping]] = ..., upgraded_from: _Optional[_Union[_objects_pb2.ServiceSpec, _Mapping]] = ..., is_revert: _Optional[bool] = ..., accepted_risks: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class RefillResponse(_message.Message):
-    __slots__ = ("volumes",)
+    __slots__ = ("volumes", "risks")
     VOLUMES_FIELD_NUMBER: _ClassVar[int]
+    RISKS_FIELD_NUMBER: _ClassVar[int]
     volumes: _containers.RepeatedCompositeFieldContainer[_objects_pb2.Volume]
-    def __init__(self, volumes: _Optional[_Iterable[_Union[_objects_pb2.Volume, _Mapping]]] = ...) -> None: ...
+    risks: _containers.RepeatedCompositeFieldContainer[_objects_pb2.Reason]
+    def __init__(self, volumes: _Optional[_Iterable[_Union[_objects_pb2.Volume, _Mapping]]] = ..., risks: _Optional[_Iterable[_Union[_objects_pb2.Reason, _Mapping]]] = ...) -> None: ...
 
 class SessionRequest(_message.Message):
     __slots__ = ("description", "session_id", "data_path_addr", "addr", "join_addr", "api_addr", "going_down", "running_tasks", "boot_id", "clone", "moved_to", "local_addrs")
@@ -2005,7 +2009,7 @@ class AllowInPreviewsRequest(_message.Message):
     def __init__(self, stack: _Optional[str] = ..., kind: _Optional[str] = ..., name: _Optional[str] = ..., revoke: _Optional[bool] = ...) -> None: ...
 
 class WriteBox(_message.Message):
-    __slots__ = ("create", "update", "remove", "deploy", "remove_stack", "rollback_stack", "change_variables", "reboot_nodes", "set_up_backups", "save_user", "remove_user")
+    __slots__ = ("create", "update", "remove", "deploy", "remove_stack", "rollback_stack", "change_variables", "reboot_nodes", "set_up_backups", "save_user", "remove_user", "refill")
     CREATE_FIELD_NUMBER: _ClassVar[int]
     UPDATE_FIELD_NUMBER: _ClassVar[int]
     REMOVE_FIELD_NUMBER: _ClassVar[int]
@@ -2017,6 +2021,7 @@ class WriteBox(_message.Message):
     SET_UP_BACKUPS_FIELD_NUMBER: _ClassVar[int]
     SAVE_USER_FIELD_NUMBER: _ClassVar[int]
     REMOVE_USER_FIELD_NUMBER: _ClassVar[int]
+    REFILL_FIELD_NUMBER: _ClassVar[int]
     create: CreateRequest
     update: UpdateRequest
     remove: RemoveRequest
@@ -2028,7 +2033,8 @@ class WriteBox(_message.Message):
     set_up_backups: SetUpBackupsRequest
     save_user: SaveUserRequest
     remove_user: RemoveUserRequest
-    def __init__(self, create: _Optional[_Union[CreateRequest, _Mapping]] = ..., update: _Optional[_Union[UpdateRequest, _Mapping]] = ..., remove: _Optional[_Union[RemoveRequest, _Mapping]] = ..., deploy: _Optional[_Union[DeployRequest, _Mapping]] = ..., remove_stack: _Optional[_Union[RemoveStackRequest, _Mapping]] = ..., rollback_stack: _Optional[_Union[RollbackStackRequest, _Mapping]] = ..., change_variables: _Optional[_Union[ChangeVariablesRequest, _Mapping]] = ..., reboot_nodes: _Optional[_Union[RebootNodesRequest, _Mapping]] = ..., set_up_backups: _Optional[_Union[SetUpBackupsRequest, _Mapping]] = ..., save_user: _Optional[_Union[SaveUserRequest, _Mapping]] = ..., remove_user: _Optional[_Union[RemoveUserRequest, _Mapping]] = ...) -> None: ...
+    refill: RefillRequest
+    def __init__(self, create: _Optional[_Union[CreateRequest, _Mapping]] = ..., update: _Optional[_Union[UpdateRequest, _Mapping]] = ..., remove: _Optional[_Union[RemoveRequest, _Mapping]] = ..., deploy: _Optional[_Union[DeployRequest, _Mapping]] = ..., remove_stack: _Optional[_Union[RemoveStackRequest, _Mapping]] = ..., rollback_stack: _Optional[_Union[RollbackStackRequest, _Mapping]] = ..., change_variables: _Optional[_Union[ChangeVariablesRequest, _Mapping]] = ..., reboot_nodes: _Optional[_Union[RebootNodesRequest, _Mapping]] = ..., set_up_backups: _Optional[_Union[SetUpBackupsRequest, _Mapping]] = ..., save_user: _Optional[_Union[SaveUserRequest, _Mapping]] = ..., remove_user: _Optional[_Union[RemoveUserRequest, _Mapping]] = ..., refill: _Optional[_Union[RefillRequest, _Mapping]] = ...) -> None: ...
 
 class CheckRisksRequest(_message.Message):
     __slots__ = ("writes",)

@@ -24,8 +24,6 @@ from pyswarm.volume_owners import display_name
 def find_unreadable_arrivals(staged: Staged) -> Iterator[Reason]:
     for data in find_arriving_data(staged):
         for volume in data.volumes:
-            if volume.refill:  # its new data comes with a spec that opens it
-                continue
             origin = _find_origin(staged.view, data, volume)
             if origin is not None and staged.tx.sees(origin[0]):
                 yield from _check_writers(staged, volume, *origin)

@@ -12,6 +12,7 @@ from manager.changes.risks.drains import list_drained
 from manager.changes.risks.reboots import list_queued
 from manager.changes.risks.staged import Staged
 from manager.mount_contents import find_contents
+from manager.orchestrator.volumes.users import users
 from manager.state import View
 from pyswarm.data.contents import place_of
 from pyswarm.data.mounts import is_worth_keeping, written_sources
@@ -69,10 +70,26 @@ def _list_ended_tasks(staged: Staged) -> Iterator[tuple[Service, Iterable[Task]]
         else:
             matcher = Matcher(view, after)
             yield before, (task for task in tasks if not matcher.clean(task))
-    for node in (*list_drained(staged), *(node for node, _ in list_queued(staged))):
-        for task in view.tasks_of_node(node.id):
-            if service := view.get(Service, task.service_id):
-                yield service, [task]
+    emptied = (*list_drained(staged), *(node for node, _ in list_queued(staged)))
+    evicted = (task for node in emptied for task in view.tasks_of_node(node.id))
+    for task in (*evicted, *_list_stopped_for_volumes(staged)):
+        if service := view.get(Service, task.service_id):
+            yield service, [task]
+
+
+def _list_stopped_for_volumes(staged: Staged) -> Iterator[Task]:
+    """Yield the tasks that stop for a move, restore, copy or refill, as they were before the change."""
+    view = staged.view
+    for before, after in staged.updated(Volume):
+        # On a lost node, their data is out of reach already.
+        if before.move or not after.move or not view.is_ready(before.node_id):
+            continue
+        paused = after.refill.paused if after.refill else ()
+        tasks = (
+            *users(view, before.spec.name, before.node_id),
+            *(task for id in paused for task in view.tasks_of_service(id)),
+        )
+        yield from (task for task in map(staged.tx.original, tasks) if isinstance(task, Task))
 
 
 def find_foreign_volumes(staged: Staged) -> Iterator[Reason]:
@@ -135,6 +152,8 @@ def find_unreadable_databases(staged: Staged) -> Iterator[Reason]:
         if (before and before.spec.task == after.spec.task) or server_of(after.spec.task) is None:
             continue
         if staged.awaits_build(after.spec):
+            continue
+        if staged.is_refilled(after):
             continue
         problem = find_unreadable(after.spec, list_next_contents(view, before, after))
         if problem is None or (

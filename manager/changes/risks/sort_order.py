@@ -21,7 +21,7 @@ def find_changed_c_libraries(staged: Staged) -> Iterator[Reason]:
     for before, after in staged.changed(Service):
         if after is None or after.pending_delete or workload_of(after.spec) is ONE_OFF:
             continue
-        if before and before.spec.task == after.spec.task:
+        if (before and before.spec.task == after.spec.task) or staged.is_refilled(after):
             continue
         if staged.awaits_build(after.spec) or not find_c_library(after.spec.task):
             continue

@@ -9,7 +9,7 @@ from typing import TypeVar, cast
 from manager.changes.factory import ObjectFactory
 from manager.planner import Transaction
 from manager.state import View
-from pyswarm.objects import Object
+from pyswarm.objects import Object, Service, Volume
 from pyswarm.specs import ServiceSpec
 
 ObjectT = TypeVar("ObjectT", bound=Object)
@@ -42,6 +42,14 @@ class Staged:
     def awaits_build(self, spec: ServiceSpec) -> bool:
         """Return whether an earlier build stands in for the spec's image, which is then judged once it is built."""
         return spec.task.container.image.partition("@")[0] in self.unbuilt
+
+    def is_refilled(self, service: Service) -> bool:
+        """Return whether the service gets new data with this change, which was made for its new spec."""
+        return any(
+            after.refill.service_id == service.id and after.refill.state == "committed"
+            for before, after in self.changed(Volume)
+            if before and after and after.refill and after.refill != before.refill
+        )
 
     @property
     def view(self) -> View:

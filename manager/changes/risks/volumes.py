@@ -40,6 +40,8 @@ class ArrivingData(NamedTuple):
 
 def find_arriving_data(staged: Staged) -> Iterator[ArrivingData]:
     for volume, move in _list_started_moves(staged):
+        if move.refill:
+            continue  # its data is made for the service as it will run
         if move.source:
             yield ArrivingData([volume], move.source, None)
         elif move.snapshot and move.group == volume.id:

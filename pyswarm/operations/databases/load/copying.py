@@ -7,8 +7,8 @@ from __future__ import annotations
 from contextlib import suppress
 from dataclasses import replace
 from datetime import UTC, datetime
-from typing import TYPE_CHECKING
 
+from pyswarm.client import Client, update_request
 from pyswarm.clock import RandomIds, SystemClock
 from pyswarm.concurrency import unbroken
 from pyswarm.docker.labels import BACKUP_LABEL
@@ -16,15 +16,12 @@ from pyswarm.errors import Conflict, NotFound
 from pyswarm.objects import Service, TaskState, Volume
 from pyswarm.operations.databases.jobs import describe_job, on_node, remove_job, wait_until_stopped
 from pyswarm.operations.databases.load.planning import Target
-from pyswarm.operations.restarting import restart_services
+from pyswarm.operations.restarting import restart_request, restart_services
 from pyswarm.remote.volume_deletion import remove_volume
 from pyswarm.remote.wait import last_lines
 from pyswarm.rules.tasks import age_order, is_job
 from pyswarm.specs import Mount, RestartPolicy, VolumeSpec
 from pyswarm.stack_names import stack_labels, stack_of
-
-if TYPE_CHECKING:
-    from pyswarm.client import Client
 
 KEPT_DIRECTORY = "data"
 """Where a kept volume has the files. It gets this name only once they are complete."""
@@ -58,6 +55,13 @@ async def create_volume(client: Client, target: Target, name: str) -> Volume:
 async def discard_volume(client: Client, name: str) -> None:
     with suppress(NotFound):
         await remove_volume(client, await client.get(Volume, name))
+
+
+async def check_risks(client: Client, target: Target) -> None:
+    """Have the client's user accept the risks of `copy_in`, which must not be refused once it has begun."""
+    service = target.database.service
+    stop = update_request(service, replace(service.spec, stopped=True))
+    await client.expect([stop, *(restart_request(user) for user in target.users if not is_job(user))])
 
 
 async def copy_in(client: Client, target: Target, source: str, path: str) -> str:

@@ -81,6 +81,7 @@ async def _load_by_swap(
         service=service, volumes=[volume], paused=target.users, change_spec=lambda spec: spec
     )
     refill = Refill(client, replacement)
+    await refill.check_risks()
     on_event(Step.STOPPING)
     try:
         replaced = await refill.run(fill)
@@ -109,6 +110,7 @@ async def _load_by_copy(
 ) -> Kept:
     target = plan.target
     name = f"{target.database.name}.new-{RandomIds().new_id()[:8]}"
+    await copying.check_risks(client, target)
     await copying.create_volume(client, target, name)
     try:
         try:
@@ -140,6 +142,7 @@ async def check_kept(client: Client, target: Target, name: str) -> Volume:
 
 async def return_to(client: Client, target: Target, volume: Volume, on_event: OnEvent = ignore) -> Kept:
     """Put back the files that a load has copied to a volume. The present ones are kept in turn."""
+    await copying.check_risks(client, target)
     on_event(Step.SWITCHING)
     kept = _kept_copy(target, await copying.copy_in(client, target, volume.spec.name, copying.KEPT_DIRECTORY))
     await _await_service(client, target, kept, on_event)

@@ -176,6 +176,7 @@ async def _replace_data(
         await fill(scratch)
         on_event(StepBegun(Step.SWITCHING))
 
+    await refill.check_risks()
     on_event(StepBegun(Step.STOPPING))
     try:
         return await refill.run(fill_and_report)
