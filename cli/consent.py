@@ -44,6 +44,7 @@ def _store_accepted(context: click.Context, _: click.Parameter, values: Sequence
 
 accept_option = click.option(
     "--accept",
+    _ACCEPTED,
     metavar="RISK",
     multiple=True,
     callback=_store_accepted,

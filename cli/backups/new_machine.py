@@ -33,6 +33,18 @@ from pyswarm.host.nodeconfig import NodeConfig
 from pyswarm.objects import Cluster, Node, Service, Volume
 from pyswarm.operations.backups.events import Notice
 from pyswarm.stack_names import stack_of
+from pyswarm.status.risks import RiskCode
+
+_INHERENT_RISKS = (
+    # The survey has settled which nodes are lost, and `recovery.plan` which source each volume gets.
+    RiskCode.HOME_MAY_STILL_WRITE,
+    RiskCode.REPLICA_PASSED_OVER,
+    RiskCode.LIVE_DATA_PASSED_OVER,
+    RiskCode.GROUP_SPLIT,
+    RiskCode.OTHER_DATA_RESTORED,
+    # A service that cannot open its backup is reported, and needs no second download once its image is corrected.
+    RiskCode.DATABASE_VERSION_MISMATCH,
+)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -193,7 +205,7 @@ class _DataRestore:
 
     async def run(self, survey: Survey) -> Report:
         async with Client.local(self.config.socket) as client:
-            return await self._restore(client.recording(started_work()), survey)
+            return await self._restore(client.recording(started_work()).accepting(*_INHERENT_RISKS), survey)
 
     async def _restore(self, client: Client, survey: Survey) -> Report:
         source, stacks = self.request.source, self.request.stacks

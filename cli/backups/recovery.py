@@ -22,7 +22,7 @@ from pyswarm.backups.restic import Repository
 from pyswarm.backups.volume_rules import backup_settings, choose_backup, choose_group
 from pyswarm.client import Client
 from pyswarm.concurrency import run_concurrently
-from pyswarm.errors import Conflict, PyswarmError, Unavailable
+from pyswarm.errors import Conflict, PyswarmError, Unavailable, Unconfirmed, accept_flags
 from pyswarm.objects import Cluster, Node, Secret, Service, Volume
 from pyswarm.operations.backups.events import Notice, Transferring
 from pyswarm.operations.backups.progress import follow_group
@@ -289,6 +289,11 @@ class Downloads:
                 self.on_event(Notice(warning))
         except Unavailable:  # the manager has gone, so the outcome is unknown
             raise
+        except Unconfirmed as error:
+            recovery.failed = True
+            command = restore_command(first.spec.name, BackupReference(at=self.at), node=local.id, only=only)
+            advice = f"To go ahead anyway, run `{command} {accept_flags(error.names)}`"
+            recovery.lost.update(dict.fromkeys(names, f"{error}\n{advice}"))
         except PyswarmError as error:
             recovery.failed = True
             older = f". {older_backup_remedy(first, local.id, only=only)}" if moment else ""

@@ -15,6 +15,7 @@ import click
 from cli.app import warn
 from cli.compose.scope import ComposeCommand, in_project, note, specs_of
 from cli.compose.stack_guard import refuse_stack
+from cli.consent import accept_option
 from deployer.projects import specs as local
 from deployer.projects.options import UpOptions
 from deployer.projects.scope import Scope
@@ -73,6 +74,7 @@ async def watching(scope: Scope, specs: StackSpecs, *, quiet: bool) -> None:
 )
 @click.option("--quiet", is_flag=True, help="Hide build output.")
 @click.argument("names", nargs=-1, metavar="[SERVICE...]")
+@accept_option
 @in_project(needed=True, creates=True)
 async def watch(scope: Scope, no_up: bool, prune: bool, quiet: bool, names: tuple[str, ...]) -> None:
     """Watch build context for service and rebuild/refresh containers when files are updated."""

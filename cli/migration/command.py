@@ -9,6 +9,7 @@ from pathlib import Path
 import click
 
 from cli.app import current_app, warn
+from cli.consent import accept_option
 from cli.interrupts import omit_interrupt_note
 from cli.parsing.parameters import DURATION
 from cli.ssh.remote_command import on_selected_machine
@@ -49,6 +50,7 @@ from cli.ssh.remote_command import on_selected_machine
     metavar="[NODE=]PATH",
     help="Path of Docker's socket on all machines, or on one named node.  [default: /var/run/docker.sock]",
 )
+@accept_option
 @on_selected_machine
 def migrate(
     stacks: tuple[str, ...],

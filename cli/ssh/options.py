@@ -71,7 +71,7 @@ def given_flags(*, without: Collection[str]) -> list[str]:
             continue
         if ctx.get_parameter_source(name) is not ParameterSource.COMMANDLINE:
             continue
-        flag, value = max(option.opts, key=len), ctx.params[name]
+        flag, value = max(option.opts, key=len), (ctx.params if option.expose_value else ctx.meta)[name]
         if option.is_flag:
             flags.append(flag)
             continue

@@ -38,6 +38,8 @@ from pyswarm.rules.startup import runs_unhealthy
 from pyswarm.rules.tasks import running
 from pyswarm.specs import with_container
 from pyswarm.stack_names import stack_filter
+from pyswarm.status.codes import Code
+from pyswarm.status.risks import LEFT_DATA, RiskCode, risk_name
 from pyswarm.workloads import DEPENDS_ON_HEALTH
 
 if TYPE_CHECKING:
@@ -46,6 +48,22 @@ if TYPE_CHECKING:
 T = TypeVar("T")
 PROBATION = 5.0
 """Seconds that all tasks must keep running after they become healthy, for the migration to succeed."""
+
+_INHERENT_RISKS = (
+    # Docker runs the stacks in just this way.
+    Code.SECOND_DATABASE_SERVER,
+    RiskCode.FOREIGN_VOLUME_WRITTEN,
+    RiskCode.DATABASE_PORT_PUBLISHED,
+    # These are about what an earlier migration has left in pyswarm. It is kept, and Docker's data takes its place.
+    *LEFT_DATA,
+    RiskCode.DATABASE_VERSION_MISMATCH,
+    RiskCode.SORT_ORDER_CHANGES,
+    RiskCode.VOLUME_STARTS_EMPTY,
+    RiskCode.REPLICA_PASSED_OVER,
+    RiskCode.LIVE_DATA_PASSED_OVER,
+    RiskCode.HOME_MAY_STILL_WRITE,
+    RiskCode.GROUP_SPLIT,
+)
 
 
 class _Pair(TypedDict):
@@ -81,7 +99,7 @@ class Cutover:
     def __init__(
         self, client: Client, journal: Journal, record: Record, clock: Clock, report: Callable[[str], None]
     ) -> None:
-        self._client = client
+        self._client = client.accepting(*map(risk_name, _INHERENT_RISKS))
         self._journal = journal
         self._record = record
         self._clock = clock

@@ -8,7 +8,7 @@ from collections.abc import Collection, Sequence
 from contextlib import suppress
 
 from deployer.projects.scope import Scope
-from pyswarm.errors import NotFound
+from pyswarm.errors import NotFound, Unconfirmed
 from pyswarm.objects import Service, Task
 from pyswarm.rules.tasks import live, running
 from pyswarm.rules.up_to_date import same_work, up_to_date
@@ -21,7 +21,7 @@ async def undo_refused_recreates(scope: Scope, ids: Collection[str]) -> None:
     containers and the managers do not retry."""
     for service in scope.services:
         if service.id in ids and (previous := _find_running_spec(service, scope.tasks)):
-            with suppress(NotFound):
+            with suppress(NotFound, Unconfirmed):  # a guard that came with the new spec stays
                 await scope.amend(service, lambda _, previous=previous: previous)
 
 

@@ -13,7 +13,7 @@ from engine_api.containers.watch import removal
 from engine_api.http.request import Call, Route, done, error_response, json_response
 from engine_api.structs.fields import as_choice, as_object
 from engine_api.structs.issuers import with_issuer
-from pyswarm.api import RotateRequest
+from pyswarm.api import ALL_RISKS, RotateRequest
 from pyswarm.client import Client
 from pyswarm.errors import Conflict, NotFound
 from pyswarm.objects import Cluster
@@ -116,7 +116,7 @@ async def leave(call: Call) -> web.Response:
         return error_response(501, f"other machines are in this swarm: {LEAVE}")
     if not call.flag("force"):
         return error_response(503, LAST_MANAGER)
-    await _remove_swarm_objects(call.client)
+    await _remove_swarm_objects(call.client.accepting(ALL_RISKS))  # the user has asked to delete everything
     cluster = await call.client.get(Cluster, "")
     await call.client.update(cluster, replace(cluster.spec, left=True))
     return done()
