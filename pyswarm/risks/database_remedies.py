@@ -15,6 +15,7 @@ from pyswarm.objects import DatabaseFiles, Reason, Service
 from pyswarm.objects.anonymous_volumes import mount_at
 from pyswarm.specs import Mount, ServiceSpec, tag_of
 from pyswarm.stack_names import stack_of
+from pyswarm.status.risks import RiskCode
 from pyswarm.workloads import HAS_REVISIONS, is_project_service
 
 OWN_TOOLS = "move it with the engine's own tools"
@@ -99,6 +100,7 @@ def describe_dump_steps(new: ServiceSpec, files: DatabaseFiles) -> str:
     # A deploy would start the writers again, whose writes the load then replaces.
     variable = _find_directory_variable(new, files)
     options = f"--image {image} --env-add {variable}" if variable else f"--image {image}"
+    risks = f"{RiskCode.DATABASE_VERSION_MISMATCH},{RiskCode.SORT_ORDER_CHANGES}"
     settings = f"{image} and {variable}, with the old mount," if variable else image
     end = (
         f"Then put {settings} in the file, and run `{deploy_command(new)}`"
@@ -107,7 +109,7 @@ def describe_dump_steps(new: ServiceSpec, files: DatabaseFiles) -> str:
     )
     return (
         f"With the old version running, run `pyswarm service scale WRITER=0` for each of its writers, {dump}, "
-        f"`pyswarm service update --detach --yes {options} {name}` and {load}. {end}"
+        f"`pyswarm service update --detach --accept {risks} {options} {name}` and {load}. {end}"
     )
 
 
