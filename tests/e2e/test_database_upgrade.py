@@ -20,6 +20,7 @@ pytestmark = [
     pytest.mark.timeout(1200),
 ]
 UPGRADE = ("database", "upgrade", "db")
+DESPITE_VERSION = ("--accept", "database-version-mismatch")
 EVERYTHING = r"""
 CREATE EXTENSION hstore; CREATE EXTENSION vector;
 CREATE TABLE "odd ""name" AS SELECT g AS n, 'a=>1'::hstore AS h, '[1,2]'::vector AS v FROM generate_series(1, 500) g;
@@ -135,7 +136,8 @@ def test_version_18_needs_the_other_mount_point_and_rescues_a_database_that_is_d
     assert [task.id for task in shop.cluster.running("layout_db")] == [task.id for task in tasks]
 
     shop.db["volumes"][0] = "data:/var/lib/postgresql"
-    assert "`pyswarm database upgrade layout_db`" in shop.fail("deploy", "--yes", "--timeout", "10s")
+    assert "`pyswarm database upgrade layout_db`" in shop.fail("deploy")
+    assert "`pyswarm database upgrade layout_db`" in shop.fail("deploy", *DESPITE_VERSION, "--timeout", "10s")
     assert "`pyswarm database upgrade layout_db`" in " ".join(shop.run("status").stdout.split())
     shop.succeed("database", "upgrade", "layout_db")
 
@@ -246,7 +248,7 @@ def test_a_compose_project_without_restart_policies_is_upgraded(make_shop, versi
     shop.db["image"] = "postgres:18"
     shop.db["volumes"][0] = "data:/var/lib/postgresql"
     assert "start the project with its old tag" in shop.fail(*UPGRADE)
-    shop.run("compose", "up", "-d", "--yes", "db")
+    shop.run("compose", "up", "-d", *DESPITE_VERSION, "db")
     shop.succeed(*UPGRADE)
     shop.succeed("compose", "up", "-d")
     shop.assert_serves(18)

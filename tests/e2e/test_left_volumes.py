@@ -51,7 +51,15 @@ def test_replicas_return_to_their_data(swarm, tmp_path):
 
     swarm.lab.machine("w1").kill()
     swarm.wait_node("w1", NodeState.DOWN)
-    swarm.cli("volume", "update", "--node", "m1", "shop_conf")
+    swarm.cli(
+        "volume",
+        "update",
+        "--node",
+        "m1",
+        "--accept",
+        "volume-starts-empty,home-may-still-write",
+        "shop_conf",
+    )
     until(lambda: len(swarm.on("shop_many", "m1")) == 2, "the replicas are replaced")
     returning, staying = replicas = swarm.on("shop_many", "m1")
     for task in replicas:

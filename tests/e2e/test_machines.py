@@ -580,7 +580,9 @@ def test_a_slot_moves_with_its_volume(swarm: LabCluster, tmp_path: Path) -> None
         assert swarm.cli("exec", "st_db.1", "cat", "/data/who") == "first\n"
 
         swarm.cli("node", "update", "--availability", "active", home)
-        swarm.cli("volume", "update", "--node", home, "st_data.1")
+        start_empty = ("volume", "update", "--node", home, "st_data.1")
+        assert "`pyswarm volume move st_data.1" in swarm.run_cli(*start_empty).stderr
+        swarm.cli(*start_empty, "--accept", "volume-starts-empty")
         until(
             lambda: swarm.where(swarm.running("st_db")) == [home, other],
             "slot 1 moves to the node that the user chose",

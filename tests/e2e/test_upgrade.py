@@ -53,7 +53,9 @@ def test_recorded_state_starts(swarm: LabCluster, request: pytest.FixtureRequest
         "service", "update", "-d", "--image", "busybox", "shop_web"
     )  # the state is pinned to the image that was built when it was recorded
     # its data was on the original machine, which is gone
-    swarm.cli("volume", "update", "--node", "", "shop_data")
+    swarm.cli(
+        "volume", "update", "--node", "", "--accept", "volume-starts-empty,home-may-still-write", "shop_data"
+    )
     web = swarm.wait_running("shop_web", 3)
     swarm.wait_running("shop_everywhere", 1)
     assert swarm.cli("exec", web[0].id, "cat", "/run/secrets/pw").strip() == "hunter2", (

@@ -79,7 +79,15 @@ def test_replicas_and_backups_of_0_6_0_count_and_are_never_overwritten(
 
     swarm.lab.machine("w1").kill()
     swarm.wait_node("w1", NodeState.DOWN, TIMEOUT)
-    swarm.cli("volume", "update", "--node", "w3", "app_emptied")
+    swarm.cli(
+        "volume",
+        "update",
+        "--node",
+        "w3",
+        "--accept",
+        "replica-passed-over,home-may-still-write",
+        "app_emptied",
+    )
     assert read_rows(swarm, "app_emptied", "w3") == []
     bring_back_replica(swarm, "app_emptied")
     assert read_rows(swarm, "app_emptied", "w3") == ["saved", "replicated"]

@@ -93,7 +93,9 @@ def test_a_node_does_not_create_a_volume_that_it_has_lost(swarm: LabCluster, tmp
         "the node rejects the task",
     )
     assert not directory.exists()
-    swarm.cli("volume", "update", "--node", home, "lost_data")
+    start_empty = ("volume", "update", "--node", home, "lost_data")
+    assert "lost_data would start empty" in swarm.run_cli(*start_empty).stderr
+    swarm.cli(*start_empty, "--accept", "volume-starts-empty")
     until(directory.exists, "the volume starts empty on request")
     swarm.cli("stack", "rm", "lost")
 
@@ -120,7 +122,9 @@ def test_two_volumes_are_replicated_backed_up_and_restored_together(
     stack.wait_for_replicas(newer_than=time.time())
     swarm.lab.machine(home).kill()
     swarm.wait_node(home, NodeState.DOWN)
-    swarm.cli("volume", "restore", "--node", other, "app_data")
+    restore = ("volume", "restore", "--node", other, "app_data")
+    assert "may still be writing" in swarm.run_cli(*restore).stderr
+    swarm.cli(*restore, "--accept", "home-may-still-write")
     stack.check(other, "saved")
     kept = swarm.lab.machine(other).state.glob("agent/volumes/app_*.kept-*/_data/f")
     assert [file.read_text() for file in kept].count("newest\n") == 2

@@ -136,10 +136,10 @@ class Storm:
 
     # ------------------------------------------------------------------------------ user commands
 
-    def _deploy(self) -> None:
+    def _deploy(self, *flags: str) -> None:
         file = self._swarm.directory / "compose.yml"
         file.write_text(stack.compose_file(self._swarm.directory / "backups", self._version))
-        self._swarm.cli("stack", "deploy", "--timeout", f"{TIMEOUT:.0f}s", "-c", str(file), "storm")
+        self._swarm.cli("stack", "deploy", "--timeout", f"{TIMEOUT:.0f}s", "-c", str(file), *flags, "storm")
 
     def _update(self, service: str) -> None:
         """Replace every task. The anonymous volume's content has to come back from the trash."""
@@ -148,7 +148,7 @@ class Storm:
         self._swarm.wait_running("storm_scratch", 1, TIMEOUT)
         self._swarm.cli("exec", "storm_scratch.1", "sh", "-c", f"echo {text} > /scratch/file")
         before = self._trashed_scratch()
-        self._deploy()
+        self._deploy("--accept", "data-discarded")
         (id,) = until(
             lambda: self._trashed_scratch() - before, "the anonymous volume is in the trash", TIMEOUT
         )
