@@ -387,6 +387,7 @@ def leave(force: bool, purge: bool, abandon_volumes: bool) -> None:
     """Leave the cluster. This stops the node's containers and deletes its cluster state.
 
     Waits while volumes that services need are moving off the node, and refuses if it has the only copy of one.
+    --purge also refuses if no manager confirms that the cluster can do without the node's volumes and images.
     If pyswarm keeps DNS records, it first removes the node's addresses from them, and waits for their TTL.
     """
     from cli.consent import confirm_loss

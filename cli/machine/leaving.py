@@ -30,7 +30,7 @@ from pyswarm.api import Empty, methods
 from pyswarm.api.methods import Unary
 from pyswarm.client import Client
 from pyswarm.clock import SystemClock
-from pyswarm.errors import Conflict, Fatal, Locked, NotFound, PyswarmError, Unavailable
+from pyswarm.errors import Conflict, Fatal, Locked, NotFound, PyswarmError, Removed, Unavailable
 from pyswarm.host import clones, nodeconfig, tmpfs
 from pyswarm.host.daemons import choose_service_manager, delete, stop, wait_until
 from pyswarm.host.nodeconfig import NodeConfig
@@ -70,11 +70,23 @@ def leave(
     Returns warnings for the user if the managers could not be notified. Raises Conflict if this node is a manager and
     `force` is not set, or if services need its volumes (see `volume_guard.check_volumes`).
 
-    Volumes and images are deleted only if `purge` is set. Before anything changes, `announce` is called with a warning
-    for each volume that will be deleted or that services need, and for images that no other node has. It can cancel the
-    operation by raising an exception. So can `confirm`, which gets a warning if the other managers would lose their
-    quorum.
+    Volumes and images are deleted only if `purge` is set, which also needs `force` or `abandon` unless the leader
+    confirms that the cluster can do without them.
+
+    Before anything changes, `announce` is called with a warning for each volume that will be deleted or that services
+    need, and for images that no other node has. It can cancel the operation by raising an exception. So can `confirm`,
+    which gets a warning if the other managers would lose their quorum.
     """
+
+    def check_losses(needed: Sequence[str]) -> None:
+        warnings = [*needed, *(_volume_warnings(state) if purge else ())]
+        if purge and needed and not (force or abandon):
+            remedy = (
+                "Nothing was changed. To keep the data, leave without `--purge`. To delete it, add `--force`"
+            )
+            raise Conflict("\n".join((*warnings, remedy)))
+        announce(warnings)
+
     try:
         config = nodeconfig.load(state)
     except NotFound:
@@ -82,7 +94,7 @@ def leave(
             raise Conflict(f"{state} has no node: use `pyswarm --state-dir {actual} leave`") from None
         if not purge:
             raise
-        announce(_volume_warnings(state))
+        check_losses(_unchecked_volumes(state, "this machine is in no cluster"))
         tmpfs.remove(run)
         _delete_state(state, purge=True)
         return ()
@@ -99,15 +111,17 @@ def leave(
         confirm([loss])
     needed: list[str] = []
     status = StatusLine(sys.stderr, SystemClock())
-    if not clone and any((state / "agent" / "volumes").glob("[!.]*/_data")):
+    if clone:
+        needed = _unchecked_volumes(state, "this machine is a clone of another node") if purge else []
+    elif any((state / "agent" / "volumes").glob("[!.]*/_data")):
         ask = partial(_call_leader, config, methods.HELD_VOLUMES)
         manager = config.role == "manager"
         needed = asyncio.run(
             check_volumes(ask, status, manager=manager, force=force, abandon=abandon, purge=purge)
         )
     if not clone and (state / "agent" / "images").is_dir():
-        needed += _image_warnings(config)
-    announce([*needed, *(_volume_warnings(state) if purge else ())])
+        needed += _image_warnings(config, purge=purge)
+    check_losses(needed)
     dns: Sequence[str] = []
     if not clone and any((config.run / "agent" / "proxy").glob("*.pid")):  # only a proxy has visitors
         wait = partial(wait_until_withdrawn, partial(_call_leader, config, methods.WITHDRAW))
@@ -126,17 +140,32 @@ def leave(
     return [*dns, *warnings]
 
 
-def _image_warnings(config: NodeConfig) -> list[str]:
+def _unchecked_volumes(state: Path, why: str) -> list[str]:
+    """Return a warning if a machine that has no leader to ask holds data."""
+    return [f"cannot check whether services need these volumes ({why})"] if _volume_warnings(state) else []
+
+
+def _image_warnings(config: NodeConfig, *, purge: bool) -> list[str]:
     try:
         held = asyncio.run(_call_leader(config, methods.HELD_IMAGES))
-    except PyswarmError:  # a node that reaches no leader, or an older one, must still be able to leave
+    except Removed:  # `node rm` has given its images up
         return []
+    except PyswarmError as error:
+        unknown = f"cannot check whether this node has the only copy of an image ({error})"
+        return [unknown] if purge and _has_images(config.state) else []
     if not (images := (*held.copying, *held.staying)):
         return []
     return [
         f"this node has the only copy of {name_images(images)}: `pyswarm node update --availability drain --wait` "
         "copies images to another node"
     ]
+
+
+def _has_images(state: Path) -> bool:
+    from node_agent.images.store.image_store import ImageStore
+
+    agent = state / "agent"
+    return bool(ImageStore(agent / "images", agent / "images-conf" / "manifests").images())
 
 
 def _volume_warnings(state: Path) -> list[str]:

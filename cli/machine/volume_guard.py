@@ -1,7 +1,7 @@
 """Keeps `pyswarm leave` from taking the only copy of a volume that a service needs.
 
-The leader knows which volumes those are. A node that cannot ask it still leaves, with a warning, because leaving is how
-such a node joins a cluster again."""
+The leader knows which volumes those are. A node that cannot ask it gets a warning, because leaving is how such a node
+joins a cluster again. With `--purge`, `leaving.leave` turns every warning into a refusal."""
 
 from __future__ import annotations
 

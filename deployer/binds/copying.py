@@ -213,7 +213,8 @@ class _Copier:
     async def _fill(self, name: str, node: Node, *, from_node: bool) -> None:
         client, sources, labels = self._client, self._sources[name], stack_labels(self._specs.stack)
         volume = await client.create(VolumeSpec(name=name, labels={**labels, UNFINISHED_LABEL: "true"}))
-        if existing := await copies_of(client, [name]):
+        # After a failed copy, the volume is deleted from `node`, so silence must not pass for having none.
+        if existing := await copies_of(client, [name], must_answer=node.id):
             host = existing[0].node.description.hostname
             raise Conflict(
                 f"node {host} already has a volume {name}: remove it with `pyswarm volume rm {name}`"

@@ -58,8 +58,10 @@ class Copy:
         return "copy" if kept else "former copy"
 
 
-async def copies_of(client: Client, names: Collection[str] = ()) -> Sequence[Copy]:
-    """Return the copies of these volumes (or of all named volumes) on reachable nodes, sorted by volume and node."""
+async def copies_of(client: Client, names: Collection[str] = (), *, must_answer: str = "") -> Sequence[Copy]:
+    """Return the copies of these volumes (or of all named volumes) on reachable nodes, sorted by volume and node.
+
+    Raises the error of the node with the id `must_answer`, instead of leaving that node out."""
     semaphore = asyncio.Semaphore(AT_ONCE)
 
     async def of(node: Node) -> Sequence[Copy]:
@@ -67,10 +69,13 @@ async def copies_of(client: Client, names: Collection[str] = ()) -> Sequence[Cop
             try:
                 rows = await node_client.ask(client, VolumeCopies(names=tuple(sorted(names))), node=node.id)
             except PyswarmError:  # the node runs an older version, or has just gone down
+                if node.id == must_answer:
+                    raise
                 return ()
         return [copy_from_row(node, row) for row in rows]
 
-    found = await asyncio.gather(*map(of, await node_client.ready(client)))
+    nodes = (n for n in await client.nodes() if n.status.state == NodeState.READY or n.id == must_answer)
+    found = await asyncio.gather(*map(of, nodes))
     return sorted(
         (c for node_copies in found for c in node_copies),
         key=lambda c: (c.volume, c.node.description.hostname),

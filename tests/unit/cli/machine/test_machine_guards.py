@@ -1,6 +1,7 @@
 """Commands that change a machine find its node, and say what they endanger."""
 
 import asyncio
+import json
 import socket
 import subprocess
 import sys
@@ -13,12 +14,12 @@ import pytest
 
 from cli import main
 from cli.app import App
-from cli.consent import confirm_loss
-from cli.machine import leaving
+from cli.machine import leaving, volume_guard
 from cli.ssh import checks, provisioning, server
 from manager.startup import voting
+from pyswarm.api import HeldImagesResponse, HeldVolume, HeldVolumesResponse
 from pyswarm.contexts.ssh.address import Address
-from pyswarm.errors import Conflict, Removed
+from pyswarm.errors import Conflict, Removed, Unavailable
 from pyswarm.host import nodeconfig
 
 
@@ -56,19 +57,59 @@ async def test_a_promoted_node_does_not_join_raft_while_its_port_is_taken(config
     join.assert_called_once()
 
 
-def test_a_removed_node_names_its_volumes_and_asks_before_a_purge(
-    config, monkeypatch, declining_terminal, capsys
+class Left(Exception):
+    """`leave` has passed its checks."""
+
+
+def store_file(config, name, text):
+    (file := config.state / "agent" / name).parent.mkdir(parents=True)
+    file.write_text(text)
+
+
+@pytest.fixture
+def leave(config, monkeypatch):
+    monkeypatch.setattr(volume_guard, "FIRST_ANSWER_TIMEOUT", 0)
+    monkeypatch.setattr(leaving, "stop", Mock(side_effect=Left))
+    monkeypatch.setattr(leaving.tmpfs, "remove", Mock(side_effect=Left))
+    return partial(leaving.leave, config.state, config.run, force=False, purge=True)
+
+
+@pytest.mark.parametrize("situation", ["no leader", "removed", "replica", "clone", "has left"])
+def test_a_purge_needs_force_unless_the_leader_can_spare_the_volumes(config, leave, monkeypatch, situation):
+    store_file(config, "volumes/db/_data/rows", "1")
+    held = HeldVolumesResponse(volumes=(HeldVolume(name="db", title="volume db", replica_on="n2"),))
+    error = {"no leader": Unavailable("no leader"), "removed": Removed()}.get(situation)
+    monkeypatch.setattr(leaving, "_call_leader", AsyncMock(side_effect=error, return_value=held))
+    monkeypatch.setattr(leaving.clones, "is_clone", lambda _: situation == "clone")
+    if situation == "has left":
+        (config.state / "node.json").unlink()
+        monkeypatch.setattr(nodeconfig, "find_state", lambda _: None)
+    with pytest.raises(Conflict, match=r"deletes volume db \(possibly the only copy\)\n.*add `--force`"):
+        leave()
+    with pytest.raises(Left):
+        leave(force=True)
+    if situation != "has left":
+        with pytest.raises(Left):
+            leave(purge=False)
+
+
+@pytest.mark.parametrize(
+    ("answer", "images", "outcome"),
+    [
+        (Unavailable("no leader"), [{"id": "1" * 64}], Conflict),
+        (HeldImagesResponse(staying=("app:1",)), [{"id": "1" * 64}], Conflict),
+        (HeldImagesResponse(), [{"id": "1" * 64}], Left),
+        (Removed(), [{"id": "1" * 64}], Left),
+        (Unavailable("no leader"), [], Left),
+    ],
+)
+def test_a_purge_needs_force_unless_the_leader_can_spare_the_images(
+    config, leave, monkeypatch, answer, images, outcome
 ):
-    data = config.state / "agent/volumes/db/_data"
-    data.mkdir(parents=True)
-    (data / "rows").write_text("1")
-    monkeypatch.setattr(leaving, "_call_leader", AsyncMock(side_effect=Removed()))
-    monkeypatch.setattr(leaving, "stop", Mock(side_effect=AssertionError("it left")))
-    with pytest.raises(click.Abort):
-        leaving.leave(
-            config.state, config.run, force=False, purge=True, announce=partial(confirm_loss, force=False)
-        )
-    assert "deletes volume db (possibly the only copy)" in capsys.readouterr().err
+    store_file(config, "images/overlay-images/images.json", json.dumps(images))
+    monkeypatch.setattr(leaving, "_call_leader", AsyncMock(side_effect=[answer]))
+    with pytest.raises(outcome):
+        leave()
 
 
 def test_commands_find_the_running_nodes_state(config, monkeypatch):

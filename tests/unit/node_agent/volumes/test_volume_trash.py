@@ -90,6 +90,6 @@ def test_leave_names_what_purge_deletes_before_it_deletes(tmp_path):
     def decline(warnings):
         raise Conflict("; ".join(warnings))
 
-    with pytest.raises(Conflict, match=r"^--purge deletes volume data \(possibly the only copy\); .*trash"):
+    with pytest.raises(Conflict, match=r"--purge deletes volume data \(possibly the only copy\); .*trash"):
         leave(tmp_path, tmp_path / "run", force=True, purge=True, announce=decline)
     assert (store.data("data") / "file").exists()
