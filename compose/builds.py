@@ -11,6 +11,7 @@ from compose import convert_fields, model
 from compose.errors import Report
 from compose.project import Project
 from compose.tree import child_path
+from pyswarm.images.references import familiar, tagged
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -73,6 +74,17 @@ def in_order(builds: Sequence[Build]) -> list[Build]:
     return list(found.values())
 
 
+def _has_name(build: Build, image: str) -> bool:
+    return familiar(tagged(image)) in (familiar(tagged(name)) for name in (build.image, *build.tags))
+
+
+def _recipe(build: Build) -> Build:
+    """Return the build without its names, and without the settings that only decide what is reused."""
+    dockerfile = posixpath.normpath(posixpath.join(build.context, build.dockerfile))
+    unnamed = replace(build, service="", image="", tags=(), bases=(), dockerfile=dockerfile)
+    return replace(unnamed, cache_from=(), no_cache=False, pull=False)
+
+
 class Builds:
     """Collects the builds of one project. Errors go to `report`."""
 
@@ -89,14 +101,20 @@ class Builds:
             service = self._project.services.get(name) or self._project.disabled.get(name)
             if service is not None and service.build is not None:
                 build = self._builds[name] = self._build(name, service.build, service)
-                first = next(other for other in self._builds.values() if other and other.image == build.image)
-                if replace(first, service=name) != build:
-                    self._report.warn(
-                        f'service "{first.service}" builds {build.image} differently, and only one build is used: '
-                        'give each service its own "image"',
-                        *self._project.place("services", name, "build"),
-                    )
+                self._check_names(build)
         return self._builds[name]
+
+    def _check_names(self, build: Build) -> None:
+        """Report an error if this build and a different one compete for an image that one of their services runs."""
+        for other in filter(None, self._builds.values()):
+            shared = [one.image for one, two in ((build, other), (other, build)) if _has_name(two, one.image)]
+            if shared and _recipe(other) != _recipe(build):
+                self._report.error(
+                    f'service "{other.service}" builds {shared[0]} differently, so both would run one of the builds: '
+                    'give each service its own "image", or leave "image" out',
+                    *self._project.place("services", build.service, "build"),
+                )
+                return
 
     def _contexts(self, name: str, build: model.Build) -> tuple[Mapping[str, str], tuple[Build, ...]]:
         """Resolve the `service:NAME` entries in a build's `additional_contexts` to the images of those services.

@@ -833,10 +833,32 @@ volumes: {{data: }}
     assert any("are not shared" in str(warning) for warning in specs.warnings) == warned
 
 
-def test_different_builds_of_one_image_get_a_warning(stack):
-    text = "services: {a: {image: x, build: .}, b: {image: x, build: %s}}"
-    assert "differently" in str(stack(text % "{context: ., target: b}").warnings)
-    assert "differently" not in str(stack(text % ".").warnings)
+@pytest.mark.parametrize(
+    "other",
+    [
+        "image: x, build: {context: ., target: b}",
+        "image: 'x:latest', build: ./b",
+        "image: docker.io/library/x, build: {context: ., args: [A=1]}",
+        "image: y, build: {context: ./b, tags: [x]}",
+    ],
+)
+def test_different_builds_of_one_image_are_refused(stack, other):
+    with pytest.raises(ComposeErrors, match=r'services\.b\.build: service "a" builds .* differently'):
+        stack(f"services: {{a: {{image: x, build: .}}, b: {{{other}}}}}")
+
+
+@pytest.mark.parametrize(
+    "other",
+    [
+        "image: x, build: .",
+        "image: x, build: {context: ./, dockerfile: ./Dockerfile, cache_from: [x]}, pull_policy: always",
+        "image: x, build: ./b, profiles: [dev]",
+        "image: x",
+    ],
+)
+def test_services_may_share_one_build(stack, other):
+    specs = stack(f"services: {{a: {{image: x, build: .}}, b: {{{other}}}}}")
+    assert {build.image for build in specs.builds} == {"x"}
 
 
 def test_a_default_image_name_is_in_lower_case(stack):
