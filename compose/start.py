@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import errno
 import os
+import re
 import select
 import stat
 from collections.abc import Mapping, Sequence
@@ -30,6 +31,8 @@ OVERRIDE_FILES = (
     "docker-compose.override.yaml",
 )
 MAX_ENV_BYTES = 512 * 1024
+MAX_POINTER_SIZE = 1024
+_LFS_POINTER = re.compile(rb"version https://git-lfs\.github\.com/spec/v1\r?\n(ext-.*\n)*oid sha256:")
 PIPE_TIMEOUT = 0.5
 """Seconds to wait for a process to open a named pipe for writing, or for data from a device."""
 
@@ -321,7 +324,17 @@ def read_bytes(
     if len(data) > limit:
         message = f"{path} is larger than {limit} bytes"
         raise refusal(message, asked_at or Position(Source(path)))
+    if is_lfs_pointer(data):
+        message = (
+            f"{path} is only a Git LFS pointer: run `git lfs pull` in a clone, or commit the file itself"
+        )
+        raise refusal(message, asked_at or Position(Source(path)))
     return data
+
+
+def is_lfs_pointer(data: bytes) -> bool:
+    """Return whether a file holds what a checkout has in place of a file that was not fetched from Git LFS."""
+    return len(data) < MAX_POINTER_SIZE and _LFS_POINTER.match(data) is not None
 
 
 def shown_path(path: str) -> str:

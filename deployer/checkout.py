@@ -12,7 +12,6 @@ from compose.builds import Build, in_order
 from compose.convert import StackSpecs
 from compose.paths import is_remote
 from compose.start import DEFAULT_FILES, DISK, OVERRIDE_FILES
-from deployer import lfs
 from pyswarm.errors import Invalid
 from pyswarm.images.dockerignore import DOCKERFILES
 from pyswarm.objects import GitSettings
@@ -70,24 +69,10 @@ class Checkout:
             )
         return main + override
 
-    def warnings(self) -> tuple[str, ...]:
-        """Return warnings about the commit's content that is not fetched: submodules and files in Git LFS."""
-        warnings: list[str] = []
-        if self.has(str(self.root / ".gitmodules")):
-            warnings.append(
-                "the repository has submodules, which are not fetched: their directories are empty"
-            )
-        if pointers := self._lfs_pointers():
-            warnings.append(
-                "files in Git LFS are not fetched, so builds and mounts get a pointer in place of "
-                f"{lfs.listing(pointers, self.root.resolve())}. If a service needs such a file, commit it without LFS"
-            )
-        return tuple(warnings)
-
-    def _lfs_pointers(self) -> list[Path]:
-        files = [Path(folder, name) for folder, _, names in os.walk(self.root.resolve()) for name in names]
-        uses_lfs = any(lfs.enables_lfs(path) for path in files if path.name == ".gitattributes")
-        return [*filter(lfs.is_pointer, files)] if uses_lfs else []
+    def advice(self) -> list[str]:
+        """Return what may explain a file that the loader has missed."""
+        has_submodules = self.missing and self.has(str(self.root / ".gitmodules"))
+        return ["the repository has submodules, which are not fetched"] if has_submodules else []
 
     def check(self, specs: StackSpecs, *, privileged: bool) -> None:
         """Raise Invalid for builds that reach outside the repository, and for volumes whose device is in it."""

@@ -10,6 +10,7 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from compose import deployment as requests
+from compose.builds import Build
 from deployer import (
     build_secrets,
     credentials,
@@ -17,9 +18,9 @@ from deployer import (
     defaults,
     earlier_selection,
     generation,
-    lfs,
     ownership,
     target,
+    unfetched,
     variables,
 )
 from deployer.anonymous_volumes import with_renewal
@@ -219,9 +220,9 @@ class Deployment:
         specs = await nodes.place(client, specs, running, on_event, stack.project)
         renewed = await client.volumes([stack_filter(stack.name)]) if options.renew_anon_volumes else None
         specs = with_renewal(specs, running, renewed)
+        if specs.builds:
+            await asyncio.to_thread(_refuse_unfetched, stack, specs.builds, options)
         if stack.reader is not None and stack.reader.is_local:
-            for text in await asyncio.to_thread(lfs.build_warnings, specs.builds):
-                on_event(Notice(text))
             sends_files = specs.builds or self.files.bundles
             if sends_files and (notice := await asyncio.to_thread(check_modes, stack)):
                 on_event(notice)
@@ -471,6 +472,17 @@ class Deployment:
     @property
     def _rollout(self) -> Rollout:
         return Rollout(self.client, self.on_event, self.options.timeout)
+
+
+def _refuse_unfetched(stack: Stack, builds: Sequence[Build], options: Options) -> None:
+    if stack.project is None or stack.reader is None:
+        return
+    directory = stack.project.directory
+    # A watching client keeps its listings so that an edit need not walk the contexts.
+    if options.listings is None or unfetched.uses_lfs_or_submodules(directory):
+        found = unfetched.Unfetched(directory, is_local=stack.reader.is_local)
+        found.add_builds(builds)
+        found.refuse()
 
 
 def _kind_of(stack: Stack, options: Options) -> StackKind:

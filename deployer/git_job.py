@@ -64,7 +64,7 @@ async def run(job: GitJob) -> GitJobResult:
     except (Unavailable, Conflict) as error:
         return GitJobResult(outcome="interrupted", error=_with_relative_paths(error, job))
     except PyswarmError as error:
-        lines = (str(error), *_env_file_advice(error, job, checkout), *checkout.warnings())
+        lines = (str(error), *_env_file_advice(error, job, checkout), *checkout.advice())
         return GitJobResult(
             outcome="broken",
             error=_with_relative_paths("\n".join(lines), job),
@@ -157,13 +157,13 @@ def _without_position(warning: Problem) -> Problem:
 class _Messages:
     """Collects what a deploy tells its user, who is not attached to this process."""
 
-    def __init__(self, job: GitJob, checkout: Checkout, stack: Stack) -> None:
+    def __init__(self, job: GitJob, stack: Stack) -> None:
         assert stack.project is not None
         self._job = job
         files = _with_relative_paths(" and ".join(stack.project.given_files), job)
         self.notes = [f"Using {files} of commit {job.source.preparing[:7]}"]
         problems = stack.load_warnings if job.plan else map(_without_position, stack.load_warnings)
-        self.warnings = [_with_relative_paths(text, job) for text in (*checkout.warnings(), *problems)]
+        self.warnings = [_with_relative_paths(text, job) for text in problems]
 
     def collect(self, event: Event) -> None:
         if lines := log_lines(event):
@@ -204,7 +204,7 @@ def _options(job: GitJob, attempt: str, messages: _Messages | None = None) -> Op
 async def _deploy(client: Client, job: GitJob, checkout: Checkout) -> GitJobResult:
     """Submit the commit. The leader watches the rollout."""
     stack, attempt = await _load(client, job, checkout), job.source.attempt
-    messages = _Messages(job, checkout, stack)
+    messages = _Messages(job, stack)
     deployment = await Deployment.prepare(client, stack, _options(job, attempt), messages.collect)
     await deployment.make_ready()  # if this stores a generated value, the leader starts the commit over
     deployment.options = _options(job, attempt, messages)
@@ -222,7 +222,7 @@ async def _plan(client: Client, job: GitJob, checkout: Checkout, request: PlanGi
         )
         return PlanReport(stack=name if is_set else request.connection.stack)
     stack = await _load(client, job, checkout)
-    messages = _Messages(job, checkout, stack)
+    messages = _Messages(job, stack)
     attempt = PRIVILEGED_PLAN_ATTEMPT if job.source.settings.privileged else PLAN_ATTEMPT
     deployment = await Deployment.prepare(client, stack, _options(job, attempt), messages.collect)
     report = await plan_report(deployment, request.format, unchanged=request.unchanged)

@@ -10,11 +10,10 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from compose.convert import StackSpecs
-from deployer import lfs
 from deployer.binds import bundles, device_volumes, nodes, wording
 from deployer.binds.content import Content, Reader
 from deployer.binds.copying import Copy
-from deployer.binds.decisions import Decision, Facts, InVolume, decide
+from deployer.binds.decisions import Decision, Facts, InVolume, OnNode, decide
 from deployer.binds.declared import Bind, below, binds_of
 from deployer.binds.deployed import Deployed, content_path
 from deployer.binds.mounts import Layout
@@ -22,6 +21,7 @@ from deployer.binds.owners import Owners
 from deployer.events import BindDecided, Listener, Notice
 from deployer.loading import Stack
 from deployer.notes import lasting_notice
+from deployer.unfetched import Unfetched
 from pyswarm import sops
 from pyswarm.api import KEPT_SECRET
 from pyswarm.compatibility import Feature, supports
@@ -62,6 +62,7 @@ async def convert(
     facts = replace(facts, prefers_nodes=not stack.compose_defaults)
     decisions = decide(facts)
     layout = Layout(facts, decisions)
+    await asyncio.to_thread(_refuse_unfetched, stack.project.directory, facts, decisions, layout)
 
     kept: dict[str, str] = {}
     trees: dict[str, dict[str, bundles.Source]] = {}
@@ -91,13 +92,8 @@ async def convert(
         )
         for notice in _list_notes(bind, decision, facts, layout):
             on_event(notice)
-        warnings = (
-            await asyncio.to_thread(_content_warning, bind, layout)
-            if bundle is not None and facts.contents[bind.path].kind == "file"
-            else "",
-            *(await _lfs_warnings(bind, layout) if facts.is_local and bundle is not None else ()),
-        )
-        for warning in filter(None, warnings):
+        sends_file = bundle is not None and facts.contents[bind.path].kind == "file"
+        if sends_file and (warning := await asyncio.to_thread(_content_warning, bind, layout)):
             on_event(Notice(warning))
         if isinstance(decision, InVolume) and decision.copy_from:
             volume, subpath = deployed.volume_name(decision.root), content_path(bind.path, decision.root)
@@ -138,9 +134,17 @@ def _content_warning(bind: Bind, layout: Layout) -> str:
     return sops.file_warning(bind.path, source[:MAX_BYTES])
 
 
-async def _lfs_warnings(bind: Bind, layout: Layout) -> list[str]:
-    sent = (source for source in layout.entries(bind).values() if isinstance(source, Path))
-    return await asyncio.to_thread(lfs.warnings, bind.source, sent)
+def _refuse_unfetched(
+    directory: str, facts: Facts, decisions: Mapping[str, Decision], layout: Layout
+) -> None:
+    unfetched = Unfetched(directory, is_local=facts.is_local)
+    senders = {bind.path for binds in layout.senders().values() for bind in binds}
+    for bind in facts.binds:
+        if bind.path in senders:
+            unfetched.add_bind(bind.source, facts.contents[bind.path].entries)
+        elif not (bind.mode or isinstance(decisions[bind.path], OnNode)):
+            unfetched.add_bind(bind.source, {})  # an empty submodule passes for a directory for data
+    unfetched.refuse()
 
 
 async def _with_owners(

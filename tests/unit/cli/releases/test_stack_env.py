@@ -168,28 +168,6 @@ async def test_short_lived_tokens_are_recognized(swarm, project, login, expiry):
     assert [f"expires {expiry}:" in event.text for event in events] == [True] * bool(expiry)
 
 
-async def test_git_lfs_pointers_that_a_local_deploy_sends_get_a_warning(swarm, project):
-    write(project, {"web": service(build="app", volumes=["./site:/site:ro"])})
-    pointer = f"version https://git-lfs.github.com/spec/v1\noid sha256:{'0' * 64}\nsize 5\n"
-    files = {
-        ".gitattributes": "*.png filter=lfs\n",
-        "app/Dockerfile": "FROM scratch\n",
-        "app/.dockerignore": "ignored.png\n",
-        "site/fetched.png": "image",
-        **dict.fromkeys(("app/icon.png", "app/ignored.png", "site/logo.png", "unused.png"), pointer),
-    }
-    for name, text in files.items():
-        (project / name).parent.mkdir(exist_ok=True)
-        (project / name).write_text(text)
-    events = []
-    async with Client.local(swarm.run_dir / "pyswarm.sock") as client:
-        await Deployment.prepare(client, load(project), Options(binds={"./site": "files"}), events.append)
-    assert [event.text for event in events if "LFS" in event.text] == [
-        f"this checkout has a Git LFS pointer in place of {name}: run `git lfs pull`, and deploy again"
-        for name in ("site/logo.png", "app/icon.png")
-    ]
-
-
 @pytest.mark.parametrize("has_file", [True, False])
 def test_stored_variables_reach_a_service_that_reads_the_projects_dotenv(swarm, project, has_file):
     write(project, {"web": service(env_file=[".env", "web.env"], environment=["COPY=$KEY"])})

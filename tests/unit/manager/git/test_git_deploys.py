@@ -264,6 +264,12 @@ def test_an_unchanged_tag_is_looked_up_again_after_an_outage(moved_tag, swarm, r
     eventually(lambda: image(swarm) == pinned(2))
 
 
+def test_an_outage_fails_a_requested_deploy_but_not_new_variables(moved_tag, swarm):
+    swarm.played.answers["image.resolve"] = Unavailable("the registry answered 429")
+    swarm("stack", "env", "set", "--deploy", "shop", "A=b")
+    assert "answered 429" in swarm("stack", "git", "deploy", "shop", code=1).stderr
+
+
 def test_a_tag_that_the_registry_lacks_does_not_repeat_the_deploy(moved_tag, swarm, repository, monkeypatch):
     async def resolve(*_, **__):
         return NotFound("no such tag")
@@ -443,20 +449,21 @@ def test_prune_keeps_the_secret_with_the_repositorys_credentials(swarm, reposito
     assert swarm.objects(lambda view: view.by_name(Secret, "shop_token")) is not None
 
 
-def test_a_build_names_its_stack_and_submodules_are_pointed_out(swarm, repository):
+def test_a_build_names_its_stack(swarm, repository):
     swarm.played.answers["image.build"] = Invalid("no such file: lib/setup.py")
-    files = {"compose.yml": "services: {web: {build: .}}", "Dockerfile": "FROM scratch\n"}
-    repository.push("Build", {**files, ".gitmodules": '[submodule "lib"]\n'})
-    assert "submodules, which are not fetched" in connect(swarm, repository, code=1).stderr
+    repository.push("Build", {"compose.yml": "services: {web: {build: .}}", "Dockerfile": "FROM scratch\n"})
+    connect(swarm, repository, code=1)
     assert [each["stack"] for verb, each in swarm.played.asked if verb == "image.build"] == ["shop"]
 
 
-def test_lfs_pointers_are_pointed_out(swarm, repository):
+def test_a_commit_fails_once_it_mounts_an_lfs_pointer(swarm, repository):
     pointer = f"version https://git-lfs.github.com/spec/v1\noid sha256:{'0' * 64}\nsize 5\n"
-    (repository.directory / "dangling.png").symlink_to("nowhere")
     files = {"site/.gitattributes": "*.png filter=lfs\n", "site/logo.png": pointer, "site/plain.png": "image"}
     repository.push("Logo", {**compose(1), **files})
-    assert "get a pointer in place of site/logo.png. If" in connect(swarm, repository).stderr
+    assert "LFS" not in connect(swarm, repository, "--poll", "0s").stderr
+    repository.push("Mount", compose(1, volumes=["./site:/site:ro"]))
+    refusal = swarm("stack", "git", "deploy", "shop", code=1).stderr
+    assert "pointer in place of site/logo.png: a deploy from git does not fetch" in refusal
 
 
 def test_a_commit_past_the_size_limit_is_refused(swarm, repository, monkeypatch):
