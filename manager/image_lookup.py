@@ -95,7 +95,8 @@ class Images:
         `to_build` names the images that the caller will build. No registry is asked for them: each is pinned to its
         last build, and need not have one.
 
-        With `is_automatic`, raises Unavailable if a registry's outage would leave a service without a digest."""
+        With `is_automatic`, raises Unavailable if a registry's outage would leave a service without a digest. Without
+        it, `always` raises Invalid if a failed lookup would leave a service on an image that may be outdated."""
         services = await self._controller.read(lambda view: _services(view, specs))
         if resolve == "never":
             return [_with_image_facts(spec, services.get(spec.name), None) for spec in specs], []
@@ -113,6 +114,9 @@ class Images:
             for spec in unpinned:
                 if _key(spec) in wanted and isinstance(outage := answers[_key(spec)], Unavailable):
                     answers[_key(spec)] = await self._resolve_on_other_nodes(spec, outage)
+        elif resolve == "always":
+            by_tag = [spec for spec in specs if _key(spec) in wanted and _key(spec)[0] not in to_build]
+            answers |= await self._repeat_failed_lookups(by_tag, answers, kept_pins)
         resolved = {key: answer for key, answer in answers.items() if not isinstance(answer, PyswarmError)}
         needed = {key: answers[key] for key in sorted(wanted) if key[0] not in to_build}
         failures = {key: error for key, error in needed.items() if isinstance(error, PyswarmError)}
@@ -251,6 +255,55 @@ class Images:
             if not isinstance(answer, PyswarmError) and not answer.get("warning"):  # not a stale copy
                 return answer
         raise Unavailable(f"service {spec.name}: {outage}")
+
+    async def _repeat_failed_lookups(
+        self,
+        specs: Sequence[ServiceSpec],
+        answers: Mapping[Key, Resolved | PyswarmError],
+        kept_pins: Mapping[str, str],
+    ) -> dict[Key, Resolved]:
+        """Have other nodes look up the tags for which an old download would stand in. Raises Invalid if none can."""
+        resolved: dict[Key, Resolved] = {}
+        problems: dict[str, str] = {}
+
+        async def repeat(spec: ServiceSpec) -> None:
+            answer = answers[_key(spec)]
+            problem = _unanswered(spec, answer)
+            if problem and await self._would_use_download(spec, answer, kept_pins.get(spec.name, "")):
+                try:
+                    resolved[_key(spec)] = await self._resolve_on_other_nodes(spec, Unavailable(problem))
+                except Unavailable as error:
+                    problems[spec.name] = str(error)
+
+        await asyncio.gather(*_limited(partial(repeat, spec) for spec in specs))
+        if problems:
+            raise ImageRefused(
+                "\n".join(problems[name] for name in sorted(problems)),
+                "Nothing was changed. Try again when the registry answers, or keep the running images with "
+                "`--resolve-image=changed` (for a single service, `--no-resolve-image`)",
+            )
+        return resolved
+
+    async def _would_use_download(
+        self, spec: ServiceSpec, answer: Resolved | PyswarmError, kept_pin: str
+    ) -> bool:
+        """Return whether the image that stands in for a failed lookup came from the registry.
+
+        An image that was built or loaded in the cluster needs no registry, whatever its name."""
+        pins = {kept_pin, "" if isinstance(answer, PyswarmError) else answer["pinned"]} - {""}
+        if not pins:  # each node would run what it has under the tag
+            by_tag = ResolveImage(reference=spec.task.container.image, built=True, local=True)
+            pins = {copy["pinned"] for copy in await self._ask_ready_nodes(by_tag)}
+        for pin in sorted(pins):
+            if await self._ask_ready_nodes(ResolveImage(reference=pin, built=True, loaded=True)):
+                return False
+        return bool(pins)
+
+    async def _ask_ready_nodes(self, request: ResolveImage) -> list[Resolved]:
+        """Return the answers of the nodes that have the image."""
+        node_ids = await self._controller.read(_ready)
+        calls = _limited(partial(self.ask_node, id, request, BUILT_TIMEOUT) for id in node_ids)
+        return [answer for answer in await asyncio.gather(*calls) if not isinstance(answer, PyswarmError)]
 
     async def _refuse_missing(
         self, specs: Sequence[ServiceSpec], failures: Mapping[Key, PyswarmError]
@@ -408,6 +461,16 @@ def _running_nodes(view: View, spec: ServiceSpec) -> list[str]:
 
 def _key(spec: ServiceSpec) -> Key:
     return spec.task.container.image, spec.task.registry_auth
+
+
+def _unanswered(spec: ServiceSpec, answer: Resolved | PyswarmError) -> str | None:
+    """Return why the registry has not said what the spec's tag points to. One that lacks the tag has nothing newer."""
+    if spec.task.container.pull_policy == "never" or spec.task.built_image:
+        return None
+    if isinstance(answer, PyswarmError):
+        problem = f"image {spec.task.container.image} may be out of date, because {answer}"
+        return None if isinstance(answer, NotFound) else problem
+    return None if answer.get("is_gone") else answer.get("warning")
 
 
 def _must_pin(spec: ServiceSpec, resolve: str, pinned_before: str) -> bool:

@@ -109,7 +109,7 @@ class ImagePinning:
             services, kept_builds = await keep_running_builds(self.controller, self.images, request)
         services = [marked_as_built(spec, request.built_images) for spec in services]
         if request.resolve_image == "always":
-            is_automatic = await self.controller.read(partial(_is_automatic, request))
+            is_automatic = await self.controller.read(partial(_asks_for_no_image, request))
             try:
                 specs, warnings = await pin(services, "always", is_automatic=is_automatic)
             except ImageRefused as error:
@@ -179,8 +179,8 @@ def _choose_for_commit(
     second_chances = find_second_chances(view, request, newest)
     fallbacks = find_fallbacks(view, request.stack, newest, second_chances)
     choices = choose_digests(candidates, fallbacks, equivalents)
-    if _is_automatic(request, view) or (source.has_new_variables and source.keep_changes):
-        return choices  # the latter is `stack env set --deploy`, which asks for no image
+    if _asks_for_no_image(request, view):
+        return choices
     # A user's request skips no digest. It updates databases only if there is nothing else to deploy.
     choices = choose_digests(candidates, fallbacks={}, equivalents={})
     moves_other_image = any(choices[service.name].image != service.running for service in candidates)
@@ -199,9 +199,11 @@ def _find_source(request: DeployRequest, view: View) -> GitSource | None:
     return source if source and source.attempt and source.attempt == request.release.git_attempt else None
 
 
-def _is_automatic(request: DeployRequest, view: View) -> bool:
-    """Return whether the request deploys a commit that no user has asked for."""
+def _asks_for_no_image(request: DeployRequest, view: View) -> bool:
+    """Return whether the request deploys a commit without a user who expects the newest images."""
     source = _find_source(request, view)
     if source is None:
         return False
-    return not source.requested or bool(source.preview_of)  # each push requests a preview's deploy
+    only_sets_variables = source.has_new_variables and source.keep_changes  # `stack env set --deploy`
+    # Each push requests a preview's deploy.
+    return not source.requested or bool(source.preview_of) or only_sets_variables

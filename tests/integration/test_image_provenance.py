@@ -112,3 +112,13 @@ async def test_a_copy_from_an_earlier_release_is_named_as_before(lab, images, re
         async with another(lab, 2, export_without_record) as second:
             await second.for_tasks.ensure(f"demo:1@{digest}", "build", "")
             assert names_of(second, digest) == (stored,)
+
+
+@pytest.mark.extended
+async def test_an_archive_of_a_pulled_image_needs_no_registry_where_it_is_loaded(lab, images, pulled):
+    source, archive = open_images(lab.paths), lab.directory / "pulled.tar"
+    await source.transfer.archives.save(["plain:1"], archive)
+    async with another(lab, 2, source.transfer.copies.export) as second:
+        await second.transfer.archives.load(archive)
+        assert second.transfer.lookups.loaded_here(pulled) is not None
+    assert source.transfer.lookups.loaded_here(pulled) is None

@@ -65,6 +65,7 @@ class RegistryCommands:
         reference = request.reference
         build = await in_thread(self._lookups.built_here, reference)
         pin = build or (await in_thread(self._lookups.pin_local, reference) if request.local else None)
+        pin = pin or (await in_thread(self._lookups.loaded_here, reference) if request.loaded else None)
         if pin is None and request.built:
             raise NotFound(f"no image {reference} was built on this node")
         pin = pin or await self._lookups.pin(reference, request.auth)
@@ -80,6 +81,7 @@ class RegistryCommands:
             "platforms": platforms,
             "warning": pin.warning,
             "outage": pin.outage,
+            "is_gone": pin.is_gone,
             "built": build is not None,
             "members": self._lookups.known_members(pin.digest),
             "from_deploy": pin.from_deploy,

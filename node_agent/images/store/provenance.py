@@ -35,6 +35,13 @@ class Provenance:
         self._list_pulls = list_pulls
         self._writing = asyncio.Lock()
         self._records = json_records.read(file, dict[str, Repositories]) or {}
+        self._loaded_file = file.with_name("loaded.json")
+        self._loaded = json_records.read(self._loaded_file, set[str]) or set[str]()
+        """The ids of the images that came to this node in an archive, and that it has not pulled or pushed since. Their
+        records describe the machine that saved them, which may reach registries that this cluster cannot."""
+
+    def is_loaded(self, image: StoredImage) -> bool:
+        return image.id in self._loaded
 
     def repositories(self, image: StoredImage) -> Repositories:
         """Return the image's record, completed from the node's pulls, which earlier releases have listed too."""
@@ -59,6 +66,20 @@ class Provenance:
     async def record_published(self, image_id: str, repository: str, digest: str) -> None:
         """Record that a registry has the image under this digest."""
         await self._add(image_id, {digest: [repository]})
+        if image_id in self._loaded:
+            await self._mark_loaded(image_id, is_loaded=False)
+
+    async def record_loaded(self, image: StoredImage) -> None:
+        """Record that an image came from an archive."""
+        await self.record_made(image)
+        await self._mark_loaded(image.id, is_loaded=True)
+
+    async def _mark_loaded(self, image_id: str, *, is_loaded: bool) -> None:
+        async with self._writing:
+            others = set(filter(self._store.has, self._loaded)) - {image_id}
+            self._loaded = others | {image_id} if is_loaded else others
+            content = json.dumps(sorted(self._loaded)).encode()
+            await unbroken(asyncio.to_thread(durable.write, self._loaded_file, content))
 
     async def record_made(self, image: StoredImage) -> None:
         """Record the result of a build or a load, unless it is an image that the node already knows."""

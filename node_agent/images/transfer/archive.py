@@ -98,7 +98,7 @@ class Archives:
             for name in found:
                 await self._names.give(image_id, parse(name).made_name)
             await self._record_origins(image_id, known.get(image_id))
-            await self._library.provenance.record_made(self._library.get(image_id))
+            await self._library.provenance.record_loaded(self._library.get(image_id))
             loaded += [familiar(name) for name in found] or [f"sha256:{image_id}"]
         return loaded
 

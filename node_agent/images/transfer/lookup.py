@@ -18,7 +18,7 @@ from node_agent.images.store.registry import MANIFEST_TYPES, Manifest, RateLimit
 from node_agent.threads import in_thread
 from pyswarm.api.node_commands import Located
 from pyswarm.data.versions import select_variables
-from pyswarm.errors import Conflict, PermissionDenied, PyswarmError, Unavailable
+from pyswarm.errors import Conflict, NotFound, PermissionDenied, PyswarmError, Unavailable
 from pyswarm.images.references import HUB_INDEX, Reference, parse
 
 _PLATFORMS_CACHED = 1_000
@@ -36,6 +36,8 @@ class Pin:
     """If `digest` is that of this node's image, the Unix time at which it got the name."""
     outage: bool = False
     """Whether the registry was unavailable, so that a later lookup may succeed."""
+    is_gone: bool = False
+    """Whether the registry has answered that it lacks the tag."""
     from_deploy: bool = False
     """Whether `digest` is that of this node's image, and that image belongs to a deploy."""
 
@@ -88,7 +90,8 @@ class Lookups:
             if (local := await in_thread(self.pin_local, reference)) is None:
                 raise error from None
             warning = f"image {reference} may be out of date, because {error}"
-            return replace(local, warning=warning, outage=isinstance(error, Unavailable))
+            outage, is_gone = isinstance(error, Unavailable), isinstance(error, NotFound)
+            return replace(local, warning=warning, outage=outage, is_gone=is_gone)
 
     def pin_local(self, reference: str) -> Pin | None:
         """Resolve a tag to this node's image with that name, if any."""
@@ -179,6 +182,13 @@ class Lookups:
         if manifest is None or self._library.provenance.is_from_registry(built, wanted.digest, manifest):
             return None
         return Pin(wanted.digest, named_at=built.created)
+
+    def loaded_here(self, reference: str) -> Pin | None:
+        """Resolve a reference with a digest to this node's image, if that came from an archive."""
+        image = self._library.store.find(reference)
+        if image is None or not self._library.provenance.is_loaded(image):
+            return None
+        return Pin(parse(reference).digest, named_at=image.created)
 
     def identify(self, references: Sequence[str]) -> dict[str, list[str]]:
         """Return the names and digests of the stored image that a task would get for each reference."""

@@ -153,6 +153,8 @@ class Resolved(TypedDict):
     warning: NotRequired[str]
     outage: NotRequired[bool]
     """Whether `warning` is due to an unavailable registry. Agents before 0.8.0 do not send it."""
+    is_gone: NotRequired[bool]
+    """Whether `warning` is due to a registry that lacks the tag. Sent since 0.10.0."""
     built: NotRequired[bool]
     members: NotRequired[dict[str, str]]
     """For a multi-platform image: each member's architecture, by its digest. Agents before 0.8.0 do not send it."""
@@ -175,6 +177,8 @@ class ResolveImage(NodeRequest[Resolved]):
     """Accept any image that has this name on the node, as if it were a build. Agents before 0.7.0 ignore this."""
     reads_env: bool = False
     """Fetch the image's variables even from its registry, which may count that as a pull."""
+    loaded: bool = False
+    """With `built`, also accept a digest that was loaded from an archive. Agents before 0.10.0 ignore this."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -13,7 +13,7 @@ import pytest
 from manager import image_lookup
 from manager.image_lookup import Images
 from pyswarm.api import DeployRequest, NodeCommand, NodeReply
-from pyswarm.errors import Invalid, NotFound, PyswarmError, Unavailable
+from pyswarm.errors import Invalid, NotFound, PermissionDenied, PyswarmError, Unavailable
 from pyswarm.objects import ManagerStatus, NodeState, NodeStatus, Service, Task, TaskState
 from pyswarm.specs import (
     ContainerSpec,
@@ -139,11 +139,10 @@ async def test_a_silent_node_does_not_delay_an_image_that_another_node_has(monke
             assert (await pinned(leader, nodes, "app:2"))[0] == "app:2"
 
 
-async def test_the_pinned_image_is_kept_while_the_registry_is_down() -> None:
+async def test_the_pinned_image_is_kept_if_its_tag_is_gone() -> None:
     async with leading(objects=[service(f"app:1@{OLD}"), running(), ready("n1")]) as leader:
-        for reason in (Unavailable("no registry"), NotFound("the tag is gone")):
-            image, warnings = await pinned(leader, Nodes(reason), "app:1", keep=True)
-            assert (image, len(warnings)) == (f"app:1@{OLD}", 1)
+        image, warnings = await pinned(leader, Nodes(NotFound("the tag is gone")), "app:1", keep=True)
+        assert (image, len(warnings)) == (f"app:1@{OLD}", 1)
         assert await pinned(leader, Nodes(NEW), "app:1", keep=True) == (f"app:1@{NEW}", [])
 
 
@@ -291,7 +290,11 @@ async def test_only_a_deploy_whose_registry_fails_rejects_an_older_copy(
         assert stored is not None
         copy = {"pinned": f"app:1@{NEW}", "warning": warning, "created": stored.meta.updated_at - age}
         build = build_age and {"created": stored.meta.updated_at - build_age}
-        nodes = answering(lambda _, question: build if question.get("built") else copy)
+
+        def answer(_, question):
+            return copy if question.get("loaded") or not question.get("built") else build
+
+        nodes = answering(answer)
         (spec,), _ = await Images(leader.controller, nodes).pinned([web("app:1")], "always", keep=keep)
     assert spec.task.container.image == f"app:1@{digest}"
 
@@ -334,3 +337,51 @@ async def test_a_deploy_warns_of_a_rate_limit_that_only_downloads_meet() -> None
         nodes.extra = {"rate_limit": "registry r answered 429"}
         image, [warning] = await pinned(leader, nodes, "app:1")
         assert image == f"app:1@{NEW}" and "answered 429" in warning
+
+
+LIMITED = Unavailable("registry r answered 429")
+PULLED = {"pinned": f"r.example/app:1@{OLD}", "created": 1.0}
+
+
+def without_registry(leader_has, *, made_on=None, reaches_registry=None, error=LIMITED):
+    """Return fake agents whose registry fails. n2 has the image, and with `leader_has` the leader's node too."""
+
+    async def nodes(messages, peer):
+        command = await anext(messages)
+        question, has_image = json.loads(command.args), command.node == "n2" or leader_has
+        if command.verb == "image.inspect" or question.get("built"):
+            result = PULLED if (command.node == made_on if question.get("loaded") else has_image) else None
+        elif command.node == reaches_registry:
+            result = {"pinned": f"r.example/app:1@{NEW}", "created": 0}
+        else:
+            stale = {**PULLED, "warning": str(error), "is_gone": isinstance(error, NotFound)}
+            result = stale if has_image else None
+        if result:
+            yield NodeReply(kind="result", text=json.dumps(result))
+        else:
+            yield NodeReply(kind="error", text=str(error), error_class=type(error).__name__)
+
+    return nodes
+
+
+@pytest.mark.parametrize("leader_has", [True, False])
+@pytest.mark.parametrize("deployed", [PULLED["pinned"], "r.example/app:1", None])
+async def test_a_failed_lookup_fails_a_request_only_for_an_image_from_the_registry(leader_has, deployed):
+    objects = [ready("n1"), ready("n2"), *([service(deployed), running()] if deployed else [])]
+    async with leading(objects=objects) as leader:
+
+        async def digest(resolve="always", policy="", **situation):
+            images = Images(leader.controller, without_registry(leader_has, **situation))
+            wanted = with_container(web("r.example/app:1"), pull_policy=policy)
+            [spec], _ = await images.pinned([wanted], resolve, keep=True)
+            return spec.task.container.image.partition("@")[2]
+
+        for error in (LIMITED, PermissionDenied("the login has expired")):
+            with pytest.raises(Invalid, match=f"service web: .*{error}\nNothing was changed"):
+                await digest(error=error)
+        kept = OLD if leader_has or deployed == PULLED["pinned"] else ""
+        assert await digest(reaches_registry="n2") == NEW
+        assert await digest(made_on="n2") == kept
+        assert await digest(error=NotFound("no such tag")) == kept
+        assert await digest("changed") == kept
+        assert await digest(policy="never") == kept
