@@ -94,6 +94,12 @@ async def fetch(
     )
 
 
+async def find_missing(client: Client, services: Sequence[Service]) -> Mapping[str, str]:
+    """Return the services' images that neither a node nor a registry has, each with the cause."""
+    missing = (await _sources(client, service_images(services))).missing
+    return {image: f"it is not in the backup; {cause}" for image, cause in missing.items()}
+
+
 async def _download(
     client: Client, repository: Repository, snapshots: Mapping[str, ImageSnapshot], on_event: OnEvent
 ) -> Mapping[str, str]:

@@ -221,6 +221,10 @@ class _DataRestore:
             self._volumes(client, survey), self._images(client, selected)
         )
 
+        if isinstance(source, Path):  # the other services show a missing image when they start
+            jobs = [service for service in selected if service.spec.cron is not None]
+            fetched = replace(fetched, lost=await images.find_missing(client, jobs))
+
         cluster = await client.cluster()
         if self.journal.take_over and self._is_own_copy(cluster):
             await client.back_up_state(cluster.id, take_over=True)

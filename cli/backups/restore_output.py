@@ -19,6 +19,7 @@ from pyswarm.clock import Clock
 from pyswarm.diagnosis import explanations
 from pyswarm.diagnosis.domains import utc
 from pyswarm.docker import human
+from pyswarm.errors import PyswarmError
 from pyswarm.objects import Node, NodeState
 from pyswarm.operations.backups.events import Notice
 from pyswarm.risks.held_volumes import services_needing
@@ -94,23 +95,45 @@ def print_report(report: Report) -> None:
         click.echo(
             "Took over the backups: a further recovery uses those that this cluster makes from now on."
         )
-    ready = {node.id for node in status.known.nodes.values() if node.status.state == NodeState.READY}
+    ready = _ready_nodes(report)
     for line in (*services.status_lines(status), *survivor_lines(plan, report.survey, local, ready)):
         click.echo(line)
     if skipped := sorted({stack_of(s) or s.spec.name for s in report.skipped}):
         click.echo(
             f"Left out: {', '.join(skipped)}. To restore them too, repeat this command without --stack."
         )
-    problems = [
-        *lost_lines(plan, local, status),
-        *services.problems(status, local, report.survey.survivors, report.images.lost),
-    ]
-    if per_node := ", ".join(display_name(v) for v in status.volumes if v.scattered or v.spec.per_node):
-        problems.append(f"volumes {per_node}: per-node volumes are not backed up, so they start empty")
-    if problems:
+    if problems := list_missing(report):
         warn("\n  - ".join(["Not restored:", *problems]))
     if rehearsal.is_rehearsal(report.cluster):
         warn(f"warning: {rehearsal.WARNING}")
+
+
+def list_missing(report: Report) -> list[str]:
+    """Return what the selected stacks lack, each with its remedy."""
+    status, local = report.status, report.local
+    problems = [
+        *lost_lines(report.volumes, local, status),
+        *services.problems(status, local, report.survey.survivors, report.images.lost),
+    ]
+    if per_node := ", ".join(map(display_name, services.emptied_volumes(status))):
+        problems.append(f"volumes {per_node}: per-node volumes are not backed up, so they start empty")
+    return problems
+
+
+def check_complete(report: Report) -> None:
+    """Raise an error unless the selected stacks have all their data, and run."""
+    if report.file_error is not None:
+        raise report.file_error
+    if list_missing(report):
+        raise PyswarmError("the cluster runs, but the restore is incomplete: see what was not restored above")
+    if stopped := [service.spec.name for service, _ in services.unconverged(report.status)]:
+        raise PyswarmError(f"the cluster runs, but these services do not: {human.list_first(stopped, 5)}")
+    if report.volumes.held.keys() - _ready_nodes(report):
+        raise PyswarmError("the cluster runs, but some volumes are on nodes that have yet to reconnect")
+
+
+def _ready_nodes(report: Report) -> set[str]:
+    return {node.id for node in report.status.known.nodes.values() if node.status.state == NodeState.READY}
 
 
 def age(moment: float, now: float) -> str:

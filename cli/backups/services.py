@@ -8,13 +8,14 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 
 from pyswarm.backups.image_rules import images_of
 from pyswarm.backups.unsaved_data import node_paths
+from pyswarm.changed_files import UNTIL_CHANGED_LABEL
 from pyswarm.client import Client
 from pyswarm.clock import Clock
 from pyswarm.diagnosis import explanations
 from pyswarm.diagnosis.convergence.deadline import BLOCKED_TIMEOUT
 from pyswarm.diagnosis.convergence.progress import Progress, assess
-from pyswarm.objects import Node, Service
-from pyswarm.risks.data_loss import bound_paths, device_paths
+from pyswarm.objects import Node, Service, Volume
+from pyswarm.risks.data_loss import bound_paths, device_paths, mounted_names
 from pyswarm.rules.node_paths import only_node
 from pyswarm.rules.up_to_date import Known
 from pyswarm.status.codes import Code
@@ -95,6 +96,9 @@ def problems(
     remaining = [local, *survivors]
     services = sorted(cluster.known.services.values(), key=lambda service: service.spec.name)
     stopped = {service.id for service, _ in unconverged(cluster)}
+    stopped |= {
+        service.id for service in services if service.spec.cron is not None
+    }  # its next run would fail
     for image, cause in sorted(missing.items()):
         if users := [s.spec.name for s in services if s.id in stopped and image in images_of(s.spec)]:
             yield (
@@ -103,6 +107,18 @@ def problems(
             )
     for service in services:
         yield from _placement_problems(service, cluster, remaining)
+
+
+def emptied_volumes(cluster: explanations.Snapshot) -> list[Volume]:
+    """Return the services' volumes that had separate data on each node. An unchanged project file is sent again."""
+    is_mounted = mounted_names(list(cluster.known.services.values()))
+    return [
+        volume
+        for volume in cluster.volumes
+        if (volume.scattered or volume.spec.per_node)
+        and is_mounted(volume.spec.name)
+        and UNTIL_CHANGED_LABEL not in volume.spec.labels
+    ]
 
 
 def _placement_problems(

@@ -87,9 +87,9 @@ def restore(
     The old managers stay listed as down until you remove them. Without --take-over, the restored cluster is a copy,
     whose backups stay apart from the original's.
 
-    The command loads the images and volumes, waits for the services, and lists what it could not restore. A node that
-    still answers has newer data than a backup, so its volumes wait until it runs `pyswarm rejoin`. If the command is
-    interrupted or a download fails, repeat it to continue.
+    The command loads the images and volumes, waits for the services, and exits with 1 if anything is missing or
+    does not run. A node that still answers has newer data than a backup, so its volumes wait until it runs `pyswarm
+    rejoin`. If the command is interrupted or a download fails, repeat it to continue.
 
     On an existing manager, only the state is replaced: volumes, images and workers stay. With autolock, the unlock key
     is read from standard input."""
@@ -151,8 +151,7 @@ def restore(
     with closing(restore_output.EventPrinter(SystemClock())) as printer:
         report = new_machine.restore_cluster(request, options, printer.show)
     restore_output.print_report(report)
-    if report.file_error is not None:
-        raise report.file_error
+    restore_output.check_complete(report)
 
 
 @click.command(cls=GoCommand)

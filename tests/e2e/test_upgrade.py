@@ -38,7 +38,8 @@ def swarm(request: pytest.FixtureRequest) -> Iterator[LabCluster]:
     first = cluster.first
     place = ("--cgroup-parent", first.cgroup, "--link-prefix", first.link.replace("-", ""))
     try:
-        cluster.cli("restore", str(request.param), "--advertise-addr", first.address, *place)
+        restored = cluster.run_cli("restore", str(request.param), "--advertise-addr", first.address, *place)
+        assert restored.returncode == 1 and "the cluster runs, but" in restored.stderr, restored
         cluster.build("busybox", busybox_context(cluster.directory))
         yield cluster
     finally:

@@ -5,12 +5,13 @@ import socket
 import ssl
 import threading
 import time
-from contextlib import suppress
+from contextlib import nullcontext, suppress
 from dataclasses import replace
 
 import pytest
 
 from cli.backups import journal, new_machine, recovery, restore_output, services, survivors
+from cli.backups.images import RestoredImages
 from cli.backups.survivors import Declared, Survey
 from cli.machine import rejoining
 from manager.backup_series import withholds_state
@@ -22,7 +23,7 @@ from manager.volumes.copy import list_request
 from pyswarm.backups.restic import Repository
 from pyswarm.client import Client
 from pyswarm.diagnosis import explanations
-from pyswarm.errors import Conflict, Invalid, PermissionDenied
+from pyswarm.errors import Conflict, Invalid, PermissionDenied, PyswarmError
 from pyswarm.host import nodeconfig
 from pyswarm.host.nodeconfig import NodeConfig
 from pyswarm.objects import (
@@ -208,6 +209,43 @@ def test_only_a_lost_volume_that_a_service_needs_is_said_to_delay_it():
     rows, spare = restore_output.lost_lines(plan, cluster.known.nodes["new"], cluster)
     assert "Its services wait; `pyswarm volume update --node new rows`" in rows
     assert spare == "volume spare: it has no backup. No service uses it"
+
+
+@pytest.mark.parametrize(
+    ("line", "volumes", "images", "error"),
+    [
+        ("tick 1s", {}, {}, None),
+        ("volume cache per_node=true", {}, {}, None),
+        ("tick 1s", {"lost": {"rows": "it has no backup"}}, {}, "incomplete"),
+        ("tick 1s", {"held": {"m1": [_volume("rows", "m1")]}}, {}, "yet to reconnect"),
+        (
+            'create mail image=b:1 mode=job cron="0 3 * * *" restart.condition=none',
+            {},
+            {"b:1": "it is lost"},
+            "incomplete",
+        ),
+        ("create big image=a:1 constraint=node.id==m1", {}, {}, "incomplete"),
+        ("freeze", {}, {}, "these services do not: web"),
+    ],
+)
+def test_a_restore_fails_unless_everything_is_back(line, volumes, images, error):
+    stage = Stage()
+    for each in ("node m1", "create web image=a:1", line):
+        stage.do(each)
+    status = _restored(stage)
+    report = new_machine.Report(
+        cluster=stage.view.cluster,
+        local=status.known.nodes["new"],
+        status=status,
+        skipped=(),
+        survey=Survey(),
+        volumes=recovery.VolumeRecovery(**volumes),
+        images=RestoredImages((), images),
+        took_over=True,
+        file_error=None,
+    )
+    with pytest.raises(PyswarmError, match=error) if error else nullcontext():
+        restore_output.check_complete(report)
 
 
 def test_a_restored_volume_on_a_node_that_fails_a_constraint_needs_no_other_node():
