@@ -152,7 +152,7 @@ class _Watcher:
 
     def __init__(self, client: Client, job: Service) -> None:
         self._client = client
-        unpaused = job.job_status and replace(job.job_status, paused_at=0.0)
+        unpaused = job.job_status and replace(job.job_status, paused_at=0.0, rehearsed_since=0.0)
         self._job = replace(job, spec=replace(job.spec, cron=None), job_status=unpaused)
         self._deadline = ProgressDeadline(current_app().now())
         self._warned = False

@@ -310,7 +310,7 @@ def _next_run(
         job, iteration=job.iteration + 1, last_execution=tx.now, scheduled_since=0.0, missed=None
     )
     if after is None:
-        return next_run if before is None else replace(job, paused_at=0.0)
+        return next_run if before is None else replace(job, paused_at=0.0, rehearsed_since=0.0)
     if spec.task.force_update > service.spec.task.force_update and not rolling_back:
         if after.concurrency == "forbid" and not only_retrying(tx.view.tasks_of_service(service.id)):
             raise Conflict(

@@ -7,7 +7,9 @@ from dataclasses import replace
 
 from manager.planner import Transaction
 from manager.state import View
-from pyswarm.errors import Invalid
+from pyswarm.backups import rehearsal
+from pyswarm.diagnosis.schedule_summary import resume_command
+from pyswarm.errors import Conflict, Invalid
 from pyswarm.objects import Service
 from pyswarm.rules.jobs import cannot_run
 from pyswarm.rules.revisions import recorded_stack
@@ -22,7 +24,9 @@ def set_paused(tx: Transaction, service: Service, paused: bool) -> Service:
         raise Invalid(
             f"service {service.spec.name} has no schedule: only scheduled jobs can be paused and resumed"
         )
-    if paused != service.schedule_paused:
+    if job.rehearsed_since and not (paused or job.paused_at):
+        raise Conflict(rehearsal.WARNING)
+    if paused != bool(job.paused_at):
         job = replace(job, paused_at=tx.now if paused else 0.0, scheduled_since=tx.now, missed=None)
         service = replace(service, job_status=job)
         tx.put(service)
@@ -34,7 +38,7 @@ def ended_pauses(tx: Transaction, stack: str) -> Iterator[str]:
     for before, after in (change.of(Service) for change in tx.changes):
         if before is None or before.pending_delete or recorded_stack(before.spec) != stack:
             continue
-        if before.schedule_paused and (after is None or after.pending_delete):
+        if before.job_status and before.job_status.paused_at and (after is None or after.pending_delete):
             yield (
                 f"job {before.spec.name} is removed, and its pause ends: a job that takes its place runs on "
                 "schedule, unless you pause it with `pyswarm service pause`"
@@ -47,6 +51,6 @@ def schedule_warnings(view: View, services: Iterable[Service]) -> Iterator[str]:
         name = service.spec.name
         known = Known({node.id: node for node in view.nodes()}, {s.id: s for s in view.services()})
         if service.schedule_paused:
-            yield f"job {name} stays paused: resume it with `pyswarm service resume {name}`"
+            yield f"job {name} stays paused: resume it with `{resume_command(service)}`"
         elif cause := cannot_run(service, (), known):
             yield f"job {name}: {cause}. {advice(cause, name=name)}".removesuffix(".")

@@ -104,6 +104,7 @@ def _service(service: Service, shift: _Shift) -> Service:
         scale = replace(scale, at=tuple(map(shift, scale.at)))
     if job is not None:
         job = replace(job, ended_at=shift(job.ended_at), paused_at=shift(job.paused_at))
+        job = replace(job, rehearsed_since=shift(job.rehearsed_since))
     if job is not None and job.failure is not None:
         job = replace(job, failure=replace(job.failure, since=shift(job.failure.since)))
     return replace(service, update_status=update, autoscale_status=scale, job_status=job)

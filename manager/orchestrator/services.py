@@ -18,7 +18,7 @@ from manager.orchestrator.tasks import node_lost
 from manager.scheduler.filters import same_for_placement
 from manager.scheduler.usage import Usage
 from manager.state import Changed, Key, Plan, View
-from pyswarm.objects import Node, Service, Task, TaskState, Volume
+from pyswarm.objects import Cluster, Node, Service, Task, TaskState, Volume
 from pyswarm.rules.tasks import (
     fits_nowhere,
     held_up,
@@ -46,6 +46,8 @@ class ServiceOrchestrator:
             return _keys_of_service(change, view, obj)
         if isinstance(obj, Node):
             return _keys_of_node(change, view, obj)
+        if isinstance(obj, Cluster) and len({c.restoring for c in change.of(Cluster) if c}) > 1:
+            return [("service", service.id) for service in view.services() if service.spec.cron is not None]
         if isinstance(obj, Volume):
             before, after = change.of(Volume)
             paused = [("service", id) for id in sorted(_paused_by(before) ^ _paused_by(after))]

@@ -30,7 +30,7 @@ from pyswarm.diagnosis.lapses import Lapse, find_lapse
 from pyswarm.diagnosis.peer_paths import PathMap
 from pyswarm.diagnosis.reboots import describe_reboot
 from pyswarm.diagnosis.repositories import describe_retry
-from pyswarm.diagnosis.schedule_summary import summarize_schedule
+from pyswarm.diagnosis.schedule_summary import resume_command, summarize_schedule
 from pyswarm.docker import human
 from pyswarm.docker.labels import KEPT_OF
 from pyswarm.grouping import group_by
@@ -485,7 +485,7 @@ def _notice(notice: Reason) -> str:
 def _healthy(found: Service, progress: Progress, cluster: Snapshot) -> str:
     if found.schedule_paused:
         active = " A run is still active." if progress.running else ""
-        return f"Paused until `pyswarm service resume {found.spec.name}`.{active}"
+        return f"Paused until `{resume_command(found)}`.{active}"
     if found.spec.cron is not None and found.spec.stopped:
         return "Stopped: no run is scheduled until it is started again."
     if progress.desired == 0:

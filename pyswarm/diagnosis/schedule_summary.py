@@ -56,5 +56,12 @@ def summarize_schedule(service: Service, now: float) -> ScheduleSummary | None:
         last_outcome="failed" if job.failure else "succeeded" if job.ended_at else "none",
         last_ended_at=job.ended_at,
         next_run_at=next_run or 0.0,
-        paused_at=job.paused_at,
+        paused_at=job.paused_since,
     )
+
+
+def resume_command(service: Service) -> str:
+    """Return the command that ends a paused job's pause."""
+    if service.job_status is not None and service.job_status.paused_at:
+        return f"pyswarm service resume {service.spec.name}"
+    return "pyswarm backup --take-over"

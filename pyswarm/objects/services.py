@@ -88,6 +88,13 @@ class JobStatus(Message):
     """If that run failed because a task was stopped or lost, the key of the task's slot."""
     paused_at: float = 0.0
     """When a user paused the schedule; 0 if it is not paused. It is not in the spec, so that deploys keep it."""
+    rehearsed_since: float = 0.0
+    """When a rehearsal paused the schedule; 0 in a cluster that is none, or has taken over."""
+
+    @property
+    def paused_since(self) -> float:
+        """When the schedule was paused for either reason; 0 if it is not paused."""
+        return self.paused_at or self.rehearsed_since
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -171,7 +178,7 @@ class Service(Message):
 
     @property
     def schedule_paused(self) -> bool:
-        return self.job_status is not None and bool(self.job_status.paused_at)
+        return self.job_status is not None and bool(self.job_status.paused_since)
 
     @property
     def routes(self) -> tuple[Route, ...]:

@@ -1528,7 +1528,7 @@ class UpdateStatus(_message.Message):
     def __init__(self, state: _Optional[str] = ..., started_at: _Optional[float] = ..., completed_at: _Optional[float] = ..., message: _Optional[str] = ..., progressed_at: _Optional[float] = ..., next_at: _Optional[float] = ..., total: _Optional[int] = ..., reason: _Optional[_Union[Reason, _Mapping]] = ..., stop_first: _Optional[_Union[Reason, _Mapping]] = ..., rollback_reason: _Optional[_Union[Reason, _Mapping]] = ..., canary_untested: _Optional[_Union[Reason, _Mapping]] = ...) -> None: ...
 
 class JobStatus(_message.Message):
-    __slots__ = ("iteration", "last_execution", "scheduled_since", "failure", "missed", "timed_out", "ended_iteration", "ended_at", "interrupted_slot", "paused_at")
+    __slots__ = ("iteration", "last_execution", "scheduled_since", "failure", "missed", "timed_out", "ended_iteration", "ended_at", "interrupted_slot", "paused_at", "rehearsed_since")
     ITERATION_FIELD_NUMBER: _ClassVar[int]
     LAST_EXECUTION_FIELD_NUMBER: _ClassVar[int]
     SCHEDULED_SINCE_FIELD_NUMBER: _ClassVar[int]
@@ -1539,6 +1539,7 @@ class JobStatus(_message.Message):
     ENDED_AT_FIELD_NUMBER: _ClassVar[int]
     INTERRUPTED_SLOT_FIELD_NUMBER: _ClassVar[int]
     PAUSED_AT_FIELD_NUMBER: _ClassVar[int]
+    REHEARSED_SINCE_FIELD_NUMBER: _ClassVar[int]
     iteration: int
     last_execution: float
     scheduled_since: float
@@ -1549,7 +1550,8 @@ class JobStatus(_message.Message):
     ended_at: float
     interrupted_slot: str
     paused_at: float
-    def __init__(self, iteration: _Optional[int] = ..., last_execution: _Optional[float] = ..., scheduled_since: _Optional[float] = ..., failure: _Optional[_Union[Reason, _Mapping]] = ..., missed: _Optional[_Union[Reason, _Mapping]] = ..., timed_out: _Optional[int] = ..., ended_iteration: _Optional[int] = ..., ended_at: _Optional[float] = ..., interrupted_slot: _Optional[str] = ..., paused_at: _Optional[float] = ...) -> None: ...
+    rehearsed_since: float
+    def __init__(self, iteration: _Optional[int] = ..., last_execution: _Optional[float] = ..., scheduled_since: _Optional[float] = ..., failure: _Optional[_Union[Reason, _Mapping]] = ..., missed: _Optional[_Union[Reason, _Mapping]] = ..., timed_out: _Optional[int] = ..., ended_iteration: _Optional[int] = ..., ended_at: _Optional[float] = ..., interrupted_slot: _Optional[str] = ..., paused_at: _Optional[float] = ..., rehearsed_since: _Optional[float] = ...) -> None: ...
 
 class AutoscaleStatus(_message.Message):
     __slots__ = ("at", "replicas", "desired", "by_hand")
