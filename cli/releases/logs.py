@@ -12,7 +12,11 @@ from cli.lazy import GoCommand
 from cli.project import complete_stack_services, stack_argument
 from cli.releases.history import REVISION
 from cli.releases.services import find_services
+from pyswarm.api import LogsRequest
+from pyswarm.errors import NotFound
 from pyswarm.printable import plain_lines
+from pyswarm.remote.log_lines import has_logs
+from pyswarm.stack_names import member_key, member_name
 from pyswarm.validation.stacks import check_name
 
 if TYPE_CHECKING:
@@ -34,8 +38,25 @@ _LOG_OPTIONS = [each for each in logs.params if each.name not in ("names", "ever
 @connected
 async def stack_logs(client: Client, name: str, services: tuple[str, ...], **options: Any) -> None:
     """Fetch the logs of a stack's services, merged by time."""
-    found = await find_services(client, name, services)
-    await show_logs(client, tuple(each.spec.name for each in found) if services else (name,), **options)
+    try:
+        await find_services(client, name, ())
+    except NotFound:
+        if not await has_logs(client, LogsRequest(stacks=(name,))):
+            raise
+    names = [await _full_name(client, name, service) for service in services]
+    await show_logs(client, tuple(dict.fromkeys(names)) or (name,), **options)
+
+
+async def _full_name(client: Client, stack: str, name: str) -> str:
+    """Return the full name of a stack's service, which may have been removed."""
+    try:
+        (service,) = await find_services(client, stack, [name])
+    except NotFound:
+        full_name = member_name(stack, member_key(stack, name))
+        if await has_logs(client, LogsRequest(services=(full_name,))):
+            return full_name
+        raise
+    return service.spec.name
 
 
 @click.command("deploy-log", cls=GoCommand)

@@ -1,4 +1,4 @@
-"""Deletes the kept logs of removed services from the nodes."""
+"""Deletes the kept logs of removed services from the nodes, unless they have stayed with their stack."""
 
 from __future__ import annotations
 
@@ -9,13 +9,14 @@ from dataclasses import dataclass
 
 from manager.controller import Controller
 from manager.dispatcher.broker import LogBroker
-from manager.state import Changed
+from manager.logs.selection import removed_services
+from manager.state import Changed, View
 from manager.volumes.copy import ask_node
 from pyswarm.api.node_commands import ForgetLogs
 from pyswarm.compatibility import Feature, supports
 from pyswarm.concurrency import run_all, within
 from pyswarm.errors import PyswarmError
-from pyswarm.objects import Service
+from pyswarm.objects import Service, StackOrder
 from pyswarm.workloads import KEEPS_ENDED_LOGS
 
 log = logging.getLogger(__name__)
@@ -38,8 +39,7 @@ class LogRemover:
         removed = asyncio.Event()
 
         def observe(_revision: int, changes: Sequence[Changed]) -> None:
-            deleted = (change.before for change in changes if change.after is None)
-            if any(isinstance(each, Service) and KEEPS_ENDED_LOGS.holds(each.spec) for each in deleted):
+            if any(map(_may_orphan_logs, changes)):
                 removed.set()
 
         self._controller.observe(observe)
@@ -58,10 +58,21 @@ class LogRemover:
         try:
             async with asyncio.timeout(ANSWER_TIMEOUT):
                 ids = await ask_node(self._broker, node_id, ForgetLogs())
-                gone = await self._controller.read(
-                    lambda view: [id for id in ids if not view.get(Service, id)]
-                )
+                gone = await self._controller.read(lambda view: _without_owner(view, ids))
                 if gone:
                     await ask_node(self._broker, node_id, ForgetLogs(services=tuple(gone)))
         except (PyswarmError, TimeoutError) as error:  # the next round repeats it
             log.debug("cannot delete the logs of removed services from node %s yet: %s", node_id, error)
+
+
+def _may_orphan_logs(change: Changed) -> bool:
+    if isinstance(change.before, Service):
+        return change.after is None and KEEPS_ENDED_LOGS.holds(change.before.spec)
+    before, after = change.of(StackOrder)
+    remembered = after.removed_services if after is not None else ()
+    return before is not None and len(remembered) < len(before.removed_services)
+
+
+def _without_owner(view: View, service_ids: Sequence[str]) -> list[str]:
+    remembered = {service.id for service in removed_services(view)}
+    return [id for id in service_ids if id not in remembered and view.get(Service, id) is None]

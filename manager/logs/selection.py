@@ -9,8 +9,9 @@ from manager.state import View
 from pyswarm.api import LogsRequest
 from pyswarm.errors import NoSuchObject
 from pyswarm.grouping import group_by
-from pyswarm.objects import Node, Object, Service, Task, TaskState
-from pyswarm.stack_names import stack_of
+from pyswarm.objects import Node, Object, RemovedService, Service, StackOrder, Task, TaskState
+from pyswarm.specs import ServiceSpec
+from pyswarm.stack_names import stack_labels, stack_of
 from pyswarm.workloads import KEEPS_ENDED_LOGS
 
 Sees = Callable[[Object], bool]
@@ -39,8 +40,11 @@ class Selection:
 
 def check(view: View, request: LogsRequest, sees: Sees) -> None:
     """Raise NoSuchObject for an id that the caller cannot see. A stack may have lost a service since it was listed."""
+    visible = [service for service in _services(view, request) if sees(service)] if request.services else []
+    known = {service.id for service in visible}
+    known.update(service.spec.name for service in visible if view.get(Service, service.id) is None)
     for ref in () if request.stacks else request.services:
-        if (service := view.get(Service, ref)) is None or not sees(service):
+        if ref not in known:
             raise NoSuchObject("service", ref)
     for ref in request.tasks:
         if (task := view.get(Task, ref)) is None or not sees(task):
@@ -92,12 +96,43 @@ def selected_tasks(view: View, request: LogsRequest, sees: Sees) -> list[Task]:
 
 
 def _services(view: View, request: LogsRequest) -> list[Service]:
+    removed = removed_services(view) if request.kept else []
     if _selects_everything(request):
-        return list(view.services())
+        return [*view.services(), *removed]
     stacks = set(filter(None, request.stacks))
     members = [service for service in view.services() if stack_of(service) in stacks] if stacks else []
-    named = filter(None, (view.get(Service, id) for id in request.services))
-    return list({service.id: service for service in (*named, *members)}.values())
+    named = list(filter(None, (view.get(Service, id) for id in request.services)))
+    # A service that was pruned and has come back, as in a rollback, continues its earlier logs.
+    returned = {(stack_of(service), service.spec.name) for service in named}
+    refs = set(request.services)
+    earlier = [
+        service
+        for service in removed
+        if stack_of(service) in stacks
+        or (stack_of(service), service.spec.name) in returned
+        or not refs.isdisjoint((service.id, service.spec.name))
+    ]
+    return list({service.id: service for service in (*named, *members, *earlier)}.values())
+
+
+def removed_services(view: View) -> list[Service]:
+    """Return stand-ins for the deleted services whose logs have stayed with their stacks."""
+    return [
+        _stand_in(view, record.id, removed)
+        for record in view.all(StackOrder)
+        for removed in record.removed_services
+        if view.get(Service, removed.id) is None
+    ]
+
+
+def _stand_in(view: View, stack: str, removed: RemovedService) -> Service:
+    has_lost_node = any(view.node(id) is None for id in removed.log_nodes)
+    return Service(
+        id=removed.id,
+        spec=ServiceSpec(name=removed.name, labels=stack_labels(stack)),
+        log_nodes=removed.log_nodes,
+        logs_lost_at=removed.removed_at if has_lost_node else removed.logs_lost_at,
+    )
 
 
 def _selects_everything(request: LogsRequest) -> bool:

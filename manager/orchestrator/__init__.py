@@ -24,6 +24,7 @@ from manager.orchestrator.nodes.eviction import ConstraintEnforcer
 from manager.orchestrator.nodes.rebalance import Rebalancer
 from manager.orchestrator.nodes.reboots import RebootSequencer
 from manager.orchestrator.reaper import TaskReaper
+from manager.orchestrator.removed_logs import RemovalRecorder
 from manager.orchestrator.reserved_names import NameReserver
 from manager.orchestrator.rollouts.canary import CanaryReconciler
 from manager.orchestrator.services import ServiceOrchestrator
@@ -84,6 +85,7 @@ def reconcilers(
         RebootSequencer(),
         DrainRecorder(),
         NameReserver(),
+        RemovalRecorder(),
         TaskReaper(),
         LogRecorder(),
         VersionCollector(),

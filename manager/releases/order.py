@@ -103,6 +103,7 @@ def note_pinned_services(tx: Transaction, request: DeployRequest) -> None:
 def note_removal(tx: Transaction, stack: str) -> None:
     note_change(tx, StackRevision(id="", stack=stack, author=tx.by))
     notes.remember(tx, stack, cluster_notes=(), project_notes=())
+    tx.put(replace(of_stack(tx.view, stack), removed_services=()))
     _forget_old_removals(tx)
 
 

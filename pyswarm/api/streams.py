@@ -20,7 +20,7 @@ class ExactTimes(Message):
 @dataclass(frozen=True, slots=True, kw_only=True)
 class LogsRequest(Message):
     services: tuple[str, ...] = ()
-    """The ids of the services whose logs to send."""
+    """The ids of the services whose logs to send. With `kept`, also the names of services removed from a stack."""
     tasks: tuple[str, ...] = ()
     nodes: tuple[str, ...] = ()
     follow: bool = False

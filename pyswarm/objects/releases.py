@@ -40,6 +40,18 @@ class ServiceCount(Message):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class RemovedService(Message):
+    """A service that has been removed from a stack, and whose logs nodes still keep."""
+
+    id: str = ""
+    name: str = ""
+    removed_at: float = 0.0
+    log_nodes: tuple[str, ...] = ()
+    logs_lost_at: float = 0.0
+    """See `Service` for this field and `log_nodes`."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class StackOrder(Message):
     """The order of a stack's changes, and their notes. Its id is the stack's name, and it outlives the stack."""
 
@@ -63,6 +75,8 @@ class StackOrder(Message):
     """Those that the leader found at the latest deploy or rollback, without their texts."""
     pinned_in_files: tuple[str, ...] = ()
     """The services whose `image` was written with a digest. Their specs look like those with a resolved tag."""
+    removed_services: tuple[RemovedService, ...] = ()
+    """The services whose logs have stayed with the stack, oldest first. The stack's removal ends that."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
 from pyswarm.api import LogMessage, LogsRequest
@@ -80,11 +80,13 @@ class LogSources:
     services: list[Service]
     tasks: list[Task]
     stacks: list[str]
+    removed: list[str]
+    """The names of removed services whose logs have stayed with their stacks."""
 
     def request(self) -> LogsRequest:
         """Return the request for all their logs, including the kept ones."""
         return LogsRequest(
-            services=tuple(service.id for service in self.services),
+            services=(*(service.id for service in self.services), *self.removed),
             tasks=tuple(task.id for task in self.tasks),
             stacks=tuple(self.stacks),
             kept=True,
@@ -103,6 +105,7 @@ async def log_sources(client: Client, names: Sequence[str]) -> LogSources:
     services: list[Service] = []
     tasks: list[Task] = []
     stacks: list[str] = []
+    removed: list[str] = []
     for name in names:
         stack = await client.services([stack_filter(name)])
         if stack:
@@ -112,6 +115,12 @@ async def log_sources(client: Client, names: Sequence[str]) -> LogSources:
         try:
             service, task = await find(client, name)
         except NotFound:
+            if await has_logs(client, LogsRequest(services=(name,))):
+                removed.append(name)
+                continue
+            if await has_logs(client, LogsRequest(stacks=(name,))):  # all its services have been removed
+                stacks.append(name)
+                continue
             service, task = None, await past_failure(client, name)
             if task is None:
                 raise
@@ -123,7 +132,15 @@ async def log_sources(client: Client, names: Sequence[str]) -> LogSources:
             )
         services += [service] if service else []
         tasks += [task] if task else []
-    return LogSources(services, tasks, stacks)
+    return LogSources(services, tasks, stacks, removed)
+
+
+async def has_logs(client: Client, request: LogsRequest) -> bool:
+    """Return whether the request finds any logs. No listing has the removed services whose logs are kept."""
+    try:
+        return bool([message async for message in client.logs(replace(request, tail=1, kept=True))])
+    except NotFound:
+        return False
 
 
 async def find(client: Client, name: str) -> tuple[Service | None, Task | None]:

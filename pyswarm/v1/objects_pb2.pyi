@@ -2552,8 +2552,22 @@ class ServiceCount(_message.Message):
     count: int
     def __init__(self, service: _Optional[str] = ..., count: _Optional[int] = ...) -> None: ...
 
+class RemovedService(_message.Message):
+    __slots__ = ("id", "name", "removed_at", "log_nodes", "logs_lost_at")
+    ID_FIELD_NUMBER: _ClassVar[int]
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    REMOVED_AT_FIELD_NUMBER: _ClassVar[int]
+    LOG_NODES_FIELD_NUMBER: _ClassVar[int]
+    LOGS_LOST_AT_FIELD_NUMBER: _ClassVar[int]
+    id: str
+    name: str
+    removed_at: float
+    log_nodes: _containers.RepeatedScalarFieldContainer[str]
+    logs_lost_at: float
+    def __init__(self, id: _Optional[str] = ..., name: _Optional[str] = ..., removed_at: _Optional[float] = ..., log_nodes: _Optional[_Iterable[str]] = ..., logs_lost_at: _Optional[float] = ...) -> None: ...
+
 class StackOrder(_message.Message):
-    __slots__ = ("id", "meta", "changes", "latest", "revision", "author", "trigger", "scaled", "abandoned", "project_notes", "cluster_notes", "pinned_in_files")
+    __slots__ = ("id", "meta", "changes", "latest", "revision", "author", "trigger", "scaled", "abandoned", "project_notes", "cluster_notes", "pinned_in_files", "removed_services")
     ID_FIELD_NUMBER: _ClassVar[int]
     META_FIELD_NUMBER: _ClassVar[int]
     CHANGES_FIELD_NUMBER: _ClassVar[int]
@@ -2566,6 +2580,7 @@ class StackOrder(_message.Message):
     PROJECT_NOTES_FIELD_NUMBER: _ClassVar[int]
     CLUSTER_NOTES_FIELD_NUMBER: _ClassVar[int]
     PINNED_IN_FILES_FIELD_NUMBER: _ClassVar[int]
+    REMOVED_SERVICES_FIELD_NUMBER: _ClassVar[int]
     id: str
     meta: Meta
     changes: int
@@ -2578,7 +2593,8 @@ class StackOrder(_message.Message):
     project_notes: _containers.RepeatedCompositeFieldContainer[Reason]
     cluster_notes: _containers.RepeatedCompositeFieldContainer[Reason]
     pinned_in_files: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., changes: _Optional[int] = ..., latest: _Optional[_Union[DeployStart, _Mapping]] = ..., revision: _Optional[int] = ..., author: _Optional[str] = ..., trigger: _Optional[str] = ..., scaled: _Optional[_Iterable[_Union[ServiceCount, _Mapping]]] = ..., abandoned: _Optional[bool] = ..., project_notes: _Optional[_Iterable[_Union[Reason, _Mapping]]] = ..., cluster_notes: _Optional[_Iterable[_Union[Reason, _Mapping]]] = ..., pinned_in_files: _Optional[_Iterable[str]] = ...) -> None: ...
+    removed_services: _containers.RepeatedCompositeFieldContainer[RemovedService]
+    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., changes: _Optional[int] = ..., latest: _Optional[_Union[DeployStart, _Mapping]] = ..., revision: _Optional[int] = ..., author: _Optional[str] = ..., trigger: _Optional[str] = ..., scaled: _Optional[_Iterable[_Union[ServiceCount, _Mapping]]] = ..., abandoned: _Optional[bool] = ..., project_notes: _Optional[_Iterable[_Union[Reason, _Mapping]]] = ..., cluster_notes: _Optional[_Iterable[_Union[Reason, _Mapping]]] = ..., pinned_in_files: _Optional[_Iterable[str]] = ..., removed_services: _Optional[_Iterable[_Union[RemovedService, _Mapping]]] = ...) -> None: ...
 
 class InheritedChanges(_message.Message):
     __slots__ = ("since", "services", "author", "author_id")

@@ -7,6 +7,7 @@ from contextlib import aclosing, asynccontextmanager
 from dataclasses import dataclass, replace
 
 from manager.orchestrator.log_nodes import LogRecorder
+from manager.orchestrator.removed_logs import RemovalRecorder
 from node_agent.interfaces import Paths
 from node_agent.logs.answers import LogAnswers
 from node_agent.logs.exact_times import with_time
@@ -148,7 +149,9 @@ class LogCluster:
 
 @asynccontextmanager
 async def log_cluster(directory, *objects, nodes=("n1", "n2", "n3")):
-    async with leading(LogRecorder(), objects=[*map(node, nodes), *objects], seconds=120) as leader:
+    async with leading(
+        RemovalRecorder(), LogRecorder(), objects=[*map(node, nodes), *objects], seconds=120
+    ) as leader:
         leader.broker.expected = lambda node_id: False
         cluster = LogCluster(leader, {id: LogNode(directory, id, leader.broker) for id in nodes})
         try:
