@@ -18,6 +18,8 @@ from pyswarm.validation.constraints import meets_placement
 _ALL_ADDRESSES = ("", "0.0.0.0", "::")
 _UNROUTED = tuple(map(ip_network, ("100.64.0.0/10", "fc00::/7", "fe80::/10", "::1")))
 """Besides the private IPv4 ranges, the internet cannot reach these: VPNs and carrier NAT, and local IPv6."""
+_WEB_APP_PORTS = range(8000, 10000)
+"""People number their apps through this range, so `8086:80` does not mean InfluxDB."""
 
 
 def database_warnings(services: Iterable[ServiceSpec], nodes: Collection[Node]) -> Iterator[Reason]:
@@ -55,6 +57,9 @@ def find_new_ports(
 
 
 def _database_at(port: PortConfig) -> Engine | None:
+    """Return the database behind a port. A well-known published port may lead to a proxy for one."""
+    if port.published_port in _WEB_APP_PORTS:
+        return BY_PORT.get(port.target_port)
     return BY_PORT.get(port.target_port) or BY_PORT.get(port.published_port)
 
 

@@ -20,6 +20,9 @@ PUBLIC, PRIVATE = "203.0.113.1", "10.0.0.2"
     [
         (PUBLIC, [PUBLIC], {}, True),
         (PUBLIC, [PUBLIC], {"target_port": 80}, False),
+        (PUBLIC, [PUBLIC], {"target_port": 80, "published_port": 8086}, False),
+        (PUBLIC, [PUBLIC], {"target_port": 8086, "published_port": 8086}, True),
+        (PUBLIC, [PUBLIC], {"target_port": 5000, "published_port": 5432}, True),
         (PUBLIC, [PUBLIC], {"host_ip": "127.0.0.1"}, False),
         (PUBLIC, [PUBLIC], {"publish_mode": "host"}, False),
         (PUBLIC, [PRIVATE], {"host_ip": PRIVATE}, True),

@@ -1,0 +1,78 @@
+"""A first deploy and an unchanged redeploy of an ordinary project need no acceptance, unless they do harm."""
+
+from __future__ import annotations
+
+import re
+from dataclasses import replace
+from pathlib import Path
+
+import pytest
+
+from manager.mount_contents import record_contents
+from manager.planner import Transaction
+from pyswarm.data.contents import place_of
+from pyswarm.data.mounts import is_written
+from pyswarm.data.versions import list_data_directories, server_of
+from pyswarm.objects import Cluster, DatabaseFiles, MountContent, Task
+from pyswarm.rules.tasks import running
+from tests.unit import stack_releases
+from tests.unit.cli_manager import CliManager
+
+ROOT = Path(__file__).parents[2]
+ADDRESSES = {"private": "10.0.0.1", "public": "203.0.113.1"}
+PROJECTS = {
+    **{f"examples/{file.parent.name}": file for file in sorted(ROOT.glob("examples/stacks/*/compose.yml"))},
+    **{f"corpus/{file.stem}": file for file in sorted(ROOT.glob("tests/compose/corpus/stacks/*.yml"))},
+}
+HARMFUL = {
+    ("corpus/elk", "public"): ["database-port-published"],  # it opens Elasticsearch to the internet
+}
+
+
+def deploy_twice(run_dir: Path, file: Path, address: str) -> list[str]:
+    """Return the risks for which the first deploy is refused. Once the mounts have data, the second must have none."""
+    node = stack_releases.NODES[0]
+    node = replace(node, status=replace(node.status, addr=address), data_path_addr=address)
+    command = "stack", "deploy", "--detach", "--no-build", "--resolve-image", "never", "-p", "app", str(file)
+    with stack_releases.running(run_dir, Cluster(id="c" * 25), node) as manager:
+        manager("secret", "create", "db", "-", input="for nextcloud")
+        manager("network", "create", "--driver", "overlay", "traefik-public")
+        first = manager(*command, code=None)
+        refused = re.findall(r"--accept\s+([\w-]+)", first.stderr)
+        assert first.exit_code == bool(refused), first.stderr
+        if refused:
+            manager(*command, "--accept", ",".join(refused))
+        _wait_for_tasks(manager)
+        manager._call(_fill_mounts)
+        manager(*command)
+    return refused
+
+
+def _wait_for_tasks(manager: CliManager) -> None:
+    def has_started(view) -> bool | None:
+        is_applied = all(revision.applied_at for revision in view.revisions("app"))
+        return is_applied and not any(stack_releases._next_status(task, 0.0) for task in view.tasks()) or None
+
+    manager.wait_for(has_started)
+
+
+def _fill_mounts(tx: Transaction) -> None:
+    for task in list(filter(running, tx.view.tasks())):
+        reported = replace(task, status=replace(task.status, contents=tuple(_list_contents(task))))
+        tx.put(reported)
+        record_contents(tx, reported)
+
+
+def _list_contents(task: Task) -> list[MountContent]:
+    """Every writable mount has files, and a known server's directory has its database."""
+    server = server_of(task.spec)
+    databases = {path: DatabaseFiles(engine=server.engine) for path in list_data_directories(task.spec)}
+    places = map(place_of, filter(is_written, task.spec.container.mounts))
+    return [replace(place, has_content=True, database=databases.get(place.target)) for place in places]
+
+
+@pytest.mark.parametrize("address", ADDRESSES)
+@pytest.mark.parametrize("name", PROJECTS)
+def test_only_a_harmful_project_is_refused(name: str, address: str, tmp_path: Path, monkeypatch) -> None:
+    monkeypatch.setenv("GRAFANA_PASSWORD", "for monitoring")
+    assert deploy_twice(tmp_path, PROJECTS[name], ADDRESSES[address]) == HARMFUL.get((name, address), [])
