@@ -51,7 +51,8 @@ def deploy_twice(run_dir: Path, file: Path, address: str) -> list[str]:
 def _wait_for_tasks(manager: CliManager) -> None:
     def has_started(view) -> bool | None:
         is_applied = all(revision.applied_at for revision in view.revisions("app"))
-        return is_applied and not any(stack_releases._next_status(task, 0.0) for task in view.tasks()) or None
+        is_changing = any(stack_releases._next_status(task, 0.0) for task in view.tasks())
+        return True if is_applied and not is_changing else None
 
     manager.wait_for(has_started)
 

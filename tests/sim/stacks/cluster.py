@@ -7,12 +7,13 @@ from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
 from types import SimpleNamespace
+from typing import TypeVar
 
 from manager import bootstrap
 from manager.allocator import check_network
 from manager.changes.factory import ObjectFactory
 from manager.control.authorization import Authorizer
-from manager.controller import Controller
+from manager.controller import Mutation
 from manager.dispatcher.records import shift_down_times
 from manager.dispatcher.reports import LatestReports
 from manager.leader.api import control_handlers
@@ -26,6 +27,7 @@ from pyswarm import __version__
 from pyswarm.client import Client
 from pyswarm.errors import Unavailable
 from pyswarm.objects import Cluster, NodeDescription, Object
+from pyswarm.status.risks import RISK_NAMES
 from pyswarm.transport.rpc import Peer
 from pyswarm.transport.started_work import StartedWork
 from tests.memory_store import MemoryServer
@@ -34,10 +36,12 @@ from tests.sim.agent import cancel_all
 from tests.sim.cluster import Manager, SimCluster
 from tests.sim.invariants import World
 from tests.sim.stacks.node import Node, Outside
+from tests.sim.stacks.refusals import Command, Judge, JudgedController, running
 from tests.sim.stacks.rules import Rules
 from tests.sim.stacks.storage import Storage
 from tests.unit.leader import FACTS
 
+T = TypeVar("T")
 WORKERS = (
     "volume moves",
     "disk check",
@@ -62,14 +66,14 @@ class _Manager(Manager):
     def _assemble(self, fence: Fence):
         cluster, reports = self._cluster, LatestReports()
         reconcilers = all_reconcilers(Meter(reports.stats), reports.proxies, ())
-        controller = Controller(
-            self.store, State(cluster.ids), reconcilers, cluster.clock, fence, set_forward=shift_down_times
-        )
+        factory = ObjectFactory(check_network, bytes, bytes)
+        judge = Judge(factory, cluster.fail, cluster.rules.exercised)
+        wiring = self.store, State(cluster.ids), reconcilers, cluster.clock, fence
+        controller = JudgedController(judge, *wiring, set_forward=shift_down_times)
         home = str(cluster.directory / self.name)
         info = replace(
             FACTS, node_id=f"n{self.name[1:]}", version=__version__, state_dir=home, run_dir=f"{home}-run"
         )
-        factory = ObjectFactory(check_network, bytes, bytes)
         parts = LeaderParts(controller, reports, factory, info, cluster.clock, cluster.ids)
         return controller, parts.dispatcher, lambda: self._run_workers(parts)
 
@@ -119,6 +123,11 @@ class StackCluster(SimCluster):
     def copied(self, volume: str, source: str, target: str) -> None:
         super().copied(volume, source, target)
         self.rules.data.copied(volume, source, target)
+
+    async def submit(self, mutation: Mutation[T]) -> T | None:
+        """A storm writes past the control API, for a user who accepts everything."""
+        with running(Command(RISK_NAMES)):
+            return await super().submit(mutation)
 
     def client(self, peer: Peer = ADMIN) -> Client:
         return Client("simulated", stub=_Stub(self, peer))

@@ -60,6 +60,8 @@ READING = (
 """The last words of the commands that change nothing in the cluster."""
 NEUTRAL_FLAGS = ("--quiet", "--format", "--project-name", "--dry-run", "--list", "--status", "--message")
 """They change a command's output or how it reads names, or make it change nothing."""
+ANSWERING_FLAGS = ("--accept",)
+"""`Team.run` gives them to any command that is refused."""
 COMMANDS_LEFT_OUT = {
     "it sets up or changes a real machine and its daemons": (
         "init, join, leave, rejoin, setup, start, upgrade, doctor, migrate, lab, node add, swarm init, swarm join, "
@@ -152,7 +154,7 @@ def list_changes() -> set[str]:
     changes = set()
     for name, command in list_commands():
         if name.split()[-1] not in READING.split(", "):
-            flags = set(list_flags(command).values()).difference(NEUTRAL_FLAGS)
+            flags = set(list_flags(command).values()).difference(NEUTRAL_FLAGS, ANSWERING_FLAGS)
             changes |= {name, *(f"{name} {flag}" for flag in flags)}
     return changes
 

@@ -20,13 +20,15 @@ from pyswarm.transport.wire import from_bytes, to_bytes
 from tests.sim import process
 from tests.sim.clock import VirtualLoop
 from tests.sim.history import Outcome
+from tests.sim.invariants import Violated
 from tests.sim.stacks import actions, guards, previews, volume_actions
 from tests.sim.stacks.advice import bring_back_rows
 from tests.sim.stacks.cluster import StackCluster
 from tests.sim.stacks.coverage import pair
 from tests.sim.stacks.node import LARGE_COPY
 from tests.sim.stacks.project import FILE_FEATURES, FIXED_FEATURES, RARE_FEATURES, VARIABLE_FEATURES
-from tests.sim.stacks.team import Team
+from tests.sim.stacks.refusals import Command, running
+from tests.sim.stacks.team import Answer, Team
 from tests.sim.stacks.terminal import Terminal
 
 STEPS_PER_HISTORY = 8
@@ -38,6 +40,7 @@ PREVIEW_SHARE = 0.25
 """Of the histories."""
 LATE_DISK_SHARE = 0.25
 """Of the histories for data, which then end with a disk that is mounted late."""
+ANSWERS = {Answer.ACCEPT: 3, Answer.ACCEPT_OTHERS: 1, Answer.GIVE_UP: 1}
 TIMINGS = {
     "pyswarm.remote.releases.POLL": 3.0,
     "manager.releases.supervisor.PERIOD": 2.0,
@@ -97,9 +100,12 @@ class Step:
     """Each step has its own, so that it makes the same choices when other steps are taken out."""
     fault: Action | None = None
     """A fault, Ctrl-C or another command, which strikes while the action runs."""
+    answer: Answer = Answer.ACCEPT
 
     def __repr__(self) -> str:
-        return f"Step({self.action.__name__}, {self.seed}{f', {self.fault.__name__}' if self.fault else ''})"
+        fault = f", {self.fault.__name__}" if self.fault else ""
+        answer = "" if self.answer is Answer.ACCEPT else f", answer={self.answer}"
+        return f"Step({self.action.__name__}, {self.seed}{fault}{answer})"
 
 
 @dataclass(frozen=True, slots=True)
@@ -230,9 +236,9 @@ class History:
 
 def _choose_step(rng: Random, weights: dict[Action, float], struck_share: float) -> Step:
     action, fault = (rng.choices(list(table), list(table.values()))[0] for table in (weights, DISTURBANCES))
-    return Step(
-        action, rng.randrange(100), fault if action in COMMANDS and rng.random() < struck_share else None
-    )
+    seed, is_struck = rng.randrange(100), action in COMMANDS and rng.random() < struck_share
+    answer = Random(f"{seed} {action.__name__}").choices(list(ANSWERS), list(ANSWERS.values()))[0]
+    return Step(action, seed, fault if is_struck else None, answer)
 
 
 def _violated_rule(history: History) -> str:
@@ -245,6 +251,7 @@ def _take(step: Step, team: Team, exercised: set[str]) -> None:
         if action(team, Random(step.seed)) is not False:
             exercised.update(pair(feature, action.__name__) for feature in features)
 
+    team.answer = step.answer
     team.disturbed, team.overlapped = step.fault is not None, step.fault in OVERLAPPING
     strikes_at = team.terminal.loop.time() + (0.02, 0.5, 1.5, 4.0, 12.0)[step.seed % 5]
     if team.overlapped:
@@ -256,6 +263,7 @@ def _take(step: Step, team: Team, exercised: set[str]) -> None:
         team.terminal.wait(strikes_at + 0.1 - team.terminal.loop.time())
     team.check()
     team.disturbed = team.overlapped = False
+    team.answer = Answer.ACCEPT
 
 
 def _fakes(team: Team) -> dict[str, object]:
@@ -263,7 +271,7 @@ def _fakes(team: Team) -> dict[str, object]:
     return process.fakes(team.terminal.loop, team.repository, team.cluster.client) | {
         "manager.bundles.storage.COLLECT_PERIOD": 30.0,  # within the time that a step settles
         "manager.git.remote.opened": team.repository.opened,
-        "manager.child_process.run": _run_git_job,
+        "manager.child_process.run": partial(_run_git_job, team),
         "manager.control.backups.prepare_destination": AsyncMock(return_value=True),
         "manager.notifications.delivery.identify": AsyncMock(return_value="JSON"),
         "manager.control.variables.SystemRandom": lambda: random,
@@ -275,8 +283,12 @@ def _fakes(team: Team) -> dict[str, object]:
     }
 
 
-async def _run_git_job(command: list[str], *, input: bytes, **_: object) -> Finished:
-    return Finished(0, to_bytes(await git_job.run(from_bytes(GitJob, input))), "")
+async def _run_git_job(team: Team, command: list[str], *, input: bytes, **_: object) -> Finished:
+    with running(own := Command()):
+        result = await git_job.run(from_bytes(GitJob, input))
+    if result.refused_risks and own.changed:
+        team.cluster.fail(Violated(f"refusal: a held-back commit changes {sorted(own.changed)}"))
+    return Finished(0, to_bytes(result), "")
 
 
 def play(seed: int, steps: int = STEPS_PER_HISTORY) -> Outcome:

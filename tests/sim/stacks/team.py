@@ -4,11 +4,14 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable
+from enum import Enum, auto
 
+from pyswarm.errors import accept_flags
 from pyswarm.generated_values import is_value
 from pyswarm.objects import Channel, StackRevision, Volume
 from pyswarm.rules.revisions import in_progress
 from pyswarm.specs import STACK_LABEL
+from pyswarm.status.risks import RISK_NAMES
 from pyswarm.transport.rpc import Peer
 from tests.sim.clock import EPOCH
 from tests.sim.stacks import coverage
@@ -29,6 +32,21 @@ _GOES_ON = re.compile(
 )
 
 
+class Answer(Enum):
+    """What a user does after a refusal."""
+
+    ACCEPT = auto()
+    """Repeats the command as the refusal advises."""
+    ACCEPT_OTHERS = auto()
+    """Repeats it with the names of all risks but one of the refusal's."""
+    GIVE_UP = auto()
+
+
+def _with_flags(command: str, flags: str) -> str:
+    own, separator, arguments = command.partition(" -- ")
+    return f"{own} {flags}{separator}{arguments}"
+
+
 class Team:
     def __init__(self, terminal: Terminal, features: frozenset[str]) -> None:
         self.terminal, self.cluster, self.outside = terminal, terminal.cluster, terminal.cluster.outside
@@ -40,6 +58,7 @@ class Team:
         self.model, self.views = Model(self.outside, self.now), Views(terminal)
         self.reports: dict[str, Report] = {}
         self.user = ADMIN
+        self.answer = Answer.ACCEPT
         self.disturbed = False
         """Whether a fault, Ctrl-C or another command strikes during the current action."""
         self.overlapped = False
@@ -64,6 +83,22 @@ class Team:
         )
 
     def run(self, command: str, peer: Peer | None = None, input: str = "") -> Result:
+        """Run a command, and answer its refusal, if any."""
+        result = self._run_once(command, peer, input)
+        if not result.refused or self.answer is Answer.GIVE_UP:
+            return result
+        if self.answer is Answer.ACCEPT:
+            accepted = result.refused
+        else:
+            accepted = [",".join(sorted(RISK_NAMES - {result.refused[0]}))]
+        advised = re.search(r"To go ahead anyway, run `pyswarm (.*?) --accept", result.text)
+        command = _with_flags(advised[1] if advised else command, accept_flags(accepted))
+        result = self._run_once(command, peer, input)
+        is_stuck = result.refused and set(result.refused) <= set(accepted)
+        require("refusal", not is_stuck, f"`{command}` was advised, and is refused: {result.text}")
+        return result
+
+    def _run_once(self, command: str, peer: Peer | None, input: str) -> Result:
         self.record(f"$ pyswarm {command}".replace(str(self.cluster.directory), "."))
         self.cluster.rules.exercised.update(coverage.parse_usage(command))
         world, was_busy, was_releasing = self.cluster.server.world, self._is_busy(), self.is_releasing()
@@ -71,10 +106,14 @@ class Team:
         result = self.terminal.run(command, peer or self.user, input)
         world.reassigning = False
         self.record(f"  [{result.code}] {result.text}".replace(str(self.cluster.directory), "."))
-        self.data.hear(result.text)
-        if "git" not in command:  # a commit must ask by itself
-            self.reach.hear(result.text)
-        self.data.note_command(command)
+        if result.refused:
+            require("refusal", not result.changed, f"`{command}` changes {sorted(result.changed)}")
+            self.cluster.rules.exercised.update(f"refusal: {name}" for name in result.refused)
+        else:  # a refusal excuses no loss or opening
+            self.data.hear(result.text)
+            if "git" not in command or "--accept" in command:  # a commit must ask by itself
+                self.reach.hear(result.text)
+            self.data.note_command(command)
         require("end", not result.is_overdue or command.startswith("stack run"), f"`{command}` never ends")
         is_final = (
             result.code != 0 and not _GOES_ON.search(result.text) and not (self.overlapped or was_releasing)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import io
+import re
 import shlex
 import signal
 from collections.abc import Callable
@@ -19,6 +20,7 @@ from cli.main import run
 from pyswarm.transport.rpc import Peer
 from pyswarm.transport.sync_grpc import NotUnderstood
 from tests.sim.stacks.cluster import ADMIN, StackCluster
+from tests.sim.stacks.refusals import Command, running
 
 PATIENCE = 900.0
 """Seconds after which the user presses Ctrl-C."""
@@ -33,6 +35,17 @@ class Result:
     """Both streams, without line breaks."""
     is_overdue: bool
     """Whether the user ran out of patience."""
+    changed: set[str]
+    """The services and volumes that the command itself has changed."""
+
+    @property
+    def refused(self) -> list[str]:
+        """The risks that a refusal tells the user to accept."""
+        return _list_accepted(self.text.partition("To go ahead anyway")[2]) if self.code == 1 else []
+
+
+def _list_accepted(text: str) -> list[str]:
+    return [name for names in re.findall(r"--accept ([\w,-]+)", text) for name in names.split(",")]
 
 
 class _App(App):
@@ -98,7 +111,9 @@ class Terminal:
         self._colleague: asyncio.Future[Callable[[], None]] = loop.create_future()
 
     def run(self, command: str, peer: Peer = ADMIN, input: str = "") -> Result:
-        process, context = _Process(), copy_context()
+        process, own = _Process(), Command(_list_accepted(command))
+        with running(own):
+            context = copy_context()
         context.run(_PROCESS.set, process)
         with (
             patch("asyncio.run", self._complete),
@@ -115,7 +130,7 @@ class Terminal:
         text = " ".join(process.both.decode().split())
         self.cluster.raise_errors()
         assert code != 2 and "a bug in pyswarm" not in text, f"{command}: {text}"
-        return Result(code, process.stdout.decode(), text, process.is_overdue)
+        return Result(code, process.stdout.decode(), text, process.is_overdue, own.changed)
 
     def interrupt(self) -> bool:
         """Press Ctrl-C, and return whether a command was running."""
