@@ -187,10 +187,26 @@ def require_accepted(risks: Iterable[Reason], accepted: Collection[str]) -> None
     """Raise Unconfirmed unless every refusing risk is accepted."""
     if refused := [risk for risk in risks if is_refusing(risk) and not _is_accepted(risk, accepted)]:
         cause = "these risks" if len(refused) > 1 else "this risk"
-        lines = (f"{risk_name(risk.code)}: {risk.text}" for risk in refused)
+        lines = (f"{risk_name(risk.code)}: {risk.text}{_describe_safe_way(risk)}" for risk in refused)
         raise Unconfirmed(
             "\n".join((f"nothing was changed, because of {cause}:", *lines)), name_refusing(refused)
         )
+
+
+def _describe_safe_way(risk: Reason) -> str:
+    """Return what to do instead, for the risks whose text is also shown after the change, and so cannot say that."""
+    match risk.code:
+        case Code.DATA_LEFT_IN_VOLUME:
+            return (
+                ".\nThat is the state after the change. To avoid it, keep the mount: in a Compose file, a volume with "
+                f"a new key keeps its data with `name: {risk.argument('volume')}`"
+            )
+        case Code.DATA_LEFT_ON_NODE | Code.DATA_LEFT_IN_TRASH:
+            return ".\nThat is the state after the change. To avoid it, keep the mount"
+        case RiskCode.NODE_HAS_DATA | RiskCode.NODE_HAS_IMAGES:
+            return ". To keep it, bring the node back, and move it from there first"
+        case _:
+            return ""
 
 
 def _is_accepted(risk: Reason, accepted: Collection[str]) -> bool:

@@ -465,6 +465,15 @@ async def test_a_deploy_that_waits_for_pre_deploy_is_stopped_too(cluster):
             await world.client.deploy(api.DeployRequest(stack="shop", services=(migrated,)))
 
 
+def test_the_advice_for_a_renamed_volume_keeps_its_data(swarm, project):
+    deploy_services(swarm, project, {"db": service(volumes=["data:/db"])})
+    renamed = {"db": service(volumes=["other:/db"])}
+    assert "`name: shop_data`" in deploy_services(swarm, project, renamed, code=1)
+    write(project, renamed, name="shop", volumes={"other": {"name": "shop_data"}})
+    assert "warning" not in swarm("stack", "deploy").stderr
+    assert [mount.source for mount in specs(swarm)["shop_db"].task.container.mounts] == ["shop_data"]
+
+
 def deploy_services(swarm, project, services, *flags, code=0):
     write(project, services, name="shop", volumes={"data": {}, "other": {}})
     return swarm("stack", "deploy", *flags, code=code).stderr

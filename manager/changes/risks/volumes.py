@@ -79,7 +79,9 @@ def find_empty_starts(staged: Staged) -> Iterator[Reason]:
             view.hostname(copy.node_id) for copy in before.copies if view.is_ready(copy.node_id)
         )
         if home and is_other_node and replicas:
-            text = f"{home.hostname_or_id} has no copy of {name}, but there is one on {replicas}"
+            text = (
+                f"{home.hostname_or_id} has no copy of {name}, but there is one on {replicas}: start it there"
+            )
             yield new_risk(RiskCode.REPLICA_PASSED_OVER, text, volume=name, node=home.id)
         elif has_data(before):
             place = home.hostname_or_id if home else "any node without its data"
