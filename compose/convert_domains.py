@@ -20,7 +20,9 @@ def secrets_of(service: model.Service) -> Iterator[tuple[int, str, str]]:
     """
     for index, domain in enumerate(service.pyswarm.domains if service.pyswarm is not None else ()):
         named = {"certificate": domain.certificate, "key": domain.key, "basic_auth": domain.basic_auth}
-        yield from ((index, attribute, key) for attribute, key in named.items() if key)
+        yield from (
+            (index, attribute, key) for attribute, key in named.items() if key and isinstance(key, str)
+        )
 
 
 def route(domain: model.Domain, service: model.Service, secret_name: Callable[[str], str]) -> Route:
@@ -49,8 +51,9 @@ def route(domain: model.Domain, service: model.Service, secret_name: Callable[[s
             response_headers=domain.response_headers,
             take_from=domain.take_from,
             sticky=domain.sticky,
-            basic_auth=domain.basic_auth,
-            allow=tuple(domain.allow),
+            basic_auth=domain.basic_auth if isinstance(domain.basic_auth, str) else "",
+            allow=tuple(domain.allow or ()),
+            ended=list_ended_guards(domain),
             compress=domain.compress,
             rate_limit=domain.rate_limit,
             check=domain.check,
@@ -58,8 +61,18 @@ def route(domain: model.Domain, service: model.Service, secret_name: Callable[[s
             open_paths=tuple(map(open_path, domain.open_paths)),
         )
         .with_secrets(secret_name)
-        .with_sign_in(domain.sign_in)
+        .with_sign_in(domain.sign_in or ())
     )
+
+
+def list_ended_guards(written: model.Domain | model.Previews) -> tuple[str, ...]:
+    """Return the guards that the files turn off explicitly. The loader has read `sign_in: false` as `[]`."""
+    is_ended = {
+        "allow": written.allow == [],
+        "basic_auth": written.basic_auth is False,
+        "sign_in": written.sign_in == [],
+    }
+    return tuple(guard for guard, ended in is_ended.items() if ended)
 
 
 def exposed_port(service: model.Service) -> int:
@@ -79,5 +92,6 @@ def entry_of(route: Route) -> dict[str, object]:
         **{name: dict(getattr(route, name)) for name in ("request_headers", "response_headers")},
     }
     default, names = Route(host=""), (field.name for field in fields(route))
-    changed = (name for name in names if getattr(route, name) != getattr(default, name))
-    return {name: value for name in changed if (value := written.get(name, getattr(route, name))) != ""}
+    changed = (name for name in names if name != "ended" and getattr(route, name) != getattr(default, name))
+    entry = {name: value for name in changed if (value := written.get(name, getattr(route, name))) != ""}
+    return entry | {guard: [] if guard == "allow" else False for guard in route.ended if guard not in entry}

@@ -293,13 +293,23 @@ def volume(
         after=tuple(extra.after or ()),
         failover=extra.failover,
         backup=_backup(extra.backup),
+        ended=_list_ended(extra),
     )
+
+
+def _list_ended(extra: model.PyswarmVolume) -> tuple[str, ...]:
+    """Return the settings that the files turn off explicitly, as `VolumeSpec.ended` names them."""
+    is_ended = {"before": extra.before == [], "backup": extra.backup is True}
+    if extra.backup is not None and not isinstance(extra.backup, bool):
+        is_ended["every"] = extra.backup.every == 0
+        is_ended |= {period: count == 0 for period, count in extra.backup.keep.items()}
+    return tuple(setting for setting, ended in is_ended.items() if ended)
 
 
 def _backup(backup: model.VolumeBackup | bool | None) -> BackupSpec | None:
     if backup is None or isinstance(backup, bool):
         return None
-    keep = {span: str(count) for span, count in backup.keep.items()}
+    keep = {span: str(count) for span, count in backup.keep.items() if count}
     return BackupSpec(to=backup.to, secret=backup.secret, every=backup.every or 0.0, keep=keep)
 
 

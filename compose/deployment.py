@@ -154,7 +154,14 @@ async def planned(
     dependency cycle.
     """
     # A deploy needs no plan.
-    from compose.plan import StackState, plan_stack, presume_versions, versions_in, with_retries
+    from compose.plan import (
+        StackState,
+        plan_stack,
+        presume_versions,
+        versions_in,
+        with_retries,
+        without_needed_secrets,
+    )
 
     request = request or request_of(specs)
     answer, refused = DeployResponse(), ""
@@ -170,15 +177,34 @@ async def planned(
         configs=await managers.configs(),
     )
     versions = presume_versions(specs, current) if refused else versions_in(request, answer)
+    specs = _with_kept_protection(specs, answer)
     services = {each.name: each for each in answer.actions if each.kind == "service"}
     images = {name: each.image for name, each in services.items() if each.image}
     pinned = (with_container(s, image=images.get(s.name, s.task.container.image)) for s in specs.services)
     given = replace(specs, services=tuple(pinned)), current, prune, versions
     plan = await planner(*given) if planner else plan_stack(*given)
+    if not refused:
+        plan = without_needed_secrets(plan, {each.name for each in answer.actions if each.action == "remove"})
     retried = {name for name, each in services.items() if each.retry}
     plan = replace(with_retries(plan, retried), dns_records=answer.dns_records)
     at_risk = tuple(risk.text for risk in select_questions(answer.all_risks))
     return Planned(plan, answer.warnings, refused, at_risk, name_refusing(answer.all_risks))
+
+
+def _with_kept_protection(specs: StackSpecs, answer: DeployResponse) -> StackSpecs:
+    if answer.completed is None:
+        return specs
+    kept = {spec.name: spec for spec in answer.completed.services}
+    services = (
+        replace(spec, domains=kept[spec.name].domains, endpoint=kept[spec.name].endpoint)
+        if spec.name in kept
+        else spec
+        for spec in specs.services
+    )
+    volumes = {spec.name: spec for spec in answer.completed.volumes}
+    return replace(
+        specs, services=tuple(services), volumes=tuple(volumes.get(v.name, v) for v in specs.volumes)
+    )
 
 
 async def waited_for(managers: Managers, request: DeployRequest, answer: DeployResponse) -> tuple[str, ...]:

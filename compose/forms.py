@@ -18,6 +18,7 @@ from compose.shapes import (
     ListOf,
     MapOf,
     MapOrList,
+    NumberOrObj,
     Obj,
     Shape,
     ShortOrObj,
@@ -400,6 +401,22 @@ def _read_sign_in(node: Node, path: str, report: Report) -> Node:
 
 
 SIGN_IN: Shape[list[str]] = Custom("true, false or a list of users and groups", _read_sign_in, ListOf(Text()))
+
+
+def _read_passwords(node: Node, path: str, report: Report) -> Node:
+    return node if node.value is False else TEXT.read(node, path, report)
+
+
+PASSWORDS: Shape[bool | str] = Custom("a secret's name, or false", _read_passwords, NumberOrObj(Bool(), TEXT))
+
+
+def _read_hook(node: Node, path: str, report: Report) -> Node:
+    """Read a volume's command. An unset variable gives an empty string, which must not count as an explicit `[]`."""
+    is_blank = isinstance(node.value, str) and not node.value.strip()
+    return node.replaced(None) if is_blank else read_script(node, path, report)
+
+
+HOOK = Custom(SCRIPT.expected, _read_hook, ANY_STRINGS)
 
 
 def _read_check(node: Node, path: str, report: Report) -> Node:

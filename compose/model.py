@@ -17,9 +17,11 @@ from compose.forms import (
     DNS,
     EXTRA_HOSTS,
     FRACTION,
+    HOOK,
     LABELS,
     NUMBER_MODE,
     OPTIONS,
+    PASSWORDS,
     PROVIDER_OPTIONS,
     PUBLISHED,
     RESTART,
@@ -441,12 +443,13 @@ class Domain(Part, extensions=False):
     """Headers to set on responses. An empty value removes the header."""
     sticky = BOOL
     """Keeps each client on one task with a cookie. Default: `false`."""
-    basic_auth = TEXT
-    """The secret that holds the allowed users, as `htpasswd -B` writes them."""
-    allow = STRING_OR_LIST
-    """The client addresses and CIDR ranges to serve; others get 403. Default: all."""
-    sign_in = SIGN_IN
-    """Admits only the cluster's users: all with `true`, or those in a list of user names and `group:NAME`."""
+    basic_auth = given(PASSWORDS, "")
+    """The secret that holds the allowed users, as `htpasswd -B` writes them. `false` ends this guard."""
+    allow = maybe(STRING_OR_LIST)
+    """The client addresses and CIDR ranges to serve; others get 403. `[]` ends this guard. Default: all."""
+    sign_in = maybe(SIGN_IN)
+    """Admits only the cluster's users: all with `true`, or those in a list of user names and `group:NAME`. `false` ends
+    this guard."""
     open_paths = STRING_OR_LIST
     """The path prefixes that need no sign-in, such as a webhook's."""
     compress = BOOL
@@ -512,9 +515,10 @@ class VolumeBackup(Part, extensions=False):
     secret = need(TEXT)
     """The secret that holds restic's environment variables, such as `RESTIC_PASSWORD`."""
     every = SPAN
-    """The time between backups, at least `1m`. Default: backups are made only by `pyswarm volume backup`."""
-    keep: Shape[dict[str, int]] = Obj({span: Int(low=1) for span in KEEP}, extensions=False)
-    """How many backups to keep per period, such as `{daily: 7, weekly: 4}`. Default: all."""
+    """The time between backups, at least `1m`; `0s` ends the schedule. Default: backups are made only by
+    `pyswarm volume backup`."""
+    keep: Shape[dict[str, int]] = Obj({span: Int(low=0) for span in KEEP}, extensions=False)
+    """How many backups to keep per period, such as `{daily: 7, weekly: 4}`; `0` ends a period. Default: all."""
 
 
 class Generated(Part):
@@ -536,11 +540,11 @@ class Previews(Part, extensions=False):
     """The most previews that the stack may have, up to 100. Default: 10."""
     tls = maybe(Enum("auto", "acme", "cluster", "off"))
     """The certificates' source, as for a domain. Default: `auto`."""
-    basic_auth = TEXT
+    basic_auth = given(PASSWORDS, "")
     """The secret that holds the users who may open the previews, as `htpasswd -B` writes them."""
-    allow = STRING_OR_LIST
+    allow = maybe(STRING_OR_LIST)
     """The client addresses and CIDR ranges that may open the previews. Default: all."""
-    sign_in = SIGN_IN
+    sign_in = maybe(SIGN_IN)
     """The cluster's users who may open the previews, as for a domain."""
 
 
@@ -562,12 +566,12 @@ class PyswarmVolume(Part, extensions=False):
     """
     copies = Int(low=1)
     """The number of nodes that hold the data: the home node, on which the services run, plus the nodes that keep a
-    replica. Default: `1`.
+    replica. `1` ends the replication. Default: `1`.
     """
     every = SPAN
     """The time between replica updates, at least `10s`. Default: `5m`."""
-    before = maybe(SCRIPT)
-    """A command that runs before each copy or backup, in a container that writes to the volume."""
+    before = maybe(HOOK)
+    """A command that runs before each copy or backup, in a container that writes to the volume. `[]` ends it."""
     after = maybe(SCRIPT)
     """A command that runs after the snapshot for a copy or backup is taken, in the same container as `before`."""
     failover = SPAN
@@ -575,7 +579,7 @@ class PyswarmVolume(Part, extensions=False):
     `copies`, to the service's volumes that set no `copies`. Default: never.
     """
     backup = maybe(BoolOrObj(of(VolumeBackup)))
-    """The volume's own restic destination, or `false` for no backups. Default: the cluster's settings."""
+    """The volume's own restic destination, `true` for the cluster's, or `false` for no backups. Default: `true`."""
 
 
 BIND_MODES = ("files", "data", "copy", "node")

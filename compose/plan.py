@@ -196,6 +196,16 @@ def with_retries(plan: StackPlan, services: Collection[str]) -> StackPlan:
     return replace(plan, waves=waves, changes=tuple(map(marked, plan.changes)))
 
 
+def without_needed_secrets(plan: StackPlan, removed: Collection[str]) -> StackPlan:
+    """Return the plan without the removal of secrets that the managers keep. `removed` names those that they do not."""
+
+    def happens(change: Change) -> bool:
+        return (change.kind, change.action) != ("secret", "remove") or change.name in removed
+
+    waves = (tuple(filter(happens, wave)) for wave in plan.waves)
+    return replace(plan, waves=tuple(filter(None, waves)), changes=tuple(filter(happens, plan.changes)))
+
+
 def summary(stack: str, counts: Mapping[str, int]) -> str:
     """Summarize the number of changes per action in one line, such as `shop: 1 to update, 9 unchanged`."""
     changes = [f"{count} to {action}" for action, count in counts.items() if count and action != "unchanged"]

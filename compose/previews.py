@@ -6,6 +6,7 @@ from dataclasses import replace
 from typing import Literal, cast
 
 from compose import model
+from compose.convert_domains import list_ended_guards
 from compose.errors import Report
 from compose.project import Project
 from compose.tree import Node, below, mapping, place
@@ -39,9 +40,10 @@ def read_settings(root: Node, report: Report) -> PreviewSettings | None:
         limit=written.limit or default.limit,
         # Validated against the schema's enum.
         tls=cast(Literal["auto", "acme", "cluster", "off"], written.tls or default.tls),
-        basic_auth=written.basic_auth,
-        allow=tuple(written.allow),
-        sign_in=tuple(written.sign_in),
+        basic_auth=written.basic_auth or "",
+        allow=tuple(written.allow or ()),
+        sign_in=tuple(written.sign_in or ()),
+        ended=list_ended_guards(written),
     )
     for problem in settings_problems(settings):
         report.error(problem.text, *place(root, *_PATH, *problem.path))

@@ -278,7 +278,9 @@ class _Printer:
             for key, child in value.items():
                 outside = extension or key.startswith("x-")
                 kept = outside or within in _OWN_KEYS
-                if kept or not (_left_out(key, child.value) or _is_zero_pause(within, key, child.value)):
+                if not outside and key in _ENDINGS and not kept and child.value in (False, []):
+                    entries[key] = _ENDINGS[key] if child.value == [] else child.value
+                elif kept or not (_left_out(key, child.value) or _is_zero_pause(within, key, child.value)):
                     entries[key] = self._plain(child, outside, key)
             return entries
         if isinstance(value, list):
@@ -315,6 +317,16 @@ because its presence has a meaning.
 _OWN_KEYS = _COLLECTIONS | {"annotations", "storage_opt", "sysctls"}
 """Mappings with user-defined keys. Every entry is printed, even if its value is 0 or its key matches an attribute's
 name."""
+
+
+_ENDINGS: dict[str, object] = {
+    "allow": [],
+    "before": [],
+    "backup": False,
+    "basic_auth": False,
+    "sign_in": False,
+}
+"""The values of `x-pyswarm` that end a protection, which leaving them out would not."""
 
 
 def _left_out(key: str, value: object) -> bool:
@@ -402,7 +414,7 @@ def _used(kind: str, services: Mapping[str, Node]) -> set[str]:
             used.update(source.text() for item in items if (source := item.get("source")) is not None)
             for domain in sequence(below(service, "x-pyswarm", "domains")) if kind == "secrets" else ():
                 named = (domain.get(key) for key in ("certificate", "key", "basic_auth"))
-                used.update(each.text() for each in named if each is not None)
+                used.update(each.text() for each in named if each is not None and each.value)
             config = below(service, "credential_spec", "config")
             if kind == "configs" and config is not None:
                 used.add(config.text())

@@ -43,6 +43,8 @@ class Transaction:
         """Whether that user has the operator role for a stack."""
         self.risks: tuple[Reason, ...] = ()
         """The risks of the change, once it has been authorized."""
+        self.kept_guards: list[Reason] = []
+        """Notices about the guards that an update of a single service lacks, and that stay."""
 
     @property
     def view(self) -> View:

@@ -685,6 +685,9 @@ class Route(Message):
     reuse_connections: bool = False
     """Whether a request that cannot be repeated, such as a POST, may use a connection that has just carried another.
     Releases before 0.9.0 ignore it, and so open a new connection."""
+    ended: tuple[str, ...] = ()
+    """The guards that are turned off explicitly: `allow`, `basic_auth` or `sign_in`. The leader keeps a guard that a
+    change only leaves out."""
 
     def with_sign_in(self, admitted: Sequence[str]) -> Route:
         """Return the route as a private one, unless `admitted` is empty."""
@@ -933,6 +936,9 @@ class VolumeSpec(Message):
     """Seconds that the volume's home node must be unreachable before its services start from the newest replica. None
     means manual failover only."""
     backup: BackupSpec | None = None
+    ended: tuple[str, ...] = ()
+    """In a deploy: the settings that are turned off explicitly. These are `before`, `backup`, and the backup's `every`
+    and periods of `keep`. The leader keeps those that are only left out, and does not store this field."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

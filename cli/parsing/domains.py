@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
 from typing import Any
 
 from cli.parsing import values
@@ -13,6 +12,7 @@ from pyswarm.validation.domains import open_path, redirect_url, split_address
 
 _TEXTS = ("protocol", "tls", "certificate", "key", "basic-auth", "take-from", "rate-limit")
 _SWITCHES = ("strip-prefix", "https-redirect", "sticky", "compress", "reuse-connections")
+_GUARDS = ("allow", "basic-auth", "sign-in")
 _HEADERS = ("request-header", "response-header")
 _KEYS = (
     "host",
@@ -36,9 +36,8 @@ def address(text: str) -> str:
     return Route(host=host, path=path).address
 
 
-def route(text: str, current: Sequence[Route] = ()) -> Route:
-    """Parse `shop.example.com/api,port=8080,strip-prefix`. The first field may also be written `host=...`. A private
-    route among `current` that it replaces stays private, unless it has `sign-in=false`."""
+def route(text: str) -> Route:
+    """Parse `shop.example.com/api,port=8080,strip-prefix`. The first field may also be written `host=...`."""
     first, _, _ = text.partition(",")
     fields: dict[str, Any] = {}  # `Any`: the values of Route's fields, which the managers validate
     for key, value in values.csv_fields(text if "=" in first else f"host={text}", "domain"):
@@ -47,9 +46,6 @@ def route(text: str, current: Sequence[Route] = ()) -> Route:
         raise Invalid(f"--domain {text!r} has no host name: write it first, as in shop.example.com,port=8080")
     host, path = split_address(fields.pop("host"), fields.pop("path", ""))
     fields.setdefault("tls", "secret" if "certificate" in fields else "auto")
-    old = next((each for each in current if (each.host, each.path) == (host, path) and each.sign_in), None)
-    if old and not fields.keys() & {"sign_in", "basic_auth"}:
-        fields = {"sign_in": old.sign_in, "open_paths": old.open_paths, **fields}
     admitted = fields.pop("sign_in", ())
     return Route(host=host, path=path, **fields).with_sign_in(admitted)
 
@@ -60,8 +56,10 @@ def _set(fields: dict[str, Any], key: str, value: str | None) -> None:
         raise Invalid(f"--domain has no option {key!r}: its options are {', '.join(_KEYS)}")
     if key in _SWITCHES:
         fields[name] = values.boolean(value, key)
-    elif key == "sign-in" and (value is None or value.lower() in ("true", "false")):
-        fields[name] = (EVERYONE,) if values.boolean(value, key) else ()
+    elif key in _GUARDS and value and value.lower() == "false":
+        fields["ended"] = tuple(sorted({*fields.get("ended", ()), name}))
+    elif key == "sign-in" and (value is None or value.lower() == "true"):
+        fields[name] = (EVERYONE,)
     elif not value:
         raise Invalid(f"the option {key} of --domain needs a value: write {key}=VALUE")
     elif key in _HEADERS:

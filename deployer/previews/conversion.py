@@ -124,6 +124,8 @@ def _own_route(route: Route, host: str, preview: Preview) -> Route:
     """Return the route with the preview's host and `sign_in`. An older leader would not add `sign_in` itself."""
     if preview.settings.sign_in:
         route = replace(route, basic_auth="", open_paths=()).with_sign_in(route.sign_in or (EVERYONE,))
+    elif "sign_in" in preview.settings.ended:  # otherwise the route would keep the one that it got above
+        route = replace(route, ended=tuple(sorted({*route.ended, "sign_in"})))
     return replace(route, host=host)
 
 

@@ -125,5 +125,7 @@ async def _hints(client: Client, inputs: StackInputs, wanted: Collection[str]) -
 
 def _differ(written: PreviewSettings, effective: PreviewSettings) -> bool:
     """Compare all but the secrets' names, which have their stacks' prefixes."""
-    one, other = (replace(each, basic_auth=each.basic_auth and "set") for each in (written, effective))
+    one, other = (
+        replace(each, basic_auth=each.basic_auth and "set", ended=()) for each in (written, effective)
+    )
     return one != other

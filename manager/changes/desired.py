@@ -19,6 +19,7 @@ from manager.orchestrator.autoscale import carried_status
 from manager.orchestrator.jobs_state import only_retrying
 from manager.orchestrator.rollouts.canary import promoted
 from manager.planner import Transaction
+from manager.routing.previews import read_routed_specs
 from manager.state import View
 from pyswarm.errors import AlreadyExists, Conflict, Invalid, NotFound
 from pyswarm.images.references import registry_of
@@ -34,7 +35,9 @@ from pyswarm.objects import (
     Volume,
 )
 from pyswarm.one_off import without_logging
+from pyswarm.risks.private_domains import describe_kept_guards
 from pyswarm.rules import canary
+from pyswarm.rules.exposure import keep_in_rollback, keep_in_service
 from pyswarm.rules.rollback import restored_spec
 from pyswarm.rules.tasks import holds_resources, lost
 from pyswarm.specs import (
@@ -169,7 +172,9 @@ def update_service(
     The service gets a new version even if the spec is unchanged, so that the client can see that its update was
     accepted. `commanded` is as in UpdateRequest.
     """
-    changed = changed_service(tx, service, spec, force=force, commanded=commanded)
+    kept = keep_in_service(service.spec.domains, spec)
+    tx.kept_guards += describe_kept_guards({spec.name: service.spec}, [spec], [kept])
+    changed = changed_service(tx, service, kept, force=force, commanded=commanded)
     if changed is service:
         changed = replace(service, same_updates=service.same_updates + 1)
         tx.put(changed)
@@ -347,7 +352,10 @@ def rollback_service(tx: Transaction, service: Service) -> Service:
     update = UpdateStatus(state="rollback_started", started_at=tx.now)
     update = with_update_reason(update, reason(Code.ROLLBACK_REQUESTED), None, tx.now)
     update = replace(update, rollback_reason=update.reason)
-    changed = _with_new_spec(tx, service, resolved(tx.view, service.previous_spec), update)
+    running, wanted = read_routed_specs(tx.view), [service.previous_spec]
+    kept = keep_in_rollback(running, wanted)
+    tx.kept_guards += describe_kept_guards(running, wanted, kept)
+    changed = _with_new_spec(tx, service, resolved(tx.view, kept[0]), update)
     mounted_volumes.create_missing(tx, changed.spec)
     check_addresses(tx, changed)
     return changed

@@ -29,6 +29,7 @@ from manager.changes.volume_notes import volume_warnings
 from manager.changes.volumes import with_new_spec
 from manager.orchestrator.config_gc import versions
 from manager.orchestrator.slots import group
+from manager.orchestrator.volumes.replication import meant_for_backups
 from manager.planner import Transaction
 from manager.state import View, base_name
 from pyswarm.api import DeployAction, DeployRequest, DeployResponse
@@ -271,6 +272,12 @@ def _prune_resources(
     }
     if (source := tx.view.stack(request.stack).repository) is not None:
         keep["secret"].add(source.settings.secret)
+    # Kept protection needs its secrets, which older files do not define.
+    volumes = list(tx.view.stack(request.stack).members(Volume))
+    passwords = request.previews.basic_auth if request.previews else ""
+    for secret in tx.view.stack(request.stack).members(Secret):
+        if base_name(secret) == passwords or any(meant_for_backups(secret, volume) for volume in volumes):
+            keep["secret"].add(secret.spec.name)
     return [
         action
         for kind in ("network", "secret", "config")

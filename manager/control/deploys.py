@@ -66,7 +66,7 @@ class DeployService:
             may_reopen = preview and preview.state == "active" and access.may("operator", preview.of)
             # This comes first, because the caller's roles extend to the preview.
             if request.preview and (request.dry_run or may_reopen):
-                preview_deploys.open_preview(tx, access, request.preview)
+                preview_deploys.reopen_preview(tx, access, request.preview)
             source_before = tx.view.stack(request.stack).repository
             stage = partial(self.stage_deploy, request=request, peer=peer)
             response = self.permissions.authorized(peer, stage, acceptances(request))(tx)
@@ -76,8 +76,9 @@ class DeployService:
                 unattended.record_commit(tx, request, response)
                 unattended.report_recovery(tx, source_before)
                 git_sources.count_missed_lookup(tx, source_before, warnings)
-            if response.kept_protection:
-                protection.report(tx, request.stack, "a domain stays private", response.kept_protection)
+            if response.kept_protection and request.release.trigger == "git":  # no terminal shows it
+                title = "protection stays, although the commit lacks it"
+                protection.report(tx, request.stack, title, response.kept_protection)
             return response
 
         response = await when_free(

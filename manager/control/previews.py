@@ -22,6 +22,7 @@ from pyswarm.api import AllowInPreviewsRequest, DeployRequest, Empty, PreviewReq
 from pyswarm.errors import Conflict, Invalid, NotFound, PermissionDenied
 from pyswarm.objects import Preview, Service, StackPreviews
 from pyswarm.specs import JOB_KINDS, ServiceSpec
+from pyswarm.rules.exposure import keep_in_previews
 from pyswarm.stack_names import member_key, previewed_name
 from pyswarm.transport.rpc import Peer
 
@@ -72,6 +73,14 @@ def open_preview(tx: Transaction, access: Access, request: PreviewRequest) -> Pr
     preview = previews.open_preview(tx, request.stack, request.name, request.settings)
     access.check_quota(tx.view, tx.changes)
     return preview
+
+
+def reopen_preview(tx: Transaction, access: Access, request: PreviewRequest) -> None:
+    """Open a preview for a deploy, whose files may be older than those that made it private."""
+    existing = previews.record_of(tx.view, request.stack).named(request.name)
+    if existing and request.settings:
+        request = replace(request, settings=keep_in_previews(existing.settings, request.settings))
+    open_preview(tx, access, request)
 
 
 def may_miss(access: Access, stack: str) -> bool:

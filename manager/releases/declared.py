@@ -35,12 +35,13 @@ def services(view: View, factory: ObjectFactory, stack: str) -> Specs:
     }
 
 
-def read_committed(view: View, factory: ObjectFactory, stack: str) -> Specs:
-    """Return the services as the last deployed commit declared them, even if other files were deployed since."""
+def read_last_files(view: View, factory: ObjectFactory, stack: str, *, from_git: bool) -> Specs:
+    """Return the services as the last files declared them. `from_git` asks for the last deployed commit's, even if
+    other files were deployed since."""
     history, source = view.revisions(stack), view.stack(stack).repository
     files = files_revision(history)
     commits = [revision for revision in history if revision.trigger == "git" and revision.applied_at]
-    if commits and not (files and source and live_commit([files]) == source.commit):
+    if from_git and commits and not (files and source and live_commit([files]) == source.commit):
         files = commits[-1]
     content = unpack(factory, files.content) if files else RevisionContent()
     return {spec.name: spec for spec in content.declared or content.services}

@@ -19,18 +19,24 @@ from manager.dns_records import status as dns_status
 from manager.orchestrator.config_gc import versions
 from manager.planner import Transaction
 from manager.releases import content as contents
-from manager.releases import declared, history, logs, order, pre_deploy, scope, stack_settings
+from manager.releases import (
+    declared,
+    history,
+    kept_protection,
+    logs,
+    order,
+    pre_deploy,
+    scope,
+    stack_settings,
+)
 from manager.releases.scope import Baseline
 from manager.releases.views import RevisionProgress, RevisionScope, updated, views
-from manager.routing.previews import read_routed_specs
 from manager.state import View
 from pyswarm.api import KEPT_SECRET, DeployRequest, DeployResponse, Release, RevisionContent
 from pyswarm.errors import Conflict, Invalid
 from pyswarm.objects import Config, Network, PreviewSettings, Reason, Secret, StackRevision, Volume
 from pyswarm.printable import plain
-from pyswarm.risks.private_domains import describe_openings
 from pyswarm.rules import outside_changes
-from pyswarm.rules.exposure import keep_protection
 from pyswarm.rules.jobs import overlap_warnings
 from pyswarm.rules.revisions import (
     current,
@@ -43,8 +49,6 @@ from pyswarm.rules.revisions import (
 from pyswarm.rules.tasks import may_be_cut_off
 from pyswarm.specs import SecretSpec, ServiceSpec
 from pyswarm.stack_names import stack_of
-from pyswarm.status.codes import Code
-from pyswarm.status.reasons import reason
 from pyswarm.status.risks import name_refusing
 from pyswarm.url_passwords import mask_passwords
 
@@ -76,7 +80,9 @@ def deploy(
     names = tuple(spec.name for spec in request.services if recorded_stack(spec) == stack)
     request = replace(request, secrets=tuple(_with_kept_value(tx.view, factory, s) for s in request.secrets))
     if not names and not (request.prune and tx.view.revisions(stack)):
-        return _stage_previews(tx, factory, request, stacks.deploy(tx, factory, request))
+        request, kept = kept_protection.complete(tx.view, factory, request)
+        response = _stage_previews(tx, factory, request, stacks.deploy(tx, factory, request))
+        return _with_kept(response, request, kept)
     order.check(order.of_stack(tx.view, stack), release)
     order.refuse_during_pre_deploy(tx.view, stack)
     if release.sources is not None:
@@ -113,33 +119,28 @@ def _stage_against_files(
     in_files, services = declared.services(tx.view, factory, request.stack), request.services
     if request.release.keep_changes:
         services = tuple(outside_changes.kept(in_files, before.running, services))
-    kept: tuple[Reason, ...] = ()
-    if request.release.trigger == "git":
-        services, kept = _protect_commit(tx.view, factory, replace(request, services=services), before)
-    staged = _stage(tx, factory, replace(request, services=services), before)
+    completed, kept = kept_protection.complete(tx.view, factory, replace(request, services=services))
+    staged, services = _stage(tx, factory, completed, before), completed.services
     content = staged.content
     if services != request.services:
         content = replace(
             content, declared=declared.without_kept_changes(content, request.services, services)
         )
     undone = tuple(outside_changes.warnings(in_files, before.running, content.services))
-    response = _with_warnings(staged.response, (*undone, *(notice.text for notice in kept)))
-    response = replace(response, kept_protection=kept, undone_changes=undone)
-    return replace(staged, content=content, response=response)
+    response = replace(_with_warnings(staged.response, undone), undone_changes=undone)
+    return replace(staged, content=content, response=_with_kept(response, completed, kept))
 
 
-def _protect_commit(
-    view: View, factory: ObjectFactory, request: DeployRequest, before: Baseline
-) -> tuple[tuple[ServiceSpec, ...], tuple[Reason, ...]]:
-    """Return the commit's services with the protection that it did not remove, and a warning for each address."""
-    running, wanted = read_routed_specs(view), {spec.name: spec for spec in request.services}
-    removed = [name for name in before.running if request.prune and name not in wanted]
-    committed = declared.read_committed(view, factory, request.stack)
-    services = keep_protection(running, request.services, removed, committed)
-    others = {name: spec for name, spec in running.items() if name not in removed}
-    avoided = describe_openings(others | {spec.name: spec for spec in services}, others | wanted)
-    addresses = sorted({opening.argument("address") for opening in avoided})
-    return services, tuple(reason(Code.PROTECTION_KEPT, address=address) for address in addresses)
+def _with_kept(response: DeployResponse, completed: DeployRequest, kept: Sequence[Reason]) -> DeployResponse:
+    """Add the notices about kept protection, and for a plan the parts of the specs that hold it."""
+    if completed.dry_run:
+        services = (
+            ServiceSpec(name=s.name, domains=s.domains, endpoint=s.endpoint) for s in completed.services
+        )
+        response = replace(
+            response, completed=RevisionContent(services=tuple(services), volumes=completed.volumes)
+        )
+    return replace(_with_warnings(response, (notice.text for notice in kept)), kept_protection=tuple(kept))
 
 
 def _stage(tx: Transaction, factory: ObjectFactory, request: DeployRequest, before: Baseline) -> _Staged:

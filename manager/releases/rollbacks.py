@@ -26,10 +26,11 @@ from manager.routing.previews import read_routed_specs
 from manager.state import View
 from pyswarm.api import DeployAction, DeployRequest, DeployResponse, RevisionContent
 from pyswarm.errors import Invalid, NoSuchObject
-from pyswarm.objects import StackRevision, UpdateStatus, Volume
+from pyswarm.objects import Reason, StackRevision, UpdateStatus, Volume
 from pyswarm.risks.database_versions import find_unreadable
+from pyswarm.risks.private_domains import describe_kept_guards
 from pyswarm.rules.change_sentences import sentences
-from pyswarm.rules.exposure import keep_protection
+from pyswarm.rules.exposure import keep_in_rollback
 from pyswarm.rules.outside_changes import differences
 from pyswarm.rules.revisions import (
     current,
@@ -181,10 +182,10 @@ def _restore(
 ) -> DeployResponse:
     target, stack = plan.target, plan.target.stack
     content, notes = _planned_content(tx, factory, plan, before.running)
-    content = _with_restored_settings(tx.view, factory, plan, content, access)
-    if plan.automatic:
-        services = keep_protection(read_routed_specs(tx.view), content.services, plan.removed)
-        content = replace(content, services=services)
+    content, kept = _with_restored_settings(tx.view, factory, plan, content, access)
+    services, kept_guards = _keep_guards(tx.view, content.services, plan.removed, before.running)
+    kept += kept_guards
+    content, notes = replace(content, services=services), [*notes, *(notice.text for notice in kept)]
     response = apply_stored(tx, factory, stack, content, plan.removed)
     if plan.automatic:
         require_accepted(response.all_risks, _ACCEPTED_BY_UNDO)
@@ -226,6 +227,19 @@ def _restore(
         stack_revision=history.summary(revision),
         warnings=(*response.warnings, *notes, *warnings(revision)),
     )
+
+
+def _keep_guards(
+    view: View, restored: Sequence[ServiceSpec], removed: Set[str], in_stack: Specs
+) -> tuple[tuple[ServiceSpec, ...], list[Reason]]:
+    """Return the services to deploy, and notices about the guards that stay."""
+    running, touched = read_routed_specs(view), removed | {spec.name for spec in restored}
+    # One of these may get a removed service's requests, and then needs its guard.
+    others = [spec for name, spec in in_stack.items() if name not in touched and spec.domains]
+    wanted = (*restored, *others)
+    kept = keep_in_rollback(running, wanted, removed)
+    services = tuple(spec for spec in kept if spec not in others)
+    return services, describe_kept_guards(running, wanted, kept, removed)
 
 
 def _restored_commit(
@@ -321,8 +335,9 @@ def _later_edits(history: _History, good: ServiceSpec) -> Iterable[Change]:
 
 def _with_restored_settings(
     view: View, factory: ObjectFactory, plan: _Plan, content: RevisionContent, access: Access
-) -> RevisionContent:
-    """Add the settings of previews and volumes. An automatic rollback undoes only those of the failed release."""
+) -> tuple[RevisionContent, list[Reason]]:
+    """Add the settings of previews and volumes, and return notices about the protection that stays. An automatic
+    rollback undoes only the settings of the failed release."""
     source = plan.target
     undone = running = contents.snapshot(view, source.stack)
     if plan.automatic:
@@ -330,11 +345,9 @@ def _with_restored_settings(
         failed = next((revision for revision in reversed(plan.undone) if revision.atomic), plan.undone[-1])
         undone = unpack(factory, failed.content)
     good = unpack(factory, source.content)
-    return replace(
-        content,
-        volumes=(*content.volumes, *stack_settings.restored_volumes(view, good, undone, access)),
-        previews=stack_settings.restored_previews(good, undone, running, automatic=plan.automatic),
-    )
+    volumes, kept = stack_settings.restored_volumes(view, good, undone, access)
+    previews, kept_guards = stack_settings.restored_previews(good, undone, running)
+    return replace(content, volumes=(*content.volumes, *volumes), previews=previews), kept + kept_guards
 
 
 def _kept_count_warning(recorded: ServiceSpec, count: int) -> str:

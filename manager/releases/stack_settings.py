@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
 from dataclasses import replace
 
 from manager.auth import privileges
@@ -15,10 +14,12 @@ from manager.state import View
 from pyswarm.api import RevisionContent
 from pyswarm.backups.retention import combine_keeps
 from pyswarm.docker.labels import BACKUP_LABEL
-from pyswarm.objects import PreviewSettings, Volume
-from pyswarm.rules.exposure import keep_protection
+from pyswarm.objects import PreviewSettings, Reason, Volume
+from pyswarm.risks.private_domains import describe_kept_preview_guards
+from pyswarm.rules.exposure import keep_in_rollback
 from pyswarm.rules.outside_changes import merged
-from pyswarm.specs import VolumeSpec
+from pyswarm.rules.volume_protection import keep_volume_protection
+from pyswarm.specs import ServiceSpec, VolumeSpec
 from pyswarm.validation.group_settings import own_spec
 
 
@@ -32,35 +33,27 @@ def apply_previews(tx: Transaction, stack: str, settings: PreviewSettings | None
 
 
 def restored_previews(
-    good: RevisionContent, undone: RevisionContent, running: RevisionContent, *, automatic: bool
-) -> PreviewSettings | None:
-    """Return the previews' settings without the change from `good` to `undone`."""
+    good: RevisionContent, undone: RevisionContent, running: RevisionContent
+) -> tuple[PreviewSettings | None, list[Reason]]:
+    """Return the previews' settings without the change from `good` to `undone`, and notices about guards that stay."""
     if good.previews is None or undone.previews is None or (present := running.previews) is None:
-        return None
+        return None, []
     settings: PreviewSettings = merged(undone.previews, good.previews, present)
     if not settings.domain:
-        return PreviewSettings()
-    if not automatic:
-        return settings
-    # Nobody has asked to open them.
-    (spec,) = keep_protection(
-        as_specs(present, settings.domain), list(as_specs(settings, settings.domain).values())
-    )
-    (kept,) = spec.domains
-    return replace(
-        settings,
-        basic_auth=kept.passwords,
-        allow=kept.allow,
-        sign_in=kept.sign_in,
-        tls=present.tls if kept.tls != settings.tls else settings.tls,
-    )
+        return PreviewSettings(), []
+    (spec,) = keep_in_rollback(as_specs(present, settings.domain), [ServiceSpec(domains=(settings.route,))])
+    kept = settings.with_guards(spec.domains[0])
+    return kept, describe_kept_preview_guards(settings, kept)
 
 
 def restored_volumes(
     view: View, good: RevisionContent, undone: RevisionContent, access: Access
-) -> Iterator[VolumeSpec]:
-    """Yield the existing volumes whose replica and backup settings the rollback changes."""
+) -> tuple[list[VolumeSpec], list[Reason]]:
+    """Return the existing volumes whose replica and backup settings the rollback changes, and notices about the
+    protection that stays."""
     undone_specs = {spec.name: spec for spec in undone.volumes}
+    specs: list[VolumeSpec] = []
+    notices: list[Reason] = []
     for old in good.volumes:
         volume = view.by_name(Volume, old.name)
         if volume is None or old.name not in undone_specs:
@@ -69,8 +62,14 @@ def restored_volumes(
         earlier = merged(undone_specs[old.name], old, present)
         if (earlier.per_node, earlier.driver) != (present.per_node, present.driver):
             continue  # these say where the data is, and a rollback never changes data
-        # Ending replicas or backups could cost data, so only a deploy does that.
-        spec = present
+        # Ending replicas or backups could cost data, so only a deploy does that: here `copies: 1` is no request.
+        wanted = replace(earlier, copies=earlier.copies if earlier.copies > 1 else 0, labels=present.labels)
+        completed, kept = keep_volume_protection(volume, wanted, view.settings)
+        earlier, spec = (
+            replace(completed, labels=earlier.labels, copies=completed.copies or earlier.copies),
+            present,
+        )
+        notices += kept
         if earlier.copies >= present.copies:
             spec = replace(spec, copies=earlier.copies, every=earlier.every, failover=earlier.failover)
         if BACKUP_LABEL not in earlier.labels:
@@ -81,10 +80,9 @@ def restored_volumes(
         if backup and present.backup:  # with a shorter retention, the next backup would delete older ones
             backup = replace(backup, keep=combine_keeps(backup.keep, present.backup.keep))
         with_backup = replace(spec, backup=backup, before=earlier.before, after=earlier.after)
-        is_usable = (
-            backup_secret(view, replace(volume, spec=earlier)) if earlier.backup else not present.backup
-        )
+        is_usable = backup_secret(view, replace(volume, spec=earlier)) if backup else not present.backup
         if is_usable and (access.everything or not privileges.of_volume(with_backup, present)):
             spec = with_backup
         if spec != present:
-            yield spec
+            specs.append(spec)
+    return specs, notices

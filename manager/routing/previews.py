@@ -78,6 +78,7 @@ def apply_settings(view: View, settings: PreviewSettings, route: Route) -> Route
     route = narrow_allowed(Route(host=route.host, allow=settings.allow), route)
     return replace(
         route,
+        ended=tuple(sorted({*route.ended, *settings.ended})),
         response_headers={**headers, _ROBOTS: "noindex, nofollow"},
         # The name of a missing secret admits nobody.
         basic_auth=secret.spec.name if secret else settings.basic_auth or route.basic_auth,

@@ -343,7 +343,7 @@ class DeployResponse(Message):
     openings: tuple[Reason, ...] = ()
     """The addresses that more visitors can reach after this change. `warnings` has the texts too."""
     kept_protection: tuple[Reason, ...] = ()
-    """The addresses that a commit would have opened without asking for it. `warnings` has the texts too."""
+    """The protection that stays although the request lacks it. `warnings` has the texts too."""
     notes: tuple[Reason, ...] = ()
     """The leader's lasting notes. `warnings` has the texts of the new ones, or of all for a dry run of a deploy."""
     known_notes: tuple[Reason, ...] = ()
@@ -354,6 +354,8 @@ class DeployResponse(Message):
     """The `warnings` that are neither risks nor `image_warnings`. Managers before 0.8.0 send None."""
     undone_changes: tuple[str, ...] = ()
     """The `warnings` about changes outside the files that this deploy undoes."""
+    completed: RevisionContent | None = None
+    """For a dry run of a deploy: the request's volumes, and its services' domains and ports, with `kept_protection`."""
 
     @property
     def risks(self) -> tuple[Reason, ...]:

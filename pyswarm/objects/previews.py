@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
-from dataclasses import field
+from dataclasses import field, replace
 from typing import Literal
 
 from pyswarm.message import Message, dataclass
 from pyswarm.objects.meta import Meta
+from pyswarm.specs import Route
 
 PREVIEW_SEPARATOR = "--"
 """Stands between the two parts of the name of a preview's stack, as in `shop--login`. The second part never has it."""
@@ -29,6 +30,25 @@ class PreviewSettings(Message):
     """The name that all versions of the secret with the allowed users share."""
     allow: tuple[str, ...] = ()
     sign_in: tuple[str, ...] = ()
+    ended: tuple[str, ...] = ()
+    """As in `Route`."""
+
+    @property
+    def route(self) -> Route:
+        """Return a route that stands for all previews."""
+        route = Route(
+            host=f"*.{self.domain}",
+            tls=self.tls,
+            allow=self.allow,
+            basic_auth=self.basic_auth,
+            ended=self.ended,
+        )
+        return route.with_sign_in(self.sign_in)
+
+    def with_guards(self, route: Route) -> PreviewSettings:
+        """Return the settings with the guards of `route`, which derives from some settings' `route`."""
+        guards = {"allow": route.allow, "basic_auth": route.passwords, "sign_in": route.sign_in}
+        return replace(self, **guards, tls=route.tls, ended=route.ended)
 
     @property
     def is_private(self) -> bool:

@@ -101,6 +101,8 @@ def is_implied(change: FieldChange, changes: Sequence[FieldChange]) -> bool:
         ("registry_auth",),
     ):
         return any(other.path == _IMAGE for other in changes)
+    if _steps(change)[::2] == ("domains", "ended"):
+        return any(other is not change and other.parts[:2] == change.parts[:2] for other in changes)
     if _steps(change)[0] not in ("update", "rollback"):
         return False
     # See `overlapping_updates`.

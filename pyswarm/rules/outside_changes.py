@@ -21,10 +21,10 @@ def changes(declared: ServiceSpec, running: ServiceSpec) -> tuple[FieldChange, .
 
 
 def differences(old: ServiceSpec, new: ServiceSpec) -> tuple[FieldChange, ...]:
-    """Like `diff`, but without digests and the marker of private domains, which users do not write."""
+    """Like `diff`, but without digests and the markers of domains, which users do not write."""
 
     def as_written(spec: ServiceSpec) -> ServiceSpec:
-        domains = tuple(route.without_guard() for route in spec.domains)
+        domains = tuple(replace(route.without_guard(), ended=()) for route in spec.domains)
         spec = with_container(spec, image=tag(spec))
         return replace(spec, task=replace(spec.task, image_env=()), domains=domains)
 

@@ -19,7 +19,7 @@ KEPT: Mapping[type, str] = {
     specs.Dependency: "service condition restart required",
     specs.Route: "host path port protocol strip_prefix redirect tls https_redirect max_body_size timeout "
     "request_headers response_headers sticky basic_auth allow compress rate_limit sign_in open_paths check "
-    "reuse_connections",
+    "reuse_connections ended",
     specs.TaskSpec: "container resources restart placement networks log_driver force_update runtime "
     "registry_auth built_image image_env",
     specs.ContainerSpec: "image pull_policy labels command args hostname domainname env dir user groups init "

@@ -2,8 +2,8 @@
 
 A service's *version* is the part of its spec that its tasks run. A rollback always returns to a version that has
 worked. So a later change of the version, such as a new variable, is undone too: it may be the cause of the failure.
-Any other later change stays, such as scaling, a label or a domain's `sign_in`. An automatic rollback also passes
-through `pyswarm.rules.exposure.keep_protection`."""
+Any other later change stays, such as scaling, a label or a domain's `sign_in`. A rollback also passes
+through `pyswarm.rules.exposure.keep_in_rollback`."""
 
 from __future__ import annotations
 

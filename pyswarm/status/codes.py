@@ -163,6 +163,7 @@ class Code(StrEnum):
     INHERITED_VOLUME_UNUSED = auto()
     DOMAIN_OPENED = auto()
     GUARD_LOWERED = auto()
+    GUARD_EDITED = auto()
     GUARD_BYPASSED = auto()
     PROTECTION_KEPT = auto()
     SECOND_WRITER = auto()

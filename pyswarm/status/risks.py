@@ -55,6 +55,7 @@ class RiskCode(StrEnum):
     BACKUPS_END = "backups-end"
     BACKUP_SCHEDULE_ENDS = "backup-schedule-ends"
     BACKUP_HOOK_REMOVED = "backup-hook-removed"
+    PROTECTION_LOST = "protection-lost"
     RETENTION_SHORTENED = "retention-shortened"
     SIGN_INS_END = "sign-ins-end"
     PROVIDER_CALLBACK_CHANGES = "provider-callback-changes"
@@ -65,7 +66,7 @@ class RiskCode(StrEnum):
 
 
 ADDED_WRITERS = frozenset({Code.SECOND_WRITER, Code.NEW_SHARED_VOLUME, Code.SECOND_DATABASE_SERVER})
-OPENINGS = frozenset({Code.DOMAIN_OPENED, Code.GUARD_LOWERED, Code.GUARD_BYPASSED})
+OPENINGS = frozenset({Code.DOMAIN_OPENED, Code.GUARD_LOWERED, Code.GUARD_EDITED, Code.GUARD_BYPASSED})
 LEFT_DATA = frozenset(
     {Code.DATA_LEFT_IN_VOLUME, Code.DATA_LEFT_ON_NODE, Code.DATA_LEFT_IN_TRASH, RiskCode.DATA_UNUSED}
 )
@@ -104,6 +105,7 @@ VERDICTS: Mapping[str, Verdict] = {
     RiskCode.NODE_HAS_DATA: Verdict.REFUSE,
     RiskCode.NODE_HAS_IMAGES: Verdict.REFUSE,
     RiskCode.RETENTION_SHORTENED: Verdict.REFUSE,
+    RiskCode.PROTECTION_LOST: Verdict.REFUSE,
     # Something private would open, or another configuration would go live.
     Code.DOMAIN_OPENED: Verdict.REFUSE,
     Code.GUARD_LOWERED: Verdict.REFUSE,
@@ -118,6 +120,8 @@ VERDICTS: Mapping[str, Verdict] = {
     Code.NEW_SHARED_VOLUME: Verdict.WARN,
     RiskCode.DATA_UNUSED: Verdict.WARN,
     # Only an explicit value ends a protection.
+    Code.PROTECTION_KEPT: Verdict.WARN,
+    Code.GUARD_EDITED: Verdict.WARN,
     RiskCode.BACKUPS_END: Verdict.WARN,
     RiskCode.BACKUP_SCHEDULE_ENDS: Verdict.WARN,
     RiskCode.BACKUP_HOOK_REMOVED: Verdict.WARN,

@@ -374,12 +374,18 @@ TEXT: dict[str, Template] = {
     Code.UPDATE_COMPLETED: "update completed",  # Docker
     Code.UPDATE_PAUSED: "update paused due to {cause}",  # Docker
     Code.UPDATE_ROLLED_BACK: "update rolled back due to {cause}",  # Docker
-    Code.DOMAIN_OPENED: "this change makes {address} public: check its `{guard}`",
-    Code.GUARD_LOWERED: "this change lets more visitors reach the private {address}: check its `{guard}`",
+    Code.DOMAIN_OPENED: "this change makes {address} public, although it does not edit its `{guard}`. To keep it "
+    "private, give that address a domain with `{guard}`",
+    Code.GUARD_LOWERED: "this change lets more visitors reach the private {address}, although it does not edit its "
+    "`{guard}`. To keep them out, give that address a domain with the same `{guard}`",
+    Code.GUARD_EDITED: _with(
+        "this change lets more visitors reach {address} by editing its `{guard}`",
+        "public",
+        ", and makes it public",
+    ),
     Code.GUARD_BYPASSED: "service {service} publishes {port}, which bypasses the `{guard}` of {address}: anyone "
     "can visit there, and claim any user's name. Remove the port",
-    Code.PROTECTION_KEPT: "{address} stays private, although the commit lacks this protection: add it to the "
-    "Compose file, or remove it with `pyswarm service update`",
+    Code.PROTECTION_KEPT: "{subject} keeps its {kept}, which this change lacks. To end that, {ending}",
     Code.SECOND_WRITER: _second_writer,
     Code.NEW_SHARED_VOLUME: (
         "the tasks of {service} share the volume {volume}. That is fine for uploads, but corrupts a database. "

@@ -678,7 +678,7 @@ class Canary(_message.Message):
     def __init__(self, weight: _Optional[float] = ..., duration: _Optional[float] = ..., max_error_rate: _Optional[float] = ...) -> None: ...
 
 class Route(_message.Message):
-    __slots__ = ("host", "path", "port", "protocol", "strip_prefix", "redirect", "tls", "certificate", "key", "https_redirect", "max_body_size", "timeout", "request_headers", "response_headers", "sticky", "basic_auth", "allow", "compress", "rate_limit", "take_from", "sign_in", "open_paths", "allows_nobody", "wider_prefix", "check", "reuse_connections")
+    __slots__ = ("host", "path", "port", "protocol", "strip_prefix", "redirect", "tls", "certificate", "key", "https_redirect", "max_body_size", "timeout", "request_headers", "response_headers", "sticky", "basic_auth", "allow", "compress", "rate_limit", "take_from", "sign_in", "open_paths", "allows_nobody", "wider_prefix", "check", "reuse_connections", "ended")
     class RequestHeadersEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -719,6 +719,7 @@ class Route(_message.Message):
     WIDER_PREFIX_FIELD_NUMBER: _ClassVar[int]
     CHECK_FIELD_NUMBER: _ClassVar[int]
     REUSE_CONNECTIONS_FIELD_NUMBER: _ClassVar[int]
+    ENDED_FIELD_NUMBER: _ClassVar[int]
     host: str
     path: str
     port: int
@@ -745,7 +746,8 @@ class Route(_message.Message):
     wider_prefix: str
     check: str
     reuse_connections: bool
-    def __init__(self, host: _Optional[str] = ..., path: _Optional[str] = ..., port: _Optional[int] = ..., protocol: _Optional[str] = ..., strip_prefix: _Optional[bool] = ..., redirect: _Optional[str] = ..., tls: _Optional[str] = ..., certificate: _Optional[str] = ..., key: _Optional[str] = ..., https_redirect: _Optional[bool] = ..., max_body_size: _Optional[int] = ..., timeout: _Optional[float] = ..., request_headers: _Optional[_Mapping[str, str]] = ..., response_headers: _Optional[_Mapping[str, str]] = ..., sticky: _Optional[bool] = ..., basic_auth: _Optional[str] = ..., allow: _Optional[_Iterable[str]] = ..., compress: _Optional[bool] = ..., rate_limit: _Optional[str] = ..., take_from: _Optional[str] = ..., sign_in: _Optional[_Iterable[str]] = ..., open_paths: _Optional[_Iterable[str]] = ..., allows_nobody: _Optional[bool] = ..., wider_prefix: _Optional[str] = ..., check: _Optional[str] = ..., reuse_connections: _Optional[bool] = ...) -> None: ...
+    ended: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, host: _Optional[str] = ..., path: _Optional[str] = ..., port: _Optional[int] = ..., protocol: _Optional[str] = ..., strip_prefix: _Optional[bool] = ..., redirect: _Optional[str] = ..., tls: _Optional[str] = ..., certificate: _Optional[str] = ..., key: _Optional[str] = ..., https_redirect: _Optional[bool] = ..., max_body_size: _Optional[int] = ..., timeout: _Optional[float] = ..., request_headers: _Optional[_Mapping[str, str]] = ..., response_headers: _Optional[_Mapping[str, str]] = ..., sticky: _Optional[bool] = ..., basic_auth: _Optional[str] = ..., allow: _Optional[_Iterable[str]] = ..., compress: _Optional[bool] = ..., rate_limit: _Optional[str] = ..., take_from: _Optional[str] = ..., sign_in: _Optional[_Iterable[str]] = ..., open_paths: _Optional[_Iterable[str]] = ..., allows_nobody: _Optional[bool] = ..., wider_prefix: _Optional[str] = ..., check: _Optional[str] = ..., reuse_connections: _Optional[bool] = ..., ended: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class ServiceSpec(_message.Message):
     __slots__ = ("name", "labels", "task", "mode", "update", "rollback", "endpoint", "depends_on", "cron", "autoscale", "volumes_per_slot", "volumes_move_after", "rebalance", "stopped", "pre_deploy", "auto_update", "asked", "standalone", "domains", "canary", "dump")
@@ -887,7 +889,7 @@ class DataBackupSpec(_message.Message):
     def __init__(self, every: _Optional[float] = ..., keep: _Optional[_Mapping[str, str]] = ...) -> None: ...
 
 class VolumeSpec(_message.Message):
-    __slots__ = ("name", "labels", "driver", "per_node", "copies", "every", "before", "after", "failover", "backup")
+    __slots__ = ("name", "labels", "driver", "per_node", "copies", "every", "before", "after", "failover", "backup", "ended")
     class LabelsEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -905,6 +907,7 @@ class VolumeSpec(_message.Message):
     AFTER_FIELD_NUMBER: _ClassVar[int]
     FAILOVER_FIELD_NUMBER: _ClassVar[int]
     BACKUP_FIELD_NUMBER: _ClassVar[int]
+    ENDED_FIELD_NUMBER: _ClassVar[int]
     name: str
     labels: _containers.ScalarMap[str, str]
     driver: Driver
@@ -915,7 +918,8 @@ class VolumeSpec(_message.Message):
     after: _containers.RepeatedScalarFieldContainer[str]
     failover: float
     backup: BackupSpec
-    def __init__(self, name: _Optional[str] = ..., labels: _Optional[_Mapping[str, str]] = ..., driver: _Optional[_Union[Driver, _Mapping]] = ..., per_node: _Optional[bool] = ..., copies: _Optional[int] = ..., every: _Optional[float] = ..., before: _Optional[_Iterable[str]] = ..., after: _Optional[_Iterable[str]] = ..., failover: _Optional[float] = ..., backup: _Optional[_Union[BackupSpec, _Mapping]] = ...) -> None: ...
+    ended: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, name: _Optional[str] = ..., labels: _Optional[_Mapping[str, str]] = ..., driver: _Optional[_Union[Driver, _Mapping]] = ..., per_node: _Optional[bool] = ..., copies: _Optional[int] = ..., every: _Optional[float] = ..., before: _Optional[_Iterable[str]] = ..., after: _Optional[_Iterable[str]] = ..., failover: _Optional[float] = ..., backup: _Optional[_Union[BackupSpec, _Mapping]] = ..., ended: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class SecretSpec(_message.Message):
     __slots__ = ("name", "labels", "data", "driver", "templating")
@@ -3568,7 +3572,7 @@ class DnsAddress(_message.Message):
     def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., node_id: _Optional[str] = ..., probed: _Optional[bool] = ..., reason: _Optional[_Union[Reason, _Mapping]] = ..., failures: _Optional[int] = ..., failed_at: _Optional[float] = ..., must_recover: _Optional[bool] = ..., returns_at: _Optional[float] = ..., leaving_until: _Optional[float] = ..., cached_until: _Optional[float] = ...) -> None: ...
 
 class PreviewSettings(_message.Message):
-    __slots__ = ("domain", "expire_after", "limit", "tls", "basic_auth", "allow", "sign_in")
+    __slots__ = ("domain", "expire_after", "limit", "tls", "basic_auth", "allow", "sign_in", "ended")
     DOMAIN_FIELD_NUMBER: _ClassVar[int]
     EXPIRE_AFTER_FIELD_NUMBER: _ClassVar[int]
     LIMIT_FIELD_NUMBER: _ClassVar[int]
@@ -3576,6 +3580,7 @@ class PreviewSettings(_message.Message):
     BASIC_AUTH_FIELD_NUMBER: _ClassVar[int]
     ALLOW_FIELD_NUMBER: _ClassVar[int]
     SIGN_IN_FIELD_NUMBER: _ClassVar[int]
+    ENDED_FIELD_NUMBER: _ClassVar[int]
     domain: str
     expire_after: float
     limit: int
@@ -3583,7 +3588,8 @@ class PreviewSettings(_message.Message):
     basic_auth: str
     allow: _containers.RepeatedScalarFieldContainer[str]
     sign_in: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, domain: _Optional[str] = ..., expire_after: _Optional[float] = ..., limit: _Optional[int] = ..., tls: _Optional[str] = ..., basic_auth: _Optional[str] = ..., allow: _Optional[_Iterable[str]] = ..., sign_in: _Optional[_Iterable[str]] = ...) -> None: ...
+    ended: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, domain: _Optional[str] = ..., expire_after: _Optional[float] = ..., limit: _Optional[int] = ..., tls: _Optional[str] = ..., basic_auth: _Optional[str] = ..., allow: _Optional[_Iterable[str]] = ..., sign_in: _Optional[_Iterable[str]] = ..., ended: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class Preview(_message.Message):
     __slots__ = ("stack", "of", "name", "from_branch", "label", "settings", "created_at", "deployed_at", "state", "nodes", "volumes")

@@ -63,22 +63,10 @@ def remove_stack(page):
     press(page.get_by_role("dialog"), "Remove")
 
 
-def roll_back_service(page):
-    visit(page, "/services/admin_web")
-    press(page, "Roll back")
-    press(page.get_by_role("dialog"), "Roll back")
-
-
-def roll_back_stack(page):
-    visit(page, "/history/admin/1?rollback")
-    expect_whole_warning(page.get_by_role("region", name="Changes"))
-    press(page, "Roll back admin")
-
-
 def deploy(page):
     visit(page, "/deploy")
     page.get_by_label("Stack", exact=True).fill("admin")
-    page.get_by_label("compose.yml").fill(json.dumps({"services": build_services(ADDRESS)}))
+    page.get_by_label("compose.yml").fill(json.dumps({"services": build_services(f"{HOST}/staff")}))
     press(page, "Show plan")
     expect_whole_warning(page.locator(".plan"))
     check_on_phone(page, "opening-plan")
@@ -94,9 +82,7 @@ def test_each_change_asks_before_it_opens_a_domain(manager, tmp_path_factory):
             edit_domain,
             remove_service,
             remove_stack,
-            roll_back_service,
             deploy,
-            roll_back_stack,
         ):
             change(page)
             expect_whole_warning(question)

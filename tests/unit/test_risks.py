@@ -344,7 +344,8 @@ DAILY = BackupSpec(to="/backups", secret="restic", every=86400, keep={"daily": "
 @pytest.mark.parametrize(
     ("change", "codes"),
     [
-        ({"copies": 0, "failover": 0, "backup": None}, ["replicas-end", "backups-end"]),
+        ({"copies": 1, "failover": 0, "backup": None}, ["replicas-end", "backups-end"]),
+        ({"copies": 0, "backup": None, "per_node": True}, ["protection-lost"] * 2),
         ({"failover": 0}, ["failover-ends"]),
         ({"before": ()}, ["backup-hook-removed"]),
         ({"backup": replace(DAILY, every=0)}, ["backup-schedule-ends"]),
@@ -366,7 +367,7 @@ def write_data_settings(project, settings):
 async def test_a_deploy_that_ends_backups_says_so_and_can_be_rolled_back(cluster, project):
     async with cluster() as world:
         before = volume(world.manager).spec
-        write_data_settings(project, {})
+        write_data_settings(project, {"backup": False})
         with agents(world.manager):
             deployed = await asyncio.to_thread(world.manager, "stack", "deploy")
             assert deployed.stderr.count("volume shop_data is no longer backed up") == 1
@@ -374,7 +375,7 @@ async def test_a_deploy_that_ends_backups_says_so_and_can_be_rolled_back(cluster
         assert volume(world.manager).spec == before
 
 
-async def test_a_rollback_keeps_the_longer_retention_and_names_a_lost_hook(cluster, project):
+async def test_a_rollback_keeps_the_longer_retention_and_the_hook(cluster, project):
     def deploy_twice(manager, project):
         backup = {"to": "/backups", "secret": "restic"}
         write_data_settings(project, {"backup": backup | {"keep": {"last": 2, "daily": 7}}})
@@ -384,7 +385,7 @@ async def test_a_rollback_keeps_the_longer_retention_and_names_a_lost_hook(clust
 
     async with cluster(prepare=deploy_twice) as world:
         undone = await asyncio.to_thread(world.manager, "stack", "rollback", "-d", "shop")
-        assert "loses its `before` command" in undone.stderr
+        assert "keeps its `before` command" in undone.stderr
         assert volume(world.manager).spec.backup.keep == {"last": "10", "daily": "7"}
 
 

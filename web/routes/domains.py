@@ -95,7 +95,9 @@ async def _read_route(call: Call, form: Form, service: Service, old: specs.Route
         raise Conflict(f"service {service.spec.name} already has the domain {route.address}")
     if form.flag("sign_in"):
         return route.with_sign_in(old.sign_in or [specs.EVERYONE])
-    return replace(route.without_guard(), sign_in=(), open_paths=()) if "sign_in" in form.fields else route
+    if old.sign_in and "sign_in" in form.fields:
+        return replace(route.without_guard(), sign_in=(), open_paths=(), ended=("sign_in",))
+    return route
 
 
 async def add(call: Call) -> web.StreamResponse:

@@ -14,7 +14,7 @@ from pyswarm.risks.database_ports import find_new_ports
 from pyswarm.risks.private_domains import describe_openings
 from pyswarm.risks.traefik_labels import list_ignored_guards
 from pyswarm.rules.exposure import Specs
-from pyswarm.specs import Route, ServiceSpec
+from pyswarm.specs import ServiceSpec
 from pyswarm.stack_names import stack_of
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
@@ -35,6 +35,10 @@ def find_shown(staged: Staged) -> Iterator[Reason]:
             yield reason(Code(opening.code), **arguments | {"address": f"{host}/{HIDDEN_NAME}"})
         else:
             yield opening
+
+
+def find_kept_guards(staged: Staged) -> Iterable[Reason]:
+    return staged.tx.kept_guards
 
 
 def find_database_ports(staged: Staged) -> Iterator[Reason]:
@@ -106,8 +110,7 @@ def find_staged(tx: Transaction) -> list[Reason]:
 
 def as_specs(settings: PreviewSettings, domain: str) -> Specs:
     """Return a service that stands for all previews below `domain`, with the guards of these settings."""
-    route = Route(host=f"*.{domain}", tls=settings.tls, allow=settings.allow, basic_auth=settings.basic_auth)
-    return {"": ServiceSpec(domains=(route.with_sign_in(settings.sign_in),))}
+    return {"": ServiceSpec(domains=(replace(settings, domain=domain).route,))}
 
 
 def _read_specs(tx: Transaction, objects: Iterable[Object | None]) -> Specs:

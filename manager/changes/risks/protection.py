@@ -1,4 +1,7 @@
-"""Finds the changes that end replicas or backups, or shorten the retention of backups."""
+"""Finds the changes that end replicas or backups, or shorten the retention of backups.
+
+A setting that a change only leaves out stays (`pyswarm.rules.volume_protection`). So protection ends here by an
+explicit value, or else by a side effect, which is `PROTECTION_LOST`."""
 
 from __future__ import annotations
 
@@ -7,7 +10,7 @@ from collections.abc import Iterator
 from manager.changes.risks.staged import Staged
 from manager.orchestrator.volumes.groups import staged_group, with_memberships
 from pyswarm.backups.retention import STATE_KEEP, Keep, describe_keep, is_shortened
-from pyswarm.backups.volume_rules import backup_settings, data_settings
+from pyswarm.backups.volume_rules import backup_settings, data_settings, exclusion
 from pyswarm.objects import Cluster, Reason, Service, Volume
 from pyswarm.specs import BackupSpec
 from pyswarm.status.risks import RiskCode, new_risk
@@ -26,7 +29,15 @@ def find_ended_replicas(staged: Staged) -> Iterator[Reason]:
             text = (
                 f"volume {shown} is no longer replicated, so no other node can take over with its recent data"
             )
-            yield new_risk(RiskCode.REPLICAS_END, text, volume=name)
+            source = staged.view.by_name(Volume, before.settings_from)
+            if after.spec.copies == 1 or (source and source.spec.copies == 1):
+                yield new_risk(RiskCode.REPLICAS_END, text, volume=name)
+            else:
+                cause = f"It took its settings from {display_name(source)}. " if source else ""
+                advice = "Give it `copies: 2` to keep a replica, or `copies: 1` to end that"
+                yield new_risk(
+                    RiskCode.PROTECTION_LOST, f"{text}. {cause}{advice}", volume=name, lost="replicas"
+                )
         elif before.spec.failover and not after.spec.failover:
             text = f"volume {shown} no longer fails over, so its services wait while its node is down"
             yield new_risk(RiskCode.FAILOVER_ENDS, text, volume=name)
@@ -45,6 +56,13 @@ def find_reduced_volume_backups(staged: Staged) -> Iterator[Reason]:
     for before, after in _list_reconfigured(staged):
         name, title = after.spec.name, f"volume {display_name(after)}"
         old, new = backup_settings(before, cluster), backup_settings(after, cluster)
+        if old and not new and exclusion(after) not in (None, "opted-out"):
+            text = (
+                f"{title} is no longer backed up, because `per_node` or a `type` or `device` option rules that "
+                "out. Remove that, or also write `backup: false`"
+            )
+            yield new_risk(RiskCode.PROTECTION_LOST, text, volume=name, lost="backups")
+            continue
         yield from _compare_backups(old, new, title, volume=name)
         if old and new and before.spec.before and not after.spec.before:
             text = f"{title} loses its `before` command, so its next backups may hold an outdated dump"

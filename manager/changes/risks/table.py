@@ -46,6 +46,7 @@ ROWS: Sequence[Callable[[Staged], Iterable[Reason]]] = (
     hidden_data.find_hidden_data,
     services.find_added_writers,
     openings.find_shown,
+    openings.find_kept_guards,
     openings.find_database_ports,
     openings.find_ignored_traefik_guards,
     domain_ports.find_closed_ports,

@@ -55,7 +55,7 @@ from manager.state import View
 from pyswarm.objects import Reason, Service, Task, TaskState, UpdateStatus
 from pyswarm.rules import canary, startup
 from pyswarm.rules.configured_waits import waits_end
-from pyswarm.rules.exposure import keep_protection
+from pyswarm.rules.exposure import keep_in_rollback
 from pyswarm.rules.rollouts import rollout_config
 from pyswarm.rules.tasks import (
     PAUSED_UPDATE,
@@ -487,7 +487,7 @@ def _act_on_failure(context: ServiceContext, status: UpdateStatus, cause: Reason
 def rolled_back(view: View, service: Service, cause: Reason, now: float) -> Service:
     """Return the service with its previous spec restored, because its update has failed."""
     assert service.previous_spec is not None
-    (spec,) = keep_protection(read_routed_specs(view), [service.previous_spec])
+    (spec,) = keep_in_rollback(read_routed_specs(view), [service.previous_spec])
     rollback = UpdateStatus(state="rollback_started", started_at=now, progressed_at=now)
     rollback = with_update_reason(rollback, reason(Code.UPDATE_ROLLED_BACK, cause), None, now)
     return replace(

@@ -6,7 +6,7 @@ A route's *guards* are `sign_in` with its `open_paths`, `basic_auth` and `allow`
 - `matching`: which route gets a request?
 - `guards`: does one route admit a request that another refuses, and how are their guards combined?
 - `openings`: which requests does a change let through?
-- `keeping`: which of those must a rollback or a git deploy still refuse?"""
+- `keeping`: which of those must stay refused, because the change does not ask for them?"""
 
 from pyswarm.rules.exposure.guards import (
     add_guards,
@@ -15,7 +15,7 @@ from pyswarm.rules.exposure.guards import (
     narrow_route,
     narrow_sign_in,
 )
-from pyswarm.rules.exposure.keeping import keep_protection
+from pyswarm.rules.exposure.keeping import keep_in_deploy, keep_in_previews, keep_in_rollback, keep_in_service
 from pyswarm.rules.exposure.matching import MAX_NEW_ADDRESSES, RouteIndex, match_routes
 from pyswarm.rules.exposure.openings import Specs, find_bypasses, find_openings
 
@@ -26,7 +26,10 @@ __all__ = [
     "add_guards",
     "find_bypasses",
     "find_openings",
-    "keep_protection",
+    "keep_in_deploy",
+    "keep_in_previews",
+    "keep_in_rollback",
+    "keep_in_service",
     "list_guards",
     "match_routes",
     "narrow_allowed",

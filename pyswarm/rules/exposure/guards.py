@@ -16,8 +16,12 @@ Covers = Callable[[str, Sequence[str]], bool]
 """Tells whether a guard's list admits all that one entry admits."""
 
 
-def list_guards(route: Route) -> list[str]:
-    values = {"sign_in": route.sign_in, "basic_auth": route.passwords, "allow": route.limits_addresses}
+def list_guards(route: Route) -> list[Guard]:
+    values: dict[Guard, object] = {
+        "sign_in": route.sign_in,
+        "basic_auth": route.passwords,
+        "allow": route.limits_addresses,
+    }
     return [guard for guard, value in values.items() if value]
 
 

@@ -1,12 +1,14 @@
-"""Keeps the protection that an unattended change would take away, since nobody is there to confirm it.
+"""Keeps the guards that a change would take away without asking for it.
 
-Such a change is a rollback or a git commit. `_Rollback` and `_Commit` hold all that differs between the two."""
+A change asks with a value that differs from the last one in its files, such as a longer list or `sign_in: false`.
+A rollback never asks."""
 
 from __future__ import annotations
 
-from collections.abc import Collection, Sequence
+from collections.abc import Callable, Collection, Iterable, Sequence
 from dataclasses import replace
 
+from pyswarm.objects import PreviewSettings
 from pyswarm.rules.exposure.guards import (
     Covers,
     copy_guard,
@@ -28,23 +30,68 @@ from pyswarm.rules.exposure.openings import (
 from pyswarm.specs import PortConfig, Route, ServiceSpec
 
 
-def keep_protection(
+def keep_in_route(live: Route, wanted: Route, base: Route | None = None) -> Route:
+    """Return `wanted` with the guards of `live` that it does not ask to lower. `base` is from the last files."""
+    base = base or Route(host=wanted.host)
+    route, ended = _merge_lists(wanted, live, base=base, if_disjoint=live), {*wanted.ended} - {*base.ended}
+    has_replacement = {"allow": wanted.allow, "sign_in": wanted.sign_in, "basic_auth": wanted.basic_auth}
+    for guard in list_guards(live):
+        if not (has_replacement[guard] or guard in ended or wanted.redirect):
+            route = copy_guard(route, live, guard, prefix_of(route.path))
+    route = replace(route, ended=tuple(guard for guard in route.ended if guard not in list_guards(route)))
+    # Turning off a guard that is off already is no change.
+    return live if replace(route, ended=live.ended) == live else route
+
+
+def keep_in_service(live: Iterable[Route], wanted: ServiceSpec, base: Iterable[Route] = ()) -> ServiceSpec:
+    """Apply `keep_in_route` to each of the service's addresses that is among the `live` routes."""
+    live_routes, base_routes = _by_address(live), _by_address(base)
+    routes = (
+        keep_in_route(live_routes[route.address], route, base_routes.get(route.address))
+        if route.address in live_routes
+        else route
+        for route in wanted.domains
+    )
+    return replace(wanted, domains=tuple(routes))
+
+
+def keep_in_previews(live: PreviewSettings, wanted: PreviewSettings) -> PreviewSettings:
+    return wanted.with_guards(keep_in_route(replace(live, domain=wanted.domain).route, wanted.route))
+
+
+def keep_in_deploy(
     running: Specs,
     wanted: Sequence[ServiceSpec],
-    removed: Collection[str] = (),
-    committed: Specs | None = None,
+    own: Collection[str],
+    removed: Collection[str],
+    last_files: Specs,
 ) -> tuple[ServiceSpec, ...]:
-    """Return the `wanted` services of an unattended change, with the protection that it would take from `running`.
+    """Return a deploy's services with the guards, guarded paths and closed ports that it does not ask to change.
 
-    For a commit, `committed` has the services of the commit before it: a difference from those is a request."""
-    touched = {*removed, *(spec.name for spec in wanted)}
-    untouched = {name: spec for name, spec in running.items() if name not in touched}
-    if committed is None:
-        change = _Rollback(running, wanted)
-    else:
-        change = _Commit(running, wanted, committed, untouched)
-    closed = _close_openings(change, running, untouched)
-    return tuple(_drop_bypasses(change, running, spec) for spec in closed.values())
+    `own` names the stack's `running` services. Another stack's guard is never copied, and a new address gets none:
+    those openings are left to the table of risks."""
+    live, base = [route for name in sorted(own) for route in routes_of(running, name)], all_routes(last_files)
+    specs = {spec.name: keep_in_service(live, spec, base) if spec.domains else spec for spec in wanted}
+    addresses = {route.address for route in all_routes(specs)}
+
+    def may_open(opening: Opening) -> bool:
+        is_left_out = opening.old in live and opening.old.address not in addresses
+        return not (is_left_out and opening.old in match_routes(live, opening.host, opening.prefix))
+
+    closed = _close_openings(running, specs, removed, may_open)
+    return tuple(
+        _drop_bypasses(running, spec, last_files[name].endpoint.ports if name in last_files else ())
+        for name, spec in closed.items()
+    )
+
+
+def keep_in_rollback(
+    running: Specs, wanted: Sequence[ServiceSpec], removed: Collection[str] = ()
+) -> tuple[ServiceSpec, ...]:
+    """Return the services that a rollback restores, with the protection that it would take from `running`."""
+    rollback = _Rollback(running, wanted)
+    closed = _close_openings(running, rollback.specs, removed, rollback.may_open)
+    return tuple(_drop_bypasses(running, spec, spec.endpoint.ports) for spec in closed.values())
 
 
 class _Rollback:
@@ -83,63 +130,9 @@ class _Rollback:
             not route.redirect and not list_lowered(route, opening.new, opening.prefix) for route in serving
         )
 
-    def adds_port(self, service: str, port: PortConfig) -> bool:
-        return False
 
-
-class _Commit:
-    """A deploy from git. It asks for its differences from the commit before it, and for nothing else."""
-
-    def __init__(
-        self, running: Specs, wanted: Sequence[ServiceSpec], previous: Specs, untouched: Specs
-    ) -> None:
-        self._running = running
-        self._previous = previous
-        self.specs: Specs = {spec.name: self._keep_withdrawals(spec) for spec in wanted}
-        self._before = {**untouched, **previous}
-        self._after = {**untouched, **self.specs}
-        self._lowered = {
-            (opening.address, opening.guard) for opening in find_openings(self._before, self._after)
-        }
-
-    def _keep_withdrawals(self, spec: ServiceSpec) -> ServiceSpec:
-        """Return the spec without the addresses, users and open paths that were withdrawn outside git."""
-        live_routes = _by_address(routes_of(self._running, spec.name))
-        previous_routes = _by_address(routes_of(self._previous, spec.name))
-        routes: list[Route] = []
-        for route in spec.domains:
-            merged = route
-            if live := live_routes.get(route.address):
-                base = previous_routes.get(
-                    route.address, Route(host=route.host)
-                )  # all of a new route's entries are new
-                merged = _merge_lists(route, live, base=base, if_disjoint=live)
-            routes.append(merged)
-        return replace(spec, domains=tuple(routes))
-
-    def may_open(self, opening: Opening) -> bool:
-        """Return whether the commit asks for the opening: it lowers that guard, or gives it a new value."""
-        if not self._previous:
-            return False  # there is nothing to compare it with
-        if (opening.address, opening.guard) in self._lowered:
-            return True
-        if opening.old.address != opening.new.address:
-            return False  # a new value for `/` says nothing about a stricter `/admin`
-        value = _read_guard(self._after, opening)
-        return bool(value) and value != _read_guard(self._before, opening)
-
-    def adds_port(self, service: str, port: PortConfig) -> bool:
-        return service in self._previous and port not in self._previous[service].endpoint.ports
-
-
-def _by_address(routes: Sequence[Route]) -> dict[str, Route]:
+def _by_address(routes: Iterable[Route]) -> dict[str, Route]:
     return {route.address: route for route in routes}
-
-
-def _read_guard(specs: Specs, opening: Opening) -> str | tuple[str, ...] | None:
-    """Return the value of the opening's guard in `specs`, or None if its service lacks that route there."""
-    route = _by_address(routes_of(specs, opening.service)).get(opening.new.address)
-    return getattr(route, opening.guard) if route else None
 
 
 def _merge_lists(route: Route, live: Route, *, base: Route, if_disjoint: Route) -> Route:
@@ -150,6 +143,8 @@ def _merge_lists(route: Route, live: Route, *, base: Route, if_disjoint: Route) 
         paths = _merge_entries(route.open_paths, live.open_paths, base.open_paths, is_below)
         users = _merge_entries(route.sign_in, live.sign_in, base.sign_in, is_admitted)
         route = replace(route, open_paths=paths, sign_in=users or if_disjoint.sign_in)
+    elif route.sign_in and live.passwords:  # these have covered every path
+        route = replace(route, open_paths=_merge_entries(route.open_paths, (), base.open_paths, is_below))
     if route.allow and live.allow:
         networks = _merge_entries(route.allow, live.allow, base.allow, is_within)
         route = replace(route, allow=networks or if_disjoint.allow)
@@ -163,10 +158,13 @@ def _merge_entries(
     return intersect(wanted, live, covers, exempt=added)
 
 
-def _close_openings(change: _Rollback | _Commit, running: Specs, untouched: Specs) -> Specs:
+def _close_openings(
+    running: Specs, wanted: Specs, removed: Collection[str], may_open: Callable[[Opening], bool]
+) -> Specs:
     """Return the change's services, with routes that close each opening that it may not make."""
-    specs = dict(change.specs)
-    wanted_addresses = {route.address for route in all_routes(change.specs)}
+    specs = dict(wanted)
+    untouched = {name: spec for name, spec in running.items() if name not in wanted and name not in removed}
+    wanted_addresses = {route.address for route in all_routes(wanted)}
     handled: list[Opening] = []
     while True:
         # One at a time, because a kept route changes where other requests go.
@@ -175,7 +173,7 @@ def _close_openings(change: _Rollback | _Commit, running: Specs, untouched: Spec
         if opening is None:
             return specs
         handled.append(opening)
-        if change.may_open(opening):
+        if may_open(opening):
             continue
         if opening.service in specs:
             specs[opening.service] = _put_route(specs[opening.service], _build_closing_route(opening))
@@ -204,8 +202,8 @@ def _put_route(spec: ServiceSpec, route: Route) -> ServiceSpec:
     return replace(spec, domains=tuple(routes.values()))
 
 
-def _drop_bypasses(change: _Rollback | _Commit, running: Specs, spec: ServiceSpec) -> ServiceSpec:
-    """Return the spec without the ports that would newly bypass its guards, except those that a commit adds."""
+def _drop_bypasses(running: Specs, spec: ServiceSpec, earlier_ports: Collection[PortConfig]) -> ServiceSpec:
+    """Return the spec without the `earlier_ports` that were closed since, and would bypass its guards."""
     if not any(map(list_guards, routes_of(running, spec.name))):
         return spec
     live_ports = running[spec.name].endpoint.ports
@@ -217,7 +215,7 @@ def _drop_bypasses(change: _Rollback | _Commit, running: Specs, spec: ServiceSpe
             continue  # this bypass exists already
         if port.published_port in live_published:
             continue  # the port has only been led elsewhere, so nobody has closed it
-        if not change.adds_port(spec.name, port):
+        if port in earlier_ports:
             dropped.append(port)
     ports = tuple(port for port in spec.endpoint.ports if port not in dropped)
     return replace(spec, endpoint=replace(spec.endpoint, ports=ports))

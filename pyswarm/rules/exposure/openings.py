@@ -34,6 +34,17 @@ class Opening:
         return self.host + self.prefix.rstrip("/")
 
     @property
+    def is_stated(self) -> bool:
+        """Whether the new route has a value for this guard, such as a list or `sign_in: false`, and these requests."""
+        if self.guard == "open_paths":  # the login stays, so only an entry in that list lifts it
+            return self.old.address == self.new.address or self.prefix in map(prefix_of, self.new.open_paths)
+        if self.old.address == self.new.address:
+            return self.guard in (*self.new.ended, *list_guards(self.new))
+        # A value for `/` says nothing about a stricter `/admin`.
+        is_whole_route = len(prefix_of(self.old.path)) <= len(prefix_of(self.new.path))
+        return is_whole_route and self.guard in (*self.new.ended, *list_guards(self.new))
+
+    @property
     def is_public(self) -> bool:
         return not (self.new.limits_addresses or needs_login(self.new, self.prefix))
 

@@ -69,6 +69,14 @@ def _release(team: Team, command: str) -> Result:
     return result
 
 
+def deploy_older_file(team: Team, rng: Random):
+    """Deploy the files as they were before the volumes got their settings."""
+    newer = team.project
+    team.project = replace(newer, features=newer.features - {"copies", "failover", "own backups"})
+    deploy_files(team)
+    team.project = newer
+
+
 def deploy_files(team: Team, flags: str = "") -> Result:
     project, before, whole = team.project, team.web_versions(), team.is_whole()
     old_web = team.spec(WEB)

@@ -11,6 +11,7 @@ from tests.sim.stacks.team import WEB, Team
 
 GUARDS = (
     {},
+    {"sign_in": False, "basic_auth": False, "allow": []},
     {"sign_in": True},
     {"basic_auth": "staff"},
     {"allow": "192.0.2.0/24"},
@@ -30,6 +31,8 @@ def _write_domains(team: Team, of_web: Sequence[dict], of_panel: Sequence[dict] 
     written = replace(team.project, domains=web, panel_domains=panel)
     team.reach.commit_changes_domains = "git" in written.features and written != team.project
     team.project = written
+    for domain in (*web, *panel):
+        team.omissions.note_values(domain["path"], domain)
 
 
 def _choose_domains(rng: Random) -> list[dict]:
@@ -37,7 +40,7 @@ def _choose_domains(rng: Random) -> list[dict]:
         {"path": path, **rng.choice(GUARDS)}
         for path in ("/", *rng.sample(("/admin", "/api"), rng.randrange(3)))
     ]
-    if "sign_in" in domains[0] and rng.random() < 0.5:
+    if domains[0].get("sign_in") and rng.random() < 0.5:
         domains[0]["open_paths"] = ["/admin/hooks"]
     return domains
 
@@ -70,8 +73,10 @@ def hand_over_path(team: Team, rng: Random):
 
 
 def edit_guards(team: Team, rng: Random):
-    options = "".join(f",{key}={value}" for key, value in rng.choice(GUARDS).items())
-    team.run(f"service update --domain-add app.test{rng.choice(('', '/admin', '/api'))}{options} {WEB}")
+    guards, path = rng.choice(GUARDS), rng.choice(("", "/admin", "/api"))
+    team.omissions.note_values(path or "/", guards)
+    options = "".join(f",{key}={value or False}" for key, value in guards.items())
+    team.run(f"service update --domain-add app.test{path}{options} {WEB}")
 
 
 COMMANDS = {deploy_guards: 3, deploy_guards_with_a_crash: 2, hand_over_path: 2, edit_guards: 4}

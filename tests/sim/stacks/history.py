@@ -68,7 +68,13 @@ OVERLAPPING = {
 }
 """The commands that a colleague runs during another command."""
 DISTURBANCES = actions.FAULTS | OVERLAPPING | {actions.interrupt: 3}
-EVENTS = ACTIONS | DISTURBANCES | previews.ACTIONS | guards.COMMANDS | {actions.mount_disk_late: 0}
+EVENTS = (
+    ACTIONS
+    | DISTURBANCES
+    | previews.ACTIONS
+    | guards.COMMANDS
+    | {actions.mount_disk_late: 0, actions.deploy_older_file: 0}
+)
 DATA_FEATURES = ("named volume", "cluster backups", "copies", "failover", "pre_deploy", "canary")
 DATA_ACTIONS = volume_actions.ACTIONS | {
     actions.cut_power: 4,
@@ -193,6 +199,7 @@ class History:
                 team.previews.check_commit,
                 team.data.check_commit,
                 team.reach.note_commit,
+                team.omissions.note_commit,
             )
             cluster.outside.on_start.append(team.data.note_start)
             if "quiet site" in self.features:

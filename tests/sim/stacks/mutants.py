@@ -27,7 +27,7 @@ from manager.orchestrator.rollouts import canary, update
 from manager.orchestrator.volumes import failover as volume_failover
 from manager.orchestrator.volumes import left_data
 from manager.orchestrator.volumes import previews as preview_volumes
-from manager.releases import deploys, preview_cleanup, rollbacks
+from manager.releases import deploys, kept_protection, preview_cleanup, rollbacks
 from manager.routing import targets
 from manager.scheduler.scheduler import Scheduler
 from node_agent.task_storage.disks import rules as disk_rules
@@ -46,6 +46,7 @@ from tests.sim.stacks.actions import (
     cut_power,
     deploy,
     deploy_bad_canary,
+    deploy_older_file,
     deploy_slow_migration,
     interrupt,
     mount_disk_late,
@@ -360,18 +361,27 @@ MUTANTS = DATA_MUTANTS | {
         History(("named volume", "previews"), (Step(deploy_preview, 2), Step(remove_preview))),
     ),
     "an unrelated commit opens a domain": Mutant(
-        deploys,
-        "keep_protection",
+        kept_protection,
+        "keep_in_deploy",
         lambda running, wanted, *_: wanted,
-        "reach:",
+        "omission:",
         History(("git",), (Step(guards.prepare), Step(guards.edit_guards, 1), Step(deploy))),
+        also={"pyswarm.status.risks.is_refusing": lambda risk: False},
+    ),
+    "an older file ends replicas and backups": Mutant(
+        kept_protection,
+        "keep_volume_protection",
+        lambda volume, wanted, *_, **__: (wanted, []),
+        "omission:",
+        History(("named volume", "own backups"), (Step(deploy_older_file),)),
     ),
     "an automatic rollback opens a domain": Mutant(
         rollbacks,
-        "keep_protection",
+        "keep_in_rollback",
         lambda running, wanted, *_: wanted,
-        "reach:",
+        "omission:",
         History((), (Step(guards.prepare), Step(guards.deploy_guards_with_a_crash, 0))),
+        also={"pyswarm.status.risks.is_refusing": lambda risk: False},
     ),
     "the table for a new session lacks allow": Mutant(
         ProxyTracker,

@@ -18,6 +18,7 @@ from tests.sim.stacks import coverage
 from tests.sim.stacks.cluster import ADMIN
 from tests.sim.stacks.data_model import DataModel
 from tests.sim.stacks.model import NOTICE_DELAY, REPORT, WEB, Model, Promise, require
+from tests.sim.stacks.omission_model import OmissionModel
 from tests.sim.stacks.preview_model import PreviewModel
 from tests.sim.stacks.project import STACK, Project
 from tests.sim.stacks.reach_model import ReachModel
@@ -53,6 +54,7 @@ class Team:
         self.project = Project(features, replicas=1 if "quiet site" in features else 2)
         self.data = DataModel(self.outside, features)
         self.reach = ReachModel(self.cluster.rules.exercised)
+        self.omissions = OmissionModel()
         self.repository = BranchedRepository()
         self.previews = PreviewModel(self.cluster, self.now)
         self.model, self.views = Model(self.outside, self.now), Views(terminal)
@@ -224,6 +226,7 @@ class Team:
         if self._after_interrupt is not None:
             command, outline = self._after_interrupt
             require("interrupt", outline == self._outline(), f"`{command}` goes on after Ctrl-C, in silence")
+        self.omissions.check()
         self.reach.check()
         self.reach.check_tables(sorted(self.cluster.agents.keys() - self.cluster.lost_nodes()))
         self.previews.check(began)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from dataclasses import replace
 from random import Random
 from unittest.mock import patch
@@ -211,7 +212,7 @@ def test_nothing_opens_without_a_request(seed: int) -> None:
 @pytest.mark.parametrize("writer", ["an unrelated commit", "an automatic rollback"])
 def test_kept_protection_is_notified(writer: str) -> None:
     log = passed(MUTANTS[f"{writer} opens a domain"].shortest).log
-    assert any("notification:" in line and "stays private" in line for line in log)
+    assert any("notification:" in line and re.search("stays private|keeps its", line) for line in log)
 
 
 def test_each_compose_key_is_generated_or_has_a_reason() -> None:

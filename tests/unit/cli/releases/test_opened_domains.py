@@ -16,6 +16,7 @@ from tests.unit.stack_releases import service, specs, write
 from tests.unit.web_client import web_client_over
 
 WARNING = "makes a.test/admin public"
+KEPT = "a.test/admin keeps its `allow`"
 PRIVATE = {"host": "a.test", "path": "/admin", "allow": "192.0.2.1"}
 
 
@@ -47,17 +48,13 @@ def services(*domains):
     "command",
     [
         "service update -d --domain-rm a.test/admin shop_admin",
-        "service rollback -d shop_admin",
         "service rm shop_admin",
-        "stack rollback -d shop",
-        "stack deploy -d",
     ],
 )
 def test_a_terminal_asks_and_the_channels_hear(swarm, project, command):
     for domain in ("a.test/admin", PRIVATE):
         write(project, services(domain), name="shop")
         swarm("stack", "deploy")
-    write(project, services("a.test/admin"), name="shop")
     before, words = specs(swarm), command.split()
     assert WARNING in swarm(*words, code=130).stderr
     assert specs(swarm) == before
@@ -66,14 +63,20 @@ def test_a_terminal_asks_and_the_channels_hear(swarm, project, command):
 
 
 @pytest.mark.parametrize("domains", [["a.test/admin"], []], ids=["guard", "last domain"])
-def test_compose_up_asks_before_it_removes_protection(swarm, project, domains):
+def test_compose_up_keeps_protection(swarm, project, domains):
     swarm.played.answers["image.inspect"] = {"Id": "sha256:abc", "Config": {}, "Os": "linux"}
     write(project, services(PRIVATE), name="shop")
     swarm("stack", "deploy")
     write(project, services(*domains), name="shop")
-    before = specs(swarm)
-    assert WARNING in swarm("compose", "up", "-d", "--allow-stack", "admin", code=130).stderr
-    assert specs(swarm) == before
+    assert KEPT in swarm("compose", "up", "-d", "--allow-stack", "admin").stderr
+    assert specs(swarm)["shop_admin"].domains[0].allow
+
+
+def test_the_channels_hear_of_an_edited_guard(swarm, project):
+    for domain in (PRIVATE, PRIVATE | {"allow": []}):
+        write(project, services(domain), name="shop")
+        swarm("stack", "deploy", "--yes")
+    assert "reach a.test/admin by editing its `allow`, and makes it public" in read_notice(swarm)
 
 
 def test_the_channels_hear_of_a_removed_stack(swarm, project):
@@ -118,6 +121,11 @@ def test_compose_down_names_the_path_that_falls_to_another_service(tmp_path, pro
         assert WARNING in swarm("compose", "--dry-run", "down", "--allow-stack", "admin").stderr
 
 
+async def confirm(ui, method, path, *body):
+    (risk,) = (await ui(method, path, *body, status=409))["risks"]
+    await ui(method, f"{path}&accepted={risk['id']}", *body)
+
+
 async def test_the_web_ui_asks(tmp_path):
     def upload(domain):
         return {"stack": "shop", "files": {"compose.yml": json.dumps({"services": services(domain)})}}
@@ -127,13 +135,16 @@ async def test_the_web_ui_asks(tmp_path):
             await ui("POST", "/api/compose/deploy", upload(domain))
         for request in (
             ("POST", "/api/compose/deploy", upload("a.test/admin")),
-            ("POST", "/api/services/shop_admin/rollback", {}),
             ("POST", "/api/stacks/shop/revisions/1/rollback", {}),
+        ):
+            await ui(*request)
+            assert specs(ui.manager)["shop_admin"].domains[0].allow
+        for request in (
             ("DELETE", "/api/services/shop_admin/domains?address=a.test/admin"),
             ("DELETE", "/api/services/shop_admin"),
         ):
             assert WARNING in (await ui(*request, status=409))["error"]
-        await ui("DELETE", "/api/services/shop_admin/domains?address=a.test/admin&confirmed=true")
+        await confirm(ui, "DELETE", "/api/services/shop_admin/domains?address=a.test/admin")
         assert not specs(ui.manager)["shop_admin"].domains
 
 
@@ -150,9 +161,8 @@ async def test_an_edited_domain_keeps_its_options_and_asks_before_it_loses_a_gua
             assert specs(ui.manager)["shop_admin"].domains == (replace(old, port=81), other)
         await ui("PUT", f"{path}/missing", form, status=404)
         assert "already has" in (await ui("PUT", path, {"address": "b.test/admin"}, status=409))["error"]
-        assert (await ui("PUT", path, form | {"sign_in": False}, status=409))["unconfirmed"]
-        await ui("PUT", f"{path}&confirmed=true", form | {"sign_in": False})
-        opened = replace(old, port=81, sign_in=(), basic_auth="", open_paths=())
+        await confirm(ui, "PUT", path, form | {"sign_in": False})
+        opened = replace(old, port=81, sign_in=(), basic_auth="", open_paths=(), ended=("sign_in",))
         assert specs(ui.manager)["shop_admin"].domains == (opened, other)
 
 
@@ -164,7 +174,7 @@ async def test_the_web_ui_asks_before_it_removes_a_stack_with_a_private_path(tmp
         assert WARNING in (await ui("DELETE", "/api/stacks/admin", status=409))["error"]
 
 
-async def test_a_docker_client_gets_a_warning(tmp_path):
+async def test_a_docker_clients_rollback_keeps_a_guard(tmp_path):
     async with rest_over(tmp_path) as rest:
         for command in (
             "create -d --name web --domain a.test app",
@@ -173,14 +183,12 @@ async def test_a_docker_client_gets_a_warning(tmp_path):
             await asyncio.to_thread(rest.manager, "service", *command.split())
         version = (await rest("GET", "/services/web"))["Version"]["Index"]
         answer = await rest("POST", f"/services/web/update?version={version}&rollback=previous", {})
-        assert WARNING in answer["Warnings"][0]
+        assert KEPT in answer["Warnings"][0]
 
 
-async def test_the_channels_hear_of_a_docker_clients_removal(tmp_path):
+async def test_a_docker_client_cannot_remove_a_private_path(tmp_path):
     async with rest_over(tmp_path) as rest:
-        await asyncio.to_thread(add_channel, rest.manager)
         for name, domain in {"web": "a.test", "admin": "a.test/admin,allow=::1"}.items():
             command = f"service create -d --name {name} --domain {domain} app"
             await asyncio.to_thread(rest.manager, *command.split())
-        await rest("DELETE", "/services/admin")
-        assert WARNING in read_notice(rest.manager)
+        assert WARNING in (await rest("DELETE", "/services/admin", status=409))["message"]

@@ -401,8 +401,9 @@ def test_a_preview_keeps_its_own_settings_until_a_deploy_is_submitted(manager, p
         patch.setattr(
             "deployer.deployment.Deployment.build", AsyncMock(side_effect=Conflict("the build failed"))
         )
-        assert deploy({}, code=1)
-    assert not deploy({})
+        assert deploy({"allow": []}, code=1)
+    assert deploy({})
+    assert not deploy({"allow": []})
 
 
 def test_an_earlier_build_of_production_is_refused(manager, project):

@@ -540,16 +540,17 @@ def test_nothing_opens_or_closes_a_private_domain_unnoticed(manager, project):
     assert "0.6.0" not in deploy(sign_in=True)
     assert "public" not in add("app.test,port=81").partition("Domains that")[0]
     assert "any user" in manager("domain", "ls").stdout
-    assert "makes app.test/api public" in add("app.test/api")
+    assert "reach app.test/api by editing" in add("app.test/api,sign-in=false")
     assert json.loads(manager("stack", "export", "shop").stdout)["services"]["web"]["x-pyswarm"][
         "domains"
     ] == [
         {"host": "app.test", "port": 81, "sign_in": True},
-        "app.test/api",
+        {"host": "app.test", "path": "/api", "sign_in": False},
     ]
     moved = manager("swarm", "update", "--ui-domain", "ui2.test").stderr
     assert "sign in again at app.test" in moved and "https://ui2.test/sso/callback" in moved
-    assert "makes app.test public" in deploy()
+    assert "app.test keeps its `sign_in`" in deploy()
+    assert "makes it public" in deploy(sign_in=False)
 
 
 def test_a_branch_cannot_open_a_private_preview(manager, project):
@@ -563,8 +564,8 @@ def test_a_branch_cannot_open_a_private_preview(manager, project):
     (routes,) = (entry.routes for entry in table.services if entry.name == "shop--a_web")
     assert [(each.sign_in, each.open_paths) for each in routes] == [(("group:devs",), ())] * 2
     assert all(replace(each, sign_in=()).passwords for each in routes)
-    write_shop(project)
-    assert "makes a-shop-x.try.test public" in manager("stack", "plan").output
+    write_shop(project, sign_in=False)
+    assert "reach a-shop-x.try.test by editing its `sign_in`" in manager("stack", "plan").output
 
 
 def test_a_preview_has_its_branchs_guards_and_not_productions(manager, project):

@@ -77,9 +77,9 @@ class Shop(Stage):
             case "cancel":
                 self.apply(lambda tx: steps.cancel(tx, FACTORY, "shop", Access()))
             case "service":
-                shown = self.web.spec, self.web.previous_spec
+                shown = self.web.spec, self.web.previous_spec.task
                 self.apply(lambda tx: desired.rollback_service(tx, self.web))
-                assert (self.web.previous_spec, self.web.spec) == shown, "Docker's clients expect a swap"
+                assert (self.web.previous_spec, self.web.spec.task) == shown, "Docker's clients expect a swap"
             case _:
                 self.edit(lambda spec: with_container(spec, image="crash:3"))
                 self.tick(30)

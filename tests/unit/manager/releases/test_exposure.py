@@ -15,7 +15,7 @@ from pyswarm.api import DeployRequest, Release
 from pyswarm.errors import Invalid
 from pyswarm.objects import PreviewSettings, Service, StackPreviews
 from pyswarm.risks.private_domains import describe_openings
-from pyswarm.rules.exposure import keep_protection
+from pyswarm.rules.exposure import find_openings, keep_in_deploy, keep_in_rollback, keep_in_service
 from pyswarm.specs import EndpointSpec, PortConfig, with_container
 from pyswarm.validation import validate
 from tests.sim.stacks.reach_model import answer_requests
@@ -25,6 +25,11 @@ from tests.unit.staged_risks import risks_of
 
 def web(domains, spec=GOOD, **fields):
     return replace(spec, domains=tuple(map(route, domains.split())), **fields)
+
+
+def deployed(running, wanted, last=None):
+    (spec,) = keep_in_deploy({"web": running}, [wanted], ["web"], (), {"web": last} if last else {})
+    return spec
 
 
 def opened(before, after):
@@ -58,6 +63,25 @@ def test_what_a_change_opens(before, after, expected):
     assert opened([web(before)], [web(after)]) == expected
 
 
+@pytest.mark.parametrize(
+    ("before", "after", "code"),
+    [
+        ("a.test,sign-in", "a.test,sign-in=false", "guard_edited"),
+        ("a.test,sign-in=ann", "a.test,sign-in", "guard_edited"),
+        ("a.test,sign-in", "a.test,sign-in,open-path=/x", "guard_edited"),
+        ("a.test,sign-in", "a.test,sign-in a.test/x,sign-in=false", "guard_edited"),
+        ("a.test,sign-in", "a.test,sign-in b.test,sign-in=false", "guard_edited"),
+        ("a.test,sign-in", "a.test,sign-in b.test", "domain_opened"),
+        ("a.test,sign-in", "a.test,allow=false", "domain_opened"),
+        ("a.test a.test/x,sign-in", "a.test,sign-in=false", "domain_opened"),
+        ("a.test,sign-in a.test/x,sign-in=ann", "a.test,sign-in", "guard_lowered"),
+        ("*.a.test,sign-in=false x.a.test,sign-in", "*.a.test,sign-in=false", "domain_opened"),
+    ],
+)
+def test_only_an_opening_by_side_effect_has_a_refusing_code(before, after, code):
+    assert [risk.code for risk in describe_openings({"web": web(before)}, {"web": web(after)})] == [code]
+
+
 GUARDS = "", ",tls=off", ",sign-in", ",sign-in=ann", ",basic-auth=s", ",sign-in,open-path=/admin/hooks"
 SPECS = st.dictionaries(
     st.sampled_from(
@@ -75,7 +99,7 @@ SPECS = st.dictionaries(
 @settings(max_examples=200, deadline=None)
 @given(SPECS, SPECS)
 def test_an_unattended_change_is_valid_and_opens_nothing(running, wanted):
-    (kept,) = keep_protection({"web": running}, [wanted])
+    (kept,) = keep_in_rollback({"web": running}, [wanted])
     assert not opened([running], [kept])
     assert kept == wanted or opened([running], [wanted])
     before, after = answer_requests(running.domains), answer_requests(kept.domains)
@@ -83,9 +107,19 @@ def test_an_unattended_change_is_valid_and_opens_nothing(running, wanted):
     validate.service(kept)
 
 
+@settings(max_examples=200, deadline=None)
+@given(SPECS, SPECS)
+def test_unchanged_files_are_valid_edit_no_guard_and_settle(running, wanted):
+    kept = deployed(running, wanted, last=wanted)
+    for opening in find_openings({"web": running}, {"web": kept}):
+        assert opening.old.address != opening.new.address, "only a new address is left to the table of risks"
+    validate.service(kept)
+    assert deployed(kept, wanted, last=wanted) == kept
+
+
 def test_a_private_path_does_not_fall_to_another_service():
     running = {"web": web("a.test/x,sign-in"), "site": web("a.test", name="site")}
-    assert keep_protection(running, [web("")]) == (running["web"],)
+    assert keep_in_rollback(running, [web("")]) == (running["web"],)
 
 
 def test_a_port_does_not_return_beside_a_guard():
@@ -94,8 +128,9 @@ def test_a_port_does_not_return_beside_a_guard():
         private, endpoint=EndpointSpec(ports=(PortConfig(target_port=80, published_port=81),))
     )
     assert opened([private], [published]) == opened([web("a.test", published)], [published]) == "a.test"
-    assert keep_protection({"web": private}, [published]) == (private,)
-    assert keep_protection({"web": private}, [published], committed={"web": private}) == (published,)
+    assert keep_in_rollback({"web": private}, [published]) == (private,)
+    assert deployed(private, published, last=published) == private
+    assert deployed(private, published, last=private) == published, "the table of risks refuses a new port"
 
 
 @pytest.mark.parametrize("kind", ["atomic", "cancel", "canary", "failure_action"])
@@ -107,7 +142,7 @@ def test_an_automatic_rollback_keeps_a_private_path(kind):
 
 
 @pytest.mark.parametrize("by_deploy", [False, True])
-def test_only_a_commit_that_removes_a_guard_lowers_it(by_deploy):
+def test_only_a_commit_that_ends_a_guard_lowers_it(by_deploy):
     shop, private, responses = Shop(), web("a.test,port=80,sign-in"), []
 
     def commit(spec):
@@ -120,7 +155,9 @@ def test_only_a_commit_that_removes_a_guard_lowers_it(by_deploy):
     shop.deploy(private) if by_deploy else shop.edit(lambda _: private)
     assert commit(GOOD) == commit(GOOD) == (private.domains, 1, 0)
     assert commit(private) == (private.domains, 0, 0)
-    assert commit(GOOD) == (GOOD.domains, 0, 1)
+    assert commit(GOOD) == (private.domains, 1, 0)
+    public = web("a.test,port=80,sign-in=false")
+    assert commit(public) == (public.domains, 0, 1)
 
 
 def test_an_outgoing_route_gets_its_successors_guards_at_once():
@@ -137,7 +174,7 @@ def test_an_outgoing_route_gets_its_successors_guards_at_once():
 def test_a_rollback_returns_a_public_host_to_a_service_with_a_private_one():
     good = web("shop.test admin.test,sign-in")
     running = {"web": web("admin.test,sign-in"), "front": web("shop.test", name="front")}
-    assert keep_protection(running, [good], removed=["front"]) == (good,)
+    assert keep_in_rollback(running, [good], removed=["front"]) == (good,)
 
 
 @pytest.mark.parametrize("target", [22, 80])
@@ -149,7 +186,7 @@ def test_a_rollback_leads_a_port_back(target):
         )
         for port in (target, 2222)
     )
-    assert keep_protection({"web": bad}, [good]) == (good,)
+    assert keep_in_rollback({"web": bad}, [good]) == (good,)
 
 
 @pytest.mark.parametrize(
@@ -170,14 +207,16 @@ def test_a_rollback_leads_a_port_back(target):
 )
 def test_lists_are_merged_by_entry(committed, running, wanted, expected):
     running, wanted, expected = (web(f"a.test,{guard}") for guard in (running, wanted, expected))
-    committed = committed and {"web": web(f"a.test,{committed}")}
-    assert keep_protection({"web": running}, [wanted], committed=committed) == (expected,)
+    if committed:
+        assert deployed(running, wanted, last=web(f"a.test,{committed}")) == expected
+    else:
+        assert keep_in_rollback({"web": running}, [wanted]) == (expected,)
 
 
 def test_dropping_the_guard_of_future_previews_is_an_opening():
     public, responses = PreviewSettings(domain="try.test"), []
     shop = Shop(previews=replace(public, sign_in=("*",)))
-    request = DeployRequest(stack="shop", services=(GOOD,), previews=public)
+    request = DeployRequest(stack="shop", services=(GOOD,), previews=replace(public, ended=("sign_in",)))
     shop.apply(lambda tx: responses.append(deploys.deploy(tx, FACTORY, request, Access())))
     assert [opening.argument("address") for opening in responses[0].openings] == ["*.try.test"]
 
@@ -194,13 +233,16 @@ def test_removing_a_private_successor_opens_the_route_that_it_was_to_take():
     ("current", "added", "expected"),
     [
         ("sign-in=ann,open-path=/x", "port=81", "port=81,sign-in=ann,open-path=/x"),
-        ("sign-in", "port=81,sign-in=false", "port=81"),
-        ("sign-in", "basic-auth=s", "basic-auth=s"),
-        ("basic-auth=s,allow=::1", "port=81", "port=81"),
+        ("sign-in", "port=81,sign-in=false", "port=81,sign-in=false"),
+        ("sign-in", "basic-auth=s", "sign-in"),
+        ("sign-in", "basic-auth=s,sign-in=false", "basic-auth=s,sign-in=false"),
+        ("basic-auth=s", "sign-in", "sign-in"),
+        ("basic-auth=s,allow=::1", "port=81,tls=off", "port=81,basic-auth=s,allow=::1"),
+        ("port=81", "port=81,allow=false", "port=81"),
     ],
 )
-def test_domain_add_keeps_only_sign_in(current, added, expected):
-    assert route(f"a.test,{added}", [route(f"a.test,{current}")]) == route(f"a.test,{expected}")
+def test_a_route_keeps_the_guards_that_it_leaves_out(current, added, expected):
+    assert keep_in_service([route(f"a.test,{current}")], web(f"a.test,{added}")) == web(f"a.test,{expected}")
 
 
 def test_sign_in_cannot_be_combined_with_basic_auth():
@@ -209,7 +251,7 @@ def test_sign_in_cannot_be_combined_with_basic_auth():
 
 
 def test_a_services_last_public_host_returns_private():
-    (kept,) = keep_protection({"web": web("admin.test,sign-in")}, [web("shop.test admin.test,sign-in")])
+    (kept,) = keep_in_rollback({"web": web("admin.test,sign-in")}, [web("shop.test admin.test,sign-in")])
     assert kept == web("shop.test,sign-in admin.test,sign-in")
 
 
@@ -218,12 +260,12 @@ def test_a_new_host_is_compared_only_with_its_own_service():
     assert opened([web("a.test,sign-in")], [web("a.test", name="renamed")]) == "a.test"
 
 
-def test_the_paths_of_a_rolled_back_new_service_return_to_their_earlier_service():
+def test_the_paths_of_a_rolled_back_new_service_return_with_their_guards():
     shop = Shop()
     shop.deploy(web("a.test/admin,port=80,sign-in", name="admin"))
     assert read_routed_specs(shop.view).keys() == {"web", "admin"}
     shop.roll_back("atomic")
-    assert read_routed_specs(shop.view) == {"web": GOOD}
+    assert read_routed_specs(shop.view) == {"web": web("a.test,port=80 a.test/admin,port=80,sign-in")}
 
 
 @pytest.mark.parametrize(("pre_deploy", "admitted"), [((), ("*",)), (("migrate",), ())])
@@ -234,9 +276,9 @@ def test_added_protection_waits_only_for_pre_deploy(pre_deploy, admitted):
     assert [r.sign_in for s in table.services for r in s.routes if r.host == "a.test"] == [admitted]
 
 
-def test_a_commit_always_sets_the_previews_protection():
+def test_a_commit_keeps_the_previews_guards():
     public = PreviewSettings(domain="try.test")
     shop = Shop(previews=replace(public, sign_in=("*",)))
     request = DeployRequest(stack="shop", services=(GOOD,), previews=public, release=Release(trigger="git"))
     shop.apply(lambda tx: deploys.deploy(tx, FACTORY, request, Access()))
-    assert shop.view.get(StackPreviews, "shop").settings == public
+    assert shop.view.get(StackPreviews, "shop").settings == replace(public, sign_in=("*",))

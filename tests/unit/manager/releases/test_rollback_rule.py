@@ -18,6 +18,7 @@ from tests.unit.manager.releases.staged_shop import GOOD, KINDS, SHOP, Shop
 
 PUBLIC = PreviewSettings(domain="try.test")
 PRIVATE = replace(PUBLIC, allow=("192.0.2.0/24",))
+OPENED = replace(PUBLIC, ended=("allow",))
 
 
 def with_route(spec, change):
@@ -59,11 +60,11 @@ def test_the_result_is_as_if_only_the_later_changes_had_been_made(kind, released
 
 
 @pytest.mark.parametrize("kind", KINDS)
-def test_only_a_users_rollback_undoes_the_protection_that_the_release_added(kind):
+def test_no_rollback_undoes_the_protection_that_the_release_added(kind):
     shop = Shop(KINDS[kind])
     shop.deploy(KEPT["sign_in"](with_container(KINDS[kind], image="a:2")))
     shop.roll_back(kind)
-    assert shop.web.spec == (GOOD if kind in ("stack", "service") else KEPT["sign_in"](KINDS[kind]))
+    assert shop.web.spec == KEPT["sign_in"](KINDS[kind])
 
 
 def test_a_repeated_rollback_undoes_the_edits_too():
@@ -78,12 +79,12 @@ def test_a_repeated_rollback_undoes_the_edits_too():
 @pytest.mark.parametrize(
     ("kind", "good", "bad", "expected"),
     [
-        ("atomic", PRIVATE, replace(PUBLIC, expire_after=3600), PRIVATE),
+        ("atomic", PRIVATE, replace(OPENED, expire_after=3600), PRIVATE),
         ("atomic", PUBLIC, replace(PRIVATE, limit=1), PRIVATE),
         ("atomic", PRIVATE, replace(PRIVATE, allow=("10.0.0.0/8",)), PRIVATE),
         ("atomic", None, PUBLIC, None),
-        ("stack", PRIVATE, PUBLIC, PRIVATE),
-        ("stack", PUBLIC, PRIVATE, PUBLIC),
+        ("stack", PRIVATE, OPENED, PRIVATE),
+        ("stack", PUBLIC, PRIVATE, PRIVATE),
     ],
 )
 def test_the_previews_settings_belong_to_the_revision(kind, good, bad, expected):
@@ -96,13 +97,13 @@ def test_the_previews_settings_belong_to_the_revision(kind, good, bad, expected)
 
 def test_a_deploy_that_fails_in_its_migration_leaves_the_previews_private():
     shop = Shop(previews=PRIVATE)
-    shop.deploy(replace(GOOD, pre_deploy=("migrate",)), previews=PUBLIC)
+    shop.deploy(replace(GOOD, pre_deploy=("migrate",)), previews=OPENED)
     shop.roll_back("atomic")
     assert record_of(shop.view, "shop").settings == PRIVATE
 
 
 @pytest.mark.parametrize("kind", ["stack", "atomic"])
-@pytest.mark.parametrize(("good", "bad"), [(2, 0), (0, 2)])
+@pytest.mark.parametrize(("good", "bad"), [(2, 1), (0, 2), (1, 2)])
 def test_a_rollback_brings_a_volumes_replicas_back_and_never_ends_them(kind, good, bad):
     volume = VolumeSpec(name="data", labels=SHOP)
     shop = Shop(volumes=(replace(volume, copies=good),))
