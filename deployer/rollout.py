@@ -38,6 +38,9 @@ from pyswarm.stack_names import stack_filter
 if TYPE_CHECKING:
     from pyswarm.client import Client
 
+QUIET_TIME = 5.0
+"""Seconds for which a converged stack's domain may fail before the user is told why the wait goes on."""
+
 
 @dataclass(frozen=True, slots=True)
 class Rollout:
@@ -72,7 +75,7 @@ class Rollout:
     async def follow(self, revision: StackRevision, response: DeployResponse | None = None) -> None:
         """Wait for the revision's outcome, and for its automatic rollback. If `pre_deploy` commands hold back the
         changes in `response`, they are reported afterwards."""
-        progress = _ProgressEvents(self.on_event)
+        progress = _ProgressEvents(self.on_event, revision.working_routes)
         leader_keeps_time = revision.atomic and revision.timeout == self.timeout
         timeout = self.timeout if in_progress(revision) and not leader_keeps_time else None
         try:
@@ -83,7 +86,11 @@ class Rollout:
             headline = (
                 f"revision {revision.number} of stack {revision.stack} has not converged after {timeout:g} s"
             )
-            next_steps = (*port_advice(progress.latest), continues(revision.stack))
+            next_steps = (
+                *progress.list_broken_routes(),
+                *port_advice(progress.latest),
+                continues(revision.stack),
+            )
             full, brief = (
                 "\n".join((headline, *lagging_lines(progress.latest, brief=brief), *next_steps))
                 for brief in (False, True)
@@ -191,9 +198,12 @@ class _ProgressEvents:
     """Turns the services' progress into events, and remembers the latest."""
 
     on_event: events.Listener
+    working_routes: Sequence[str] = ()
     latest: Sequence[Progress] = ()
     kills: list[str] = field(default_factory=list[str])
     """The kills that have been reported. Each is reported when it is seen, because the deploy may yet fail."""
+    _broken_since: float | None = None
+    _has_named_routes: bool = False
 
     def add(self, cause: Cause) -> None:
         """Show a cause that the leader saw before the progress did."""
@@ -212,7 +222,29 @@ class _ProgressEvents:
                 self.kills.append(text)
                 self.on_event(events.Notice(text))
         self.latest = found
+        self._name_broken_routes()
         self.on_event(events.Converging(found, waiting))
+
+    def list_broken_routes(self) -> list[str]:
+        """Return a line for each domain that worked before the revision, and fails now."""
+        lines = {
+            failure.address: f"{service.name}: {failure.cause}"
+            for service in self.latest
+            for failure in service.route_failures
+            if failure.address in self.working_routes
+        }
+        return list(lines.values())
+
+    def _name_broken_routes(self) -> None:
+        lines, now = self.list_broken_routes(), SystemClock().monotonic()
+        if not lines or any(service.verdict != "stable" for service in self.latest):
+            self._broken_since = None
+        elif self._broken_since is None:
+            self._broken_since = now
+        elif now - self._broken_since >= QUIET_TIME and not self._has_named_routes:
+            self._has_named_routes = True
+            for line in lines:
+                self.on_event(events.Notice(f"{line}. The deploy fails unless that ends"))
 
     def finish(self, found: Sequence[Progress]) -> None:
         self.on_event(events.Converged([service for service in found if service.verdict == "stable"]))

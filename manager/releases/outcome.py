@@ -5,13 +5,15 @@ from __future__ import annotations
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 
+from manager.releases.domains import DomainCheck, list_serving_tasks
 from manager.releases.scope import Health
 from manager.releases.views import RevisionProgress, RevisionScope, views
 from manager.state import View
+from pyswarm.diagnosis import serving
 from pyswarm.diagnosis.convergence.deadline import ProgressDeadline
 from pyswarm.diagnosis.convergence.progress import Progress, Verb, assess, batch_time, monitor
 from pyswarm.diagnosis.health import update_wait
-from pyswarm.objects import Reason, Service, StackRevision
+from pyswarm.objects import Reason, Service, StackRevision, Task
 from pyswarm.rules import startup
 from pyswarm.rules.restarts import STABLE
 from pyswarm.rules.tasks import running, running_since
@@ -38,7 +40,37 @@ def decide(view: View, revision: StackRevision, now: float, deadline: ProgressDe
     if revision.state == "pre_deploy":
         return _command_outcome(view, revision, now, deadline)
     services = _awaited(view, revision)
-    return _rollout_outcome(view, revision, services, now, deadline)
+    outcome = _rollout_outcome(view, revision, services, now, deadline)
+    check = _find_domain_check(view, revision, now, deadline) if outcome == Outcome() else None
+    if check is None:
+        return outcome
+    if not (check.is_over or _exceeded_limit(revision, services, now, deadline)):
+        return None
+    if (failure := check.failure) is None:
+        return outcome
+    cause, task = check.describe(failure, views(revision).guarded), failure.task
+    return Outcome(reason(Code.SERVICE_FAILED, cause, service=task.service_name), task.id)
+
+
+def list_tasks_to_ask(
+    view: View, revision: StackRevision, now: float, deadline: ProgressDeadline
+) -> list[Task]:
+    """Return the tasks whose routes must be checked now, so that `decide` can come to an end."""
+    check = _find_domain_check(view, revision, now, deadline)
+    return check.list_tasks_to_ask() if check else []
+
+
+def _find_domain_check(
+    view: View, revision: StackRevision, now: float, deadline: ProgressDeadline
+) -> DomainCheck | None:
+    """Return None if no domain worked before the revision, or if its new versions do not all run yet."""
+    if revision.state != "deploying" or not revision.working_routes:
+        return None
+    services = _awaited(view, revision)
+    progress = _progress(view, revision, services, now)
+    if any(state.lagging for state in progress):
+        return None
+    return DomainCheck.of(view, revision, list(zip(services, progress, strict=True)), deadline.began, now)
 
 
 def health(view: View, services: Sequence[Service], now: float) -> Health:
@@ -59,7 +91,10 @@ def health(view: View, services: Sequence[Service], now: float) -> Health:
                 proven.add(progress.name)
         elif update_wait(service) or any(lag.needs == "service" for lag in progress.lagging):
             held.add(progress.name)
-    return Health(healthy, proven, failing, held)
+    routed = [task for service in services for task in list_serving_tasks(view, service)]
+    routes = {address for task in routed for address in serving.list_answered_routes(task)}
+    failing_routes = {failure.address for task in routed for failure in serving.list_route_failures(task)}
+    return Health(healthy, proven, failing, held, routes - failing_routes, failing_routes)
 
 
 def size(view: View, revision: StackRevision) -> int:

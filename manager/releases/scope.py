@@ -32,6 +32,9 @@ class Health:
     """A service that is neither healthy nor failing is still starting."""
     held: Set[str] = frozenset()
     """The services whose current version waits for a dependency, and so has not been tried yet."""
+    working_routes: Set[str] = frozenset()
+    failing_routes: Set[str] = frozenset()
+    """The addresses of the services' routes, by the last evidence about them."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -85,6 +88,8 @@ def closed(baseline: Baseline, now: float) -> StackRevision | None:
     if revision is None:
         return None
     live, working = views(revision), baseline.proven(baseline.recorded)
+    if live.progress.state != "succeeded" and live.scope.working_routes & baseline.health.failing_routes:
+        working -= live.scope.changed | live.scope.inherited
     if live.progress.state == "deploying":
         state = "succeeded" if working >= live.scope.awaited else "superseded"
         revision = updated(revision, live.progress.ended(state, now))
@@ -109,6 +114,7 @@ def scoped(revision: StackRevision, baseline: Baseline, after: Specs) -> StackRe
         created=frozenset(after).difference(before),
         rescaled=rescalings(before, after),
         guard=guard,
+        working_routes=_select_routes(baseline.health, new, views(previous), changed),
     )
     if not changed and _is_another_attempt(new, views(previous)):
         scope = scope.with_changes_of(RevisionScope.of(previous))
@@ -121,6 +127,16 @@ def scoped(revision: StackRevision, baseline: Baseline, after: Specs) -> StackRe
     if is_unattended(revision):
         revision = replace(revision, image_changes=_list_image_changes(before, after))
     return replace(revision, timeout=new.request.timeout or (previous.timeout if guard else 0.0))
+
+
+def _select_routes(
+    health: Health, new: RevisionViews, previous: RevisionViews, changed: Set[str]
+) -> frozenset[str]:
+    """Return the routes that must work after a revision. One that overtakes, repeats or corrects an unsuccessful
+    revision also answers for the routes that this may have broken."""
+    corrects = previous.progress.state == "failed" and (not changed or changed & previous.scope.changed)
+    takes_over = (corrects or previous.progress.state == "superseded") and not new.request.is_rollback
+    return frozenset(health.working_routes).union(previous.scope.working_routes if takes_over else ())
 
 
 def released_services(health: Health, changed: Set[str], specs: Specs) -> set[str]:

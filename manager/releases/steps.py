@@ -12,7 +12,7 @@ from manager.changes.sealed import unpack
 from manager.planner import Transaction
 from manager.release_images.plan import refuse_lost_images
 from manager.releases import content as contents
-from manager.releases import history, order, pre_deploy, retries, rollbacks
+from manager.releases import domains, history, order, pre_deploy, retries, rollbacks
 from manager.releases.outcome import Outcome, rollback_blocker
 from manager.releases.views import RevisionOutcome, RevisionProgress, RevisionScope, updated, views
 from pyswarm.api import DeployResponse
@@ -71,7 +71,10 @@ def conclude(
         return
     ended = _ended(revision, outcome.failure, tx.now)
     tx.put(ended)
-    if names := views(ended).undone:
+    names = views(ended).undone
+    if outcome.failure is not None and outcome.failure.find(Code.DOMAIN_BROKEN):
+        names -= {service.spec.name for service in domains.select_stateful(tx.view, names)}
+    if names:
 
         def undo(access: Access) -> None:
             rollbacks.undo(tx, factory, ended, names, access)

@@ -11,7 +11,7 @@ import asyncio
 import logging
 from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Sequence
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import partial
 
 from manager.auth.rbac import access_of
@@ -23,7 +23,7 @@ from manager.planner import Transaction
 from manager.release_images.inventory import Inventory
 from manager.releases import content, history, steps
 from manager.releases import logs as release_logs
-from manager.releases.outcome import Outcome, decide, size
+from manager.releases.outcome import Outcome, decide, list_tasks_to_ask, size
 from manager.state import Changed, View
 from manager.store import Deposed
 from pyswarm.api import LogMessage, LogSection, LogsRequest
@@ -126,8 +126,12 @@ class RevisionSupervisor:
     async def advance(self, stack: str) -> None:
         """If the stack's running rollout or `pre_deploy` command has ended, record that and start the next step."""
         found = await self._controller.read(partial(self._decide, stack))
-        if found is not None:
-            revision, outcome = found
+        if found is None:
+            return
+        revision, outcome = found
+        if isinstance(outcome, list):
+            await self._controller.submit(partial(_ask, outcome))
+        else:
             output = await self._step_log(revision, outcome)
             conclude = partial(self._conclude, revision, outcome, output)
             if outcome.failure is not None and self._inventory is not None:
@@ -136,7 +140,8 @@ class RevisionSupervisor:
             with requested_by(""), suppress(RemovalPending):
                 await self._controller.submit(conclude)
 
-    def _decide(self, stack: str, view: View) -> tuple[StackRevision, Outcome] | None:
+    def _decide(self, stack: str, view: View) -> tuple[StackRevision, Outcome | list[Task]] | None:
+        """Return the revision in progress with its outcome, or with the tasks whose routes must be checked first."""
         revision = next(filter(in_progress, view.revisions(stack)), None)
         if revision is None:
             return None
@@ -147,6 +152,8 @@ class RevisionSupervisor:
             return None
         watch.next_check = self._clock.monotonic() + size(view, revision) // TASKS_PER_SECOND
         outcome = decide(view, revision, now, watch.deadline)
+        if outcome is None and (tasks := list_tasks_to_ask(view, revision, now, watch.deadline)):
+            return revision, tasks
         inherited = 0 < revision.applied_at < self._leading_since
         if outcome == Outcome() and inherited and 0 <= now - self._leading_since < RECONNECT_TIME:
             return None
@@ -220,6 +227,11 @@ class RevisionSupervisor:
                     data = data if message.warning else (data + message.data)[-LOG_BYTES:]
         text = data.decode(errors="replace")
         return text if text.endswith("\n") or not text else f"{text}\n"
+
+
+def _ask(tasks: Sequence[Task], tx: Transaction) -> None:
+    for task in filter(None, (tx.view.get(Task, task.id) for task in tasks)):
+        tx.put(replace(task, asked_at=tx.now))
 
 
 def _step(revision: StackRevision) -> object:

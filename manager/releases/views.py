@@ -51,6 +51,8 @@ class RevisionScope:
     """The changed services that are new. A rollback removes them."""
     rescaled: tuple[Rescaling, ...] = ()
     guard: InheritedChanges | None = None
+    working_routes: frozenset[str] = frozenset()
+    """The addresses of the routes that must still work afterwards."""
 
     @classmethod
     def of(cls, revision: StackRevision) -> Self:
@@ -61,6 +63,7 @@ class RevisionScope:
             created=frozenset(revision.created),
             rescaled=revision.rescaled,
             guard=revision.guard,
+            working_routes=frozenset(revision.working_routes),
         )
 
     def stored_in(self, revision: StackRevision) -> StackRevision:
@@ -72,6 +75,7 @@ class RevisionScope:
             created=tuple(sorted(self.created)),
             rescaled=self.rescaled,
             guard=self.guard,
+            working_routes=tuple(sorted(self.working_routes)),
         )
 
     @property
@@ -113,6 +117,7 @@ class RevisionScope:
             created=self.created | later.created,
             rescaled=(*self.rescaled, *later.rescaled),
             guard=later.guard,
+            working_routes=self.working_routes | later.working_routes,
         )
 
 
@@ -231,6 +236,8 @@ class RevisionViews:
             return frozenset()
         if failure.code == Code.RELEASE_CANCELLED:
             return scope.inherited if self.request.is_rollback else scope.inherited | scope.changed
+        if failure.find(Code.DOMAIN_BROKEN):  # any of the changes may be the cause
+            return self.guarded
         # Inherited changes are judged first, so they have worked if the failed service is the revision's own.
         own_failed = failure.argument("service") in scope.changed - scope.inherited
         separable = self._atomic_changes.isdisjoint(scope.inherited)

@@ -5,11 +5,11 @@ The evidence is in the tasks: nodes report ports, answers and memory kills, and 
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from itertools import pairwise
 
 from pyswarm.docker import human
-from pyswarm.objects import Reason, Task
+from pyswarm.objects import Reason, RouteAnswer, Task
 from pyswarm.rules import readiness, route_checks
 from pyswarm.rules.restarts import REPEATED_KILLS, STABLE
 from pyswarm.rules.startup import USUAL_START
@@ -60,6 +60,34 @@ def find_outage(tasks: Sequence[Task], address: str = "") -> Reason | None:
     return replace(
         reason(Code.REQUESTS_FAIL, *first.causes, **arguments, replicas=replicas), since=first.since
     )
+
+
+@dataclass(frozen=True, slots=True)
+class RouteFailure:
+    """The last evidence that a task does not serve one of its routes."""
+
+    task: Task
+    address: str
+    cause: Reason
+    answer: RouteAnswer | None = None
+    """None if only visitors' requests fail."""
+
+
+def list_route_failures(task: Task) -> Iterator[RouteFailure]:
+    """Yield the routes whose last check has failed, however long ago, and then the route whose visitors fail."""
+    answers = {answer.address: answer for answer in task.status.answers}
+    for route in route_checks.checked_routes(task):
+        if (answer := answers.get(route.address)) and answer.is_failure:
+            yield RouteFailure(task, route.address, route_checks.describe_failure(route, answer), answer)
+    if (outage := task.request_failure) and outage.code == Code.REQUESTS_FAIL:
+        yield RouteFailure(task, outage.argument("address"), outage)
+
+
+def list_answered_routes(task: Task) -> set[str]:
+    """Return the addresses of the task's routes, except those that have yet to be checked."""
+    checked = {route.address for route in route_checks.checked_routes(task)}
+    unanswered = checked - {answer.address for answer in task.status.answers}
+    return {route.address for route in route_checks.judged_routes(task)} - unanswered
 
 
 def find_closed_ports(task: Task, now: float) -> Reason | None:

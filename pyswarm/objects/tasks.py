@@ -96,6 +96,11 @@ class RouteAnswer(Message):
         """A server that takes only POST requests may answer a GET with 501."""
         return self.status == 0 or (self.status >= 500 and self.status != 501)
 
+    @property
+    def is_unavailable(self) -> bool:
+        """Whether this is the answer of a server that may still be starting."""
+        return self.status in (0, 502, 503, 504)
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class TaskStatus(Message):

@@ -150,6 +150,7 @@ class Code(StrEnum):
 
     # Why a stack's revision has failed.
     SERVICE_FAILED = auto()
+    DOMAIN_BROKEN = auto()
     NOT_CONVERGED = auto()
     PRE_DEPLOY_FAILED = auto()
     PRE_DEPLOY_CANCELLED = auto()

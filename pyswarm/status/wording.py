@@ -365,6 +365,11 @@ TEXT: dict[str, Template] = {
     Code.JOB_WITHOUT_DEPENDENCY: "it cannot run, because it depends on {service}, which is not deployed",
     # Revisions of stacks.
     Code.SERVICE_FAILED: "service {service}: {cause}",
+    Code.DOMAIN_BROKEN: _with(
+        "{cause}, although the domain worked before this revision",
+        "kept",
+        ". Services with data are not rolled back for that: {kept}",
+    ),
     Code.NOT_CONVERGED: _not_converged,
     Code.PRE_DEPLOY_FAILED: "the pre_deploy command of {service} failed: {cause}",
     Code.RELEASE_CANCELLED: _with("it was cancelled", "user", " by {user}"),
@@ -929,6 +934,8 @@ ADVICE: Mapping[str, Template] = {
     Code.UNHEALTHY: _health_advice,
     Code.FAILS_UNLIKE_OLD_TASKS: "See the error in `pyswarm logs {name}`, fix it and deploy again. If such answers are "
     "expected, give the domain another `check`.",
+    Code.DOMAIN_BROKEN: "The cause may be any service that the domain needs: see `pyswarm stack logs {stack}`. If "
+    "such answers are expected, give the domain another `check`.",
     Code.REQUESTS_FAIL: _requests_advice,
     Code.CHECK_FAILS: "See the error in `pyswarm logs {name}`. If that answer is expected, give the domain another "
     "`check`.",

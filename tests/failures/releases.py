@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import replace
 
+from tests.e2e.cluster import until
 from tests.failures.databases import refusing_writes
 from tests.failures.promises import Effect, Promise
 from tests.routines.shells import Project, Team
@@ -82,6 +83,8 @@ def release_during_outage(team: Team) -> Iterator[Promise]:
     """The new tasks fail, but so do the old ones."""
     chat = team.project("chat")
     with refusing_writes(chat) as promise:
+        # A deploy answers for the domains that were last seen to work.
+        until(lambda: chat.attempt("pyswarm why chat_web").code != 0, "the outage is noticed")
         version = chat.app.prepare_release()
         _deploy(chat, code=0)
         yield replace(promise, never=_BLAME)

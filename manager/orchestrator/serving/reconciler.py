@@ -98,10 +98,12 @@ def _judge_service(view: View, service: Service, recent: RecentRequests, now: fl
 
 
 def _has_open_question(task: Task, recent: RecentRequests) -> bool:
-    """Every task is checked once at its start, and then whenever there is a doubt."""
+    """Every task is checked once at its start or for a new route, and then whenever there is a doubt."""
     if not running(task) or (task.asked_at and not route_checks.has_answered(task)):
         return True
-    return failures.needs_check(task, recent)
+    answered = {answer.address for answer in task.status.answers}
+    has_new_route = any(route.address not in answered for route in route_checks.checked_routes(task))
+    return has_new_route or failures.needs_check(task, recent)
 
 
 def _advance_trials(

@@ -28,8 +28,6 @@ VISITOR_WAIT = 5.0
 """The most seconds for which an update waits until its first task has answered a visitor."""
 NEIGHBOUR_PATIENCE = 300.0
 """The most seconds of errors that are put down to other services of the stack, which may never get ready."""
-_UNAVAILABLE = (0, 502, 503, 504)
-"""The answers of a server that may still be starting. They get the task's whole `patience`."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -84,13 +82,13 @@ class Judge:
         if not blamed:
             still_asked = any(live(old) and not route_checks.has_answered(old) for old in self._asked(task))
             return trial if still_asked and self._failing_for(trial) < ERROR_PATIENCE else None
-        route, answer = min(blamed, key=lambda pair: pair[1].status in _UNAVAILABLE)
+        route, answer = min(blamed, key=lambda pair: pair[1].is_unavailable)
         if self._failing_for(trial) < _patience(task, answer):
             return trial
         if trial.same_version:
             return None
-        if answer.status in _UNAVAILABLE and startup.has_unlimited_start(task):
-            return None  # it may be migrating its data, which a stop would interrupt
+        if answer.is_unavailable and startup.has_unlimited_start(task):
+            return trial  # a stop could interrupt a migration, so only the update's deadline ends this wait
         return _rejected(trial, route_checks.describe_failure(route, answer))
 
     def _watch_visitors(self, task: Task, trial: Trial) -> Trial | None:
@@ -135,7 +133,7 @@ def _speak_against_release(requests: Requests) -> bool:
 
 
 def _patience(task: Task, answer: RouteAnswer) -> float:
-    return (task.patience or MIN_PATIENCE) if answer.status in _UNAVAILABLE else ERROR_PATIENCE
+    return (task.patience or MIN_PATIENCE) if answer.is_unavailable else ERROR_PATIENCE
 
 
 def _rejected(trial: Trial, cause: Reason) -> Trial:

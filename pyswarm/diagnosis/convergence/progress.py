@@ -163,6 +163,8 @@ class Progress:
     """Whether a task is stopping, or is in its restart delay or start period. See `rules.configured_waits`."""
     kill: Reason | None = None
     """Set if a wait has seen a task killed at its stop. `assess` leaves this empty."""
+    route_failures: tuple[serving.RouteFailure, ...] = ()
+    """How the converged tasks fail their domains. Only a revision waits for that to end."""
 
     @property
     def works(self) -> bool:
@@ -376,6 +378,7 @@ def _progress(snapshot: _Snapshot, every_replica: bool) -> Progress:
         verb=Verb.COMPLETED if has_to_complete or completed else Verb.RUNNING,
         notes=(*_notes(snapshot), *autoscaling_notes(snapshot.service, len(excused))),
         warnings=tuple(serving.list_start_warnings(done, snapshot.now)),
+        route_failures=tuple(failure for task in done for failure in serving.list_route_failures(task)),
         excused=len(excused),
         awaits_data=any(map(awaits_data, snapshot.tasks)),
         awaits_disk=any(map(awaited_disk, snapshot.tasks)),

@@ -27,7 +27,7 @@ FIELDS = {
         ),
         *("build_node", "protection_digest", "steps", "keeps_secrets", "skipped_steps"),
     ),
-    RevisionScope: ("services", "excused", "changed", "created", "rescaled", "guard"),
+    RevisionScope: ("services", "excused", "changed", "created", "rescaled", "guard", "working_routes"),
     RevisionProgress: (
         *("state", "started_at", "applied_at", "finished_at"),
         *("pre_deploy", "job", "started_early", "not_started", "log"),

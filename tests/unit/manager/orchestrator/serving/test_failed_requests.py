@@ -223,10 +223,15 @@ def test_a_server_that_is_still_starting_gets_longer():
     assert stage.update_state() == "paused"
 
 
-def test_a_task_that_may_be_migrating_its_data_is_not_stopped():
-    stage = running_site("defaults=compose volume=data")
+def test_a_task_that_may_be_migrating_its_data_is_awaited_and_fails_but_is_not_stopped():
+    stage = running_site("defaults=compose volume=data update.progress_deadline=3m")
     stage.do("update web image=booting:2")
     stage.wait(120)
+    assert stage.update_state() == "updating"
+    stage.wait(70)
+    assert stage.update_state() == "paused"
+    stage.overrides["booting:2"] = "good"
+    stage.wait(10)
     assert (stage.update_state(), len(stage.tasks())) == ("completed", 2)
 
 
