@@ -2,18 +2,25 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Collection, Sequence
+from contextlib import suppress
 from typing import TYPE_CHECKING
 
 from pyswarm.clock import Clock
+from pyswarm.concurrency import run_concurrently, until_first
 from pyswarm.diagnosis.convergence.progress import Progress
-from pyswarm.objects import Service, Volume
+from pyswarm.errors import Unavailable
+from pyswarm.grouping import group_by
+from pyswarm.objects import Service, Volume, alive
 from pyswarm.objects.anonymous_volumes import mounts_of
 from pyswarm.objects.volumes import volume_name
 from pyswarm.operations.backups.events import Notice, OnEvent, Starting
 from pyswarm.remote.volumes import ReplacedData
 from pyswarm.remote.wait import NotConverged, Wait, converged, reason_of
+from pyswarm.risks.database_versions import explain_failure
 from pyswarm.rules.tasks import PAUSED_UPDATE, is_job, live
+from pyswarm.status.wording import advice
 from pyswarm.volume_owners import display_name
 
 if TYPE_CHECKING:
@@ -21,6 +28,7 @@ if TYPE_CHECKING:
 
 BLOCKED_WAIT = 10.0
 """Seconds after which the wait ends if all remaining services need something else, such as the next restore."""
+DIAGNOSIS_PERIOD = 1.0
 
 
 async def wait_until_serving(
@@ -48,15 +56,38 @@ async def wait_until_serving(
             awaited.append(service.id)
     if not awaited:
         return
+    # An earlier rollback is no failure of this operation.
+    wait = Wait(services=awaited, rolling_back=True)
     try:
-        # An earlier rollback is no failure of this operation.
-        await converged(client, Wait(services=awaited, rolling_back=True), clock, _Starts(on_event, clock))
+        async with run_concurrently(
+            converged(client, wait, clock, _Starts(on_event, clock)),
+            _fail_on_unreadable_data(client, awaited),
+        ) as waits:
+            await until_first(*waits)
+            next(wait for wait in waits if wait.done()).result()
     except _Blocked as blocked:
         for lag in (lag for service in blocked.services for lag in service.lagging):
             on_event(Notice(f"{reason_of(lag)}. It starts as soon as it can"))
     except NotConverged as error:
         outcome = f"the data of volume {display_name(volume)} is in place, but its services do not serve"
         raise NotConverged("\n".join((outcome, str(error), *map(_describe_return, replaced)))) from error
+
+
+async def _fail_on_unreadable_data(client: Client, service_ids: Sequence[str]) -> None:
+    """Raise NotConverged once a database has failed on files that its image cannot open. No restart would help."""
+    filters = [("service", service_id) for service_id in service_ids]
+    # These tasks may have seen the replaced data.
+    earlier = {task.id for task in await client.tasks(filters) if not alive(task.status.state)}
+    while True:
+        await asyncio.sleep(DIAGNOSIS_PERIOD)
+        with suppress(Unavailable):  # the wait outlasts a change of leader
+            tasks = [task for task in await client.tasks(filters) if task.id not in earlier]
+            ended = [task for task in tasks if task.status.contents and not alive(task.status.state)]
+            for service_id, own in group_by(ended, lambda task: task.service_id).items():
+                service = await client.get(Service, service_id)
+                if problem := explain_failure(service, own, await client.volumes()):
+                    name = service.spec.name
+                    raise NotConverged(f"service {name}: {problem}. {advice(problem, name=name)}")
 
 
 def _describe_return(data: ReplacedData) -> str:

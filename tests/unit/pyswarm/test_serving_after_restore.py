@@ -9,7 +9,16 @@ import pytest
 from pyswarm.client import Client
 from pyswarm.clock import SystemClock
 from pyswarm.concurrency import run_concurrently
-from pyswarm.objects import Meta, TaskState, TaskStatus, UpdateStatus, VolumeMove
+from pyswarm.objects import (
+    DatabaseFiles,
+    Meta,
+    MountContent,
+    TaskState,
+    TaskStatus,
+    UpdateStatus,
+    Volume,
+    VolumeMove,
+)
 from pyswarm.operations.backups import serving
 from pyswarm.operations.backups.events import Starting
 from pyswarm.remote.volumes import ReplacedData
@@ -21,12 +30,12 @@ from tests.unit.cli_manager import CliManager
 
 
 @asynccontextmanager
-async def after_restore(tmp_path, **service_fields):
+async def after_restore(tmp_path, db="image=a:1 restart.condition=none", **service_fields):
     """Provide the manager, the task of `db`, a queue of the events, and the wait. `other` never starts."""
     stage = Stage()
     for line in (
         "node n1",
-        "create db image=a:1 volume=data restart.condition=none",
+        f"create db volume=data {db}",
         "create other image=a:1",
     ):
         stage.do(line)
@@ -87,3 +96,18 @@ async def test_an_update_that_was_paused_before_is_no_failure_of_the_restore(tmp
     async with after_restore(tmp_path, update_status=UpdateStatus(state="paused")) as (_, _, events, waiting):
         await waiting
         assert "its update is paused" in events.get_nowait().text
+
+
+async def test_a_database_that_cannot_open_the_restored_files_is_not_awaited(tmp_path, monkeypatch):
+    monkeypatch.setattr(serving, "DIAGNOSIS_PERIOD", 0.05)
+    async with after_restore(tmp_path, db="image=mariadb:10.11") as (manager, task, events, waiting):
+        await events.get()
+        [mount], [volume] = task.spec.container.mounts, manager.objects(lambda view: list(view.all(Volume)))
+        files = DatabaseFiles(engine="mariadb", version="11.8")
+        content = MountContent(source="data", target=mount.target, has_content=True, database=files)
+        manager.note(volume, contents=(content,))
+        manager.report(task, TaskStatus(state=TaskState.FAILED, err="exit 1", contents=(content,)))
+        with pytest.raises(
+            NotConverged, match=r"(?s)data is in place.*service db: .*11\.8.*brings the database back"
+        ):
+            await waiting
