@@ -62,7 +62,7 @@ from pyswarm.risks.volume_writers import shared_database
 from pyswarm.rules import startup
 from pyswarm.rules.generations import has_current_backup, outdated_replicas
 from pyswarm.rules.pending_reasons import end_reason
-from pyswarm.rules.restarts import STABLE
+from pyswarm.rules.restarts import STABLE, is_overcome
 from pyswarm.rules.revisions import recorded_stack
 from pyswarm.rules.stopping import describe_kill
 from pyswarm.rules.tasks import (
@@ -153,7 +153,7 @@ def _count(number: int, noun: str) -> str:
 
 def _sentence(text: object) -> str:
     text = (plain_text(text) if isinstance(text, Reason) else str(text)).rstrip(".")
-    return f"{text[:1].upper()}{text[1:]}."
+    return f"{human.capitalize_word(text)}."
 
 
 # ---------------------------------------------------------------------------------------------- services
@@ -168,15 +168,21 @@ def service(found: Service, cluster: Snapshot) -> Answer:
 def recent_crashes(tasks: Sequence[Task], now: float) -> int:
     """Return the crashes in a row before a task that has not yet run for long enough to end the loop; 0 for no loop."""
     for task in filter(wanted, tasks):
-        proven = running(task) and (task.status.health == "healthy" or now - running_since(task) >= STABLE)
-        if task.backoff >= 2 and alive(task.status.state) and not proven:
+        if task.backoff < 2 or not alive(task.status.state):
+            continue
+        # A passed health check proves nothing if the task that crashed had passed it too.
+        last = last_failed(tasks)
+        got_further = task.status.health == "healthy" and not (last and running_since(last))
+        if not (running(task) and (got_further or now - running_since(task) >= STABLE)):
             return task.backoff
     return 0
 
 
 def last_failed(tasks: Sequence[Task]) -> Task | None:
+    """Return the latest failed task whose replica has not recovered since."""
     failed = (t for t in tasks if t.status.state in WENT_WRONG and t.desired_state < TaskState.REMOVE)
-    return max(failed, key=lambda task: task.status.timestamp, default=None)
+    current = (task for task in failed if not is_overcome(task, tasks))
+    return max(current, key=lambda task: task.status.timestamp, default=None)
 
 
 def _with_crash_loop(answer: Answer, found: Service, tasks: Sequence[Task], now: float) -> Answer:
@@ -273,6 +279,7 @@ def _judge_tasks(found: Service, tasks: Sequence[Task], progress: Progress, clus
         causes = {_sentence(unreadable): unreadable} | causes
     shortfall = (_shortfall(found, progress, state, cluster), *causes)
     explained = [cause for cause in causes.values() if cause is not None]
+    failed = [task for task in failed if not is_overcome(task, tasks)]
     attempts = tuple(_attempts(failed, tasks, cluster, explained))
     explained += map(end_reason, failed[:1])
     update = tuple(_update(found, progress, explained))
@@ -534,11 +541,7 @@ def _shortfall_causes(
     elif progress.verdict == "stable":  # a task is left running unhealthy
         yield from of_health
     elif progress.why and not lagging:
-        failure = progress.failure
-        if failure is not None and failure.code == Code.NOT_RESTARTED:
-            yield f"{plain_text(failure)}.", failure  # a replica's name is not capitalized
-        else:
-            yield _sentence(failure or progress.why), failure
+        yield _sentence(progress.failure or progress.why), progress.failure
     by_text = group_by(
         lagging, lambda slot: plain_text(slot.shown_cause) if slot.shown_cause else slot.reason
     )

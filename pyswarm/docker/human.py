@@ -139,3 +139,9 @@ def _run(first: PortConfig, last: PortConfig) -> str:
         return f"{address}:{first.published_port}->{first.target_port}/{first.protocol}"
     outer = f"{first.published_port}-{last.published_port}"
     return f"{address}:{outer}->{first.target_port}-{last.target_port}/{first.protocol}"
+
+
+def capitalize_word(text: str) -> str:
+    """Capitalize a text's first word, unless it is a name such as `shop_web`, `web.1` or `w1`."""
+    first_word = text.partition(" ")[0].rstrip(":,")
+    return f"{text[0].upper()}{text[1:]}" if first_word.isalpha() else text

@@ -19,6 +19,7 @@ from dataclasses import dataclass
 from pyswarm.objects import Service, Task, TaskState, alive
 from pyswarm.rules.tasks import (
     SELF_ENDED,
+    age_order,
     ended_at,
     is_job,
     is_rejected,
@@ -26,6 +27,7 @@ from pyswarm.rules.tasks import (
     ran_for,
     running,
     running_since,
+    slot_key,
 )
 from pyswarm.specs import RestartPolicy, ServiceSpec
 from pyswarm.status.codes import Code
@@ -249,6 +251,15 @@ def has_recovered(task: Task, policy: RestartPolicy, now: float) -> bool:
     if running(task):
         return now - running_since(task) >= _time_to_recover(task, policy)
     return ran_well(task, policy)
+
+
+def is_overcome(failed: Task, tasks: Iterable[Task]) -> bool:
+    """Return whether a task's failure is past: a later task of its slot has run, and no crash loop goes on."""
+    later = [
+        task for task in tasks if slot_key(task) == slot_key(failed) and age_order(task) > age_order(failed)
+    ]
+    has_run = any(running_since(task) and task.status.state not in SELF_ENDED for task in later)
+    return has_run and not max(later, key=age_order).backoff
 
 
 def ran_well(task: Task, policy: RestartPolicy) -> bool:

@@ -14,7 +14,7 @@ from pyswarm.api import Domain
 from pyswarm.diagnosis.convergence.progress import Progress, Verb
 from pyswarm.diagnosis.health import Health
 from pyswarm.objects import Node, NodeState, Reason, Service, Task, TaskState
-from pyswarm.rules.tasks import lost, running
+from pyswarm.rules.tasks import live, lost, running
 from pyswarm.rules.up_to_date import Known
 from pyswarm.status.codes import Code
 
@@ -52,6 +52,13 @@ def for_service(
             return None
         causes["not running"] = max(0, progress.desired - serving)
     return Fingerprint(causes, health.since)
+
+
+def for_crash_loop(tasks: Sequence[Task]) -> Fingerprint:
+    """Return the fingerprint of a service that runs between crashes. It is the same problem as during them."""
+    restarted = [task for task in tasks if live(task) and task.backoff]
+    since = min((task.failing_since for task in restarted), default=0.0)
+    return Fingerprint(dict.fromkeys(("not converged", "not running"), len(restarted)), since)
 
 
 def for_node(node: Node, health: Health, paths_down: int = 0) -> Fingerprint:

@@ -7,6 +7,7 @@ from typing import Any
 
 from pyswarm.diagnosis.explanations import Answer
 from pyswarm.diagnosis.stacks import ServiceSummary, StackSummary, State
+from pyswarm.docker import human
 
 # `Any`: JSON.
 
@@ -49,8 +50,7 @@ def problem_lines(service: ServiceSummary, answer: Answer) -> tuple[str, ...]:
     """Return the effect of a service's problem, then its cause, then what happens to its data, each said once."""
     if service.problem is None:
         return answer.said
-    cause = service.problem.cause.rstrip(".")
-    cause = f"{cause[:1].upper()}{cause[1:]}."
+    cause = f"{human.capitalize_word(service.problem.cause.rstrip('.'))}."
     if answer.well:
         return (cause,)
     still_serves = service.state == State.UPDATE_FAILED

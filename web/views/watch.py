@@ -479,16 +479,18 @@ class Watch:
         lines = summaries.problem_lines(summary, answer)
         if problem := summary.problem:
             answer = replace(answer, said=lines, todo=(problem.remedy,) if problem.remedy else ())
+        fingerprint = dismissal.for_service(service, tasks, progress, answer.health, cluster.known)
+        is_between_crashes = summary.state == stacks.State.RESTARTING
+        if is_between_crashes:
+            answer, fingerprint = replace(answer, well=False), dismissal.for_crash_loop(tasks)
         return Status(
             {"running": progress.running, "desired": progress.desired},
             None if answer.well else answer,
             fixes.for_service(service, answer.health),
             summary,
             (*lines, *answer.todo) if answer.well and problem else (),
-            minor=answer.health.level == "converging" and not is_cut_off,
-            fingerprint=None
-            if is_cut_off
-            else dismissal.for_service(service, tasks, progress, answer.health, cluster.known),
+            minor=answer.health.level == "converging" and not is_cut_off and not is_between_crashes,
+            fingerprint=None if is_cut_off else fingerprint,
             database=describe_database(service),
         )
 
