@@ -75,6 +75,8 @@ PROVES_IT_SERVES = _rule(
     STACK,
 )
 
+AWAITS_PUBLISHED_PORT = _rule("Without a health check, its first start waits for a published port", STACK)
+
 HAS_FIRST_START_GRACE = _rule(
     "Its first start may fail health checks until the progress deadline", SWARM, STACK
 )

@@ -19,6 +19,7 @@ from manager.scheduler.filters import same_for_placement
 from manager.scheduler.usage import Usage
 from manager.state import Changed, Key, Plan, View
 from pyswarm.objects import Cluster, Node, Service, Task, TaskState, Volume
+from pyswarm.rules import startup
 from pyswarm.rules.tasks import (
     fits_nowhere,
     held_up,
@@ -195,6 +196,7 @@ def _moved(before: Task, after: Task) -> bool:
         or before.desired_state != after.desired_state
         or before.leaving_since != after.leaving_since
         or before.trial != after.trial
+        or startup.find_mistake(before) != startup.find_mistake(after)
         or before.status.health != after.status.health
         or before.status.preflight != after.status.preflight
         or before.status.written_volumes != after.status.written_volumes

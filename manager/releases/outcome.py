@@ -48,8 +48,15 @@ def decide(view: View, revision: StackRevision, now: float, deadline: ProgressDe
         return None
     if (failure := check.failure) is None:
         return outcome
-    cause, task = check.describe(failure, views(revision).guarded), failure.task
-    return Outcome(reason(Code.SERVICE_FAILED, cause, service=task.service_name), task.id)
+    cause = check.describe(failure, views(revision).guarded)
+    suspect = _find_only_change(view, revision) or failure.task
+    return Outcome(reason(Code.SERVICE_FAILED, cause, service=suspect.service_name), suspect.id)
+
+
+def _find_only_change(view: View, revision: StackRevision) -> Task | None:
+    """If the revision changes just one service, return a running task of it."""
+    service = view.service_named(revision.changed[0]) if len(revision.changed) == 1 else None
+    return next(iter(serving.list_serving(view.tasks_of_service(service.id))), None) if service else None
 
 
 def list_tasks_to_ask(

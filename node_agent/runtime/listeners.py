@@ -16,6 +16,8 @@ from node_agent.runtime.connections import SocketAddress
 from pyswarm.clock import Clock
 from pyswarm.errors import PyswarmError
 from pyswarm.objects import Reason
+from pyswarm.rules.readiness import select_server_ports
+from pyswarm.rules.route_ports import first_http
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
 
@@ -120,6 +122,9 @@ def explain(port: int, listeners: Collection[SocketAddress]) -> Reason:
         )
     if others := sorted({listener.port for listener in listeners}):
         return reason(
-            Code.LISTENS_ON_OTHER_PORT, ports=" and ".join(map(str, others[:_MAX_NAMED])), port=port
+            Code.LISTENS_ON_OTHER_PORT,
+            ports=" and ".join(map(str, others[:_MAX_NAMED])),
+            port=port,
+            http_port=first_http(sorted(select_server_ports(others))) or "",
         )
     return reason(Code.NOT_LISTENING, port=port)

@@ -14,6 +14,7 @@ from pyswarm.clock import Clock
 from pyswarm.concurrency import until_first
 from pyswarm.objects import PreflightResult, Reason, Task, TaskState, TaskStatus, TaskStatusUpdate, terminal
 from pyswarm.objects.tasks import HookResult
+from pyswarm.status.reasons import same, task_error
 from pyswarm.transport.meter import TransferMeter
 
 
@@ -92,7 +93,7 @@ class AssignedTask:
 
     def show_obstacle(self, cause: Reason) -> None:
         """Report what keeps the task from its next state, unless the status says so already."""
-        if cause.text != self.status.err:
+        if not same(cause, task_error(self.status)):
             self.set_status_and_error(self.status.state, cause)
 
     def report_preflight(self, result: PreflightResult) -> None:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Set
+from collections.abc import Callable, Collection, Set
 
 from node_agent.task.assigned import AssignedTask
 from node_agent.task.context import NodeContext
@@ -15,8 +15,8 @@ from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
 
 PUBLISHED_TIMEOUT, EXPOSED_TIMEOUT = 5.0, 1.0
-"""Seconds for which a service's first tasks wait for a published port, or else for one that the image exposes. Nothing
-shows yet that they will open it: a background worker often has the same image as a server."""
+"""Seconds for which a service's first tasks without `patience` wait for a published port, or else for one that the
+image exposes. Nothing shows yet that they will open it: a background worker often has the same image as a server."""
 BUSY_SHARE, BUSY_TIMEOUT = 0.05, 60.0
 """The wait for a published port goes on while the task uses this share of a core, up to these seconds."""
 MAX_PORTS = 64
@@ -54,21 +54,51 @@ class Listening:
         task = self._assigned.with_status()
         if not has_to_wait(task):
             return frozenset()
+        if task.awaited_ports is None and task.patience and readiness.serving_ports(task):
+            return await self._await_published_port(task)
         if task.awaited_ports is None:
             guessed, seconds = guess_ports(task)
-            end = self._until_idle(seconds) if readiness.published_ports(task) else asyncio.sleep(seconds)
+            end = (
+                self._until_idle(BUSY_TIMEOUT) if readiness.published_ports(task) else asyncio.sleep(seconds)
+            )
             await first_result(self._poll(lambda ports: not guessed.isdisjoint(ports)), end)
             return frozenset()
         return await self._await_ports(task)
 
-    async def _until_idle(self, period: float) -> None:
-        """Wait for one `period`, and for more while the task seems to be loading its application."""
-        used = 0.0
-        while self._age() + period <= BUSY_TIMEOUT:
+    async def _await_published_port(self, task: Task) -> frozenset[int]:
+        """Wait until a first task opens one of its published ports. Returns them if all stay closed."""
+        published = readiness.serving_ports(task)
+
+        async def give_up() -> None:
+            await asyncio.sleep(self._context.options.closed_port_delay)
+            self._show_wait(task, published)
+            # A task that has opened another port and is idle has probably finished its start.
+            has_server = self._poll(lambda ports: bool(readiness.select_server_ports(ports)))
+            await within(max(0.0, task.patience - PUBLISHED_TIMEOUT - self._age()), has_server)
+            await self._until_idle(readiness.BUSY_FACTOR * task.patience, await self._read_cpu_time())
+
+        await first_result(self._poll(lambda ports: not published.isdisjoint(ports)), give_up())
+        ports = await self._context.runtime.listening_ports(task.id, _STARTING_MAX_AGE)
+        return published if published.isdisjoint(ports or ()) else frozenset()
+
+    def _show_wait(self, task: Task, ports: Collection[int]) -> None:
+        step = reason(
+            Code.AWAITS_PORTS, ports=readiness.describe_ports(ports), seconds=f"{task.patience:.0f}"
+        )
+        self._assigned.set_status(self._assigned.status.state, message=step.text)
+
+    async def _until_idle(self, max_age: float, used: float = 0.0) -> None:
+        """Wait for a few seconds, and for more while the task seems to be loading its application. It has `used` so
+        much CPU time."""
+        period = PUBLISHED_TIMEOUT
+        while self._age() + period <= max_age:
             await asyncio.sleep(period)
-            before, used = used, (await self._context.runtime.stats(self._assigned.id)).cpu_nanos / 1e9
+            before, used = used, await self._read_cpu_time()
             if used - before < BUSY_SHARE * period:
                 return
+
+    async def _read_cpu_time(self) -> float:
+        return (await self._context.runtime.stats(self._assigned.id)).cpu_nanos / 1e9
 
     async def _await_ports(self, task: Task) -> frozenset[int]:
         # An agent that has restarted continues the wait.
@@ -76,11 +106,7 @@ class Listening:
         silent = min(left, self._context.options.closed_port_delay)
         async with run_concurrently(self._until_serving(task)) as (serving,):
             if not await within(max(0.0, silent), asyncio.shield(serving)):
-                awaited = await self._find_missing(task) or task.awaited_ports or ()
-                step = reason(
-                    Code.AWAITS_PORTS, ports=readiness.describe_ports(awaited), seconds=f"{task.patience:.0f}"
-                )
-                self._assigned.set_status(self._assigned.status.state, message=step.text)
+                self._show_wait(task, await self._find_missing(task) or task.awaited_ports or ())
                 self._timed_out = not await within(max(0.0, left - silent), asyncio.shield(serving))
         return await self._find_missing(task)
 

@@ -4,32 +4,49 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable, Callable
+from dataclasses import replace
 
 from node_agent.network.plan.published_ports import answer_addresses
 from node_agent.tables import Tables
 from node_agent.task.context import NodeContext
 from pyswarm.concurrency import within
-from pyswarm.objects import Reason, Task
-from pyswarm.rules import route_ports
+from pyswarm.objects import Argument, Reason, Task
+from pyswarm.rules import readiness, route_ports
 from pyswarm.rules.stopping import grace_period
 
 _FIRST_PAUSE, _MAX_PAUSE = 0.01, 0.2
+_PORTS_MAX_AGE = 1.0
 
 
 async def wait_for_ports(context: NodeContext, task: Task, show: Callable[[Reason], None]) -> None:
     """Wait until the ports of the task's routes are open to the proxies. If that takes long, `show` is told why."""
     report_at = context.clock.monotonic() + context.options.closed_port_delay
+    last: Reason | None = None
+    last_since = 0.0
 
     async def closed() -> bool:
+        nonlocal last, last_since
         address = proxied_address(task, context.dependencies.tables)
         cause = await context.runtime.closed_port(
             task.id, address, route_ports.of_task(task), route_ports.tls_of_task(task)
         )
-        if cause is not None and context.clock.monotonic() >= report_at:
-            show(cause)
+        now = context.clock.monotonic()
+        if cause != last:
+            last, last_since = cause, now
+        if cause is not None and now >= report_at:
+            show(await _with_verdict(context, task, cause, lasted=now - last_since))
         return cause is not None
 
     await _wait_while(closed)
+
+
+async def _with_verdict(context: NodeContext, task: Task, closed: Reason, lasted: float) -> Reason:
+    """Return the reason for a closed port, marked if it is a mistake."""
+    listening = await context.runtime.listening_ports(task.id, _PORTS_MAX_AGE) or frozenset()
+    age = context.clock.now() - task.status.started_at
+    if mistake := readiness.judge_closed_port(task, closed, listening, age=age, lasted=lasted):
+        return replace(closed, arguments=(*closed.arguments, Argument(name="mistake", value=mistake.value)))
+    return closed
 
 
 def proxied_address(task: Task, tables: Tables) -> str:

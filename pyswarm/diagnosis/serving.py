@@ -92,11 +92,9 @@ def list_answered_routes(task: Task) -> set[str]:
 
 def find_closed_ports(task: Task, now: float) -> Reason | None:
     """Return that a running task listens on none of its published ports, once it has had its time to start."""
-    published, listening = readiness.published_ports(task), task.status.listening_ports
-    # A health check, a domain or a UDP port may show that the task serves otherwise.
-    serves_otherwise = task.status.health or task.route_ports or len(published) < len(_target_ports(task))
+    published, listening = readiness.serving_ports(task), task.status.listening_ports
     is_starting = now - task.status.started_at < USUAL_START and not task.status.missed_ports
-    if listening is None or not published or published & set(listening) or serves_otherwise or is_starting:
+    if listening is None or not published or published & set(listening) or task.status.health or is_starting:
         return None
     return reason(
         Code.PUBLISHED_PORTS_CLOSED,
@@ -104,10 +102,6 @@ def find_closed_ports(task: Task, now: float) -> Reason | None:
         ports=readiness.describe_ports(published),
         others=readiness.describe_ports(listening[:_MAX_NAMED]) if listening else "",
     )
-
-
-def _target_ports(task: Task) -> set[tuple[int, str]]:
-    return {(port.target_port, port.protocol) for port in task.endpoint.ports}
 
 
 def describe_memory_kills(task: Task) -> Reason:
@@ -132,16 +126,19 @@ def keeps_running_out_of_memory(task: Task, now: float) -> bool:
 def list_start_warnings(tasks: Iterable[Task], now: float) -> Iterator[str]:
     """Yield what speaks against new tasks that count as ready. Each kind is named once."""
     new = [task for task in list_serving(tasks) if now - running_since(task) < START_WARNING_TIME]
-    missed = next(filter(None, map(_describe_missed_ports, new)), None)
+    missed = next(filter(None, (_describe_missed_ports(task, now) for task in new)), None)
     failed_checks = (failed for task in new for failed in route_checks.failed_checks(task))
     failed_check = next((route_checks.describe_failure(*failed) for failed in failed_checks), None)
     for warning in filter(None, (missed, failed_check)):
         yield f"{warning}. {advice(warning, name=new[0].service_name)}"
 
 
-def _describe_missed_ports(task: Task) -> Reason | None:
+def _describe_missed_ports(task: Task, now: float) -> Reason | None:
     closed = set(task.status.missed_ports) - set(task.status.listening_ports or ())
     if not closed:
         return None
+    if task.awaited_ports is None:  # a first task owes only one of its published ports
+        listening = task.status.listening_ports or ()
+        return find_closed_ports(replace(task, status=replace(task.status, listening_ports=listening)), now)
     ports, seconds = readiness.describe_ports(closed), f"{task.patience:.0f}"
     return reason(Code.PORTS_MISSED, replica=replica_name(task), ports=ports, seconds=seconds)

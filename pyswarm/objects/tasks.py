@@ -298,7 +298,8 @@ class Task(Message):
     """The TCP ports that the task has to open if it has no health check; None if no earlier task shows which those are.
     See `pyswarm.rules.readiness`."""
     patience: float = 0.0
-    """The seconds that the task gets to open its `awaited_ports`, or to stop answering that it is unavailable."""
+    """The seconds that the task gets to open its `awaited_ports` or else a published port, or to stop answering
+    that it is unavailable."""
     asked_at: float = 0.0
     """Since when the managers have wanted the node to repeat the route checks; 0 while they do not."""
     trial: Trial | None = None

@@ -7,14 +7,23 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Set
 from typing import NamedTuple
 
-from pyswarm.objects import Task
+from pyswarm.objects import Reason, Task
 from pyswarm.rules import route_ports, startup
 from pyswarm.rules.tasks import running
 from pyswarm.specs import ContainerSpec, ServiceSpec
+from pyswarm.status.codes import Code
 from pyswarm.workloads import PROVES_IT_SERVES
 
 FIRST_RANDOM_PORT = 32768
 """The start of Linux's `ip_local_port_range`, from which a server gets its port if it asks for any."""
+BUSY_FACTOR = 3
+"""A first task that is busy gets this multiple of its `patience` to open a published port."""
+_DEBUGGER_PORTS = frozenset((2345, 5005, 5678, 5858, 9003, 9229, 40000))
+"""The usual ports of Delve, Java's JDWP, debugpy, Node.js and Xdebug. They open only while someone debugs."""
+_SETTLE_TIME = 15.0
+"""Seconds for which a task that has finished its start may still open its domain's port."""
+_SLOW_START = startup.USUAL_START - 5
+"""A little less than the time after which a command shows a closed port, and says how long it will wait."""
 
 
 def has_own_listeners(task: Task) -> bool:
@@ -26,6 +35,19 @@ def has_own_listeners(task: Task) -> bool:
 def published_ports(task: Task) -> frozenset[int]:
     """Return the container's side of the task's published TCP ports."""
     return frozenset(port.target_port for port in task.endpoint.ports if port.protocol == "tcp")
+
+
+def serving_ports(task: Task) -> frozenset[int]:
+    """Return the published ports of which the task must open one to be of use; none if it may serve otherwise."""
+    has_other_protocol = any(port.protocol != "tcp" for port in task.endpoint.ports)
+    if has_other_protocol or task.route_ports:
+        return frozenset()
+    return published_ports(task) - _DEBUGGER_PORTS
+
+
+def select_server_ports(ports: Collection[int]) -> frozenset[int]:
+    """Return the ports that are neither random nor a debugger's."""
+    return frozenset(port for port in ports if port < FIRST_RANDOM_PORT) - _DEBUGGER_PORTS
 
 
 def declared_ports(task: Task) -> frozenset[int]:
@@ -49,6 +71,28 @@ def find_unpublished_move(task: Task, listening: Set[int]) -> frozenset[int]:
     if not awaited & declared or declared & listening:
         return frozenset()
     return frozenset(port for port in listening if port not in awaited and port < FIRST_RANDOM_PORT)
+
+
+def judge_closed_port(
+    task: Task, closed: Reason, listening: Set[int], *, age: float, lasted: float
+) -> startup.Mistake | None:
+    """Return whether the port of a task's domain is `closed` by mistake, and not because the task is still starting.
+
+    The task started `age` seconds ago, and has given this reason for the last `lasted` ones."""
+    if closed.code == Code.NOT_LISTENING or lasted < _SETTLE_TIME or not PROVES_IT_SERVES.holds(task):
+        return None
+    has_had_time = age >= max(_SLOW_START, task.patience)
+    if closed.code != Code.LISTENS_ON_OTHER_PORT:
+        return startup.Mistake.LIKELY if has_had_time else None
+    routed, awaited = route_ports.of_task(task), frozenset(task.awaited_ports or ())
+    has_served_there = bool((routed - listening) & awaited)
+    # A port that the predecessor had beside the domain's, as for metrics, may open long before it.
+    others = listening - routed - (awaited if has_served_there else frozenset[int]())
+    if route_ports.first_http(select_server_ports(others)):
+        has_started = task.status.health == "healthy" or (bool(awaited) and awaited <= listening)
+        return startup.Mistake.CERTAIN if has_started or has_had_time else None
+    is_on_loopback = bool(closed.argument("http_port")) and not listening
+    return startup.Mistake.LIKELY if is_on_loopback and has_had_time and not has_served_there else None
 
 
 def awaits_ports(task: Task) -> bool:

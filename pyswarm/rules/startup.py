@@ -5,6 +5,8 @@ a data directory, skips the import and serves what is there."""
 
 from __future__ import annotations
 
+from enum import StrEnum
+
 from pyswarm.data.mounts import may_hold_data
 from pyswarm.docker import human
 from pyswarm.objects import Reason, Task, TaskState
@@ -30,16 +32,31 @@ _CLOSED_PORT = (
 )
 
 
+class Mistake(StrEnum):
+    """The argument `mistake` of a closed port's reason. Either value ends the wait for the task."""
+
+    LIKELY = "likely"
+    """The server may be a temporary one, during an import of data."""
+    CERTAIN = "certain"
+    """The task serves on another port, so its start is over."""
+
+
 def starting(task: Task) -> bool:
     """Return whether the task's container runs and is meant to, but is not ready yet."""
     return wanted(task) and task.status.state == TaskState.STARTING and bool(task.status.started_at)
+
+
+def find_mistake(task: Task) -> Reason | None:
+    """Return the error of a starting task whose node has concluded that it will not open its domain's port."""
+    error = task_error(task.status) if starting(task) else None
+    return error if error is not None and error.argument("mistake") else None
 
 
 def is_warming_up(task: Task, now: float) -> bool:
     """Return whether the task has started so recently that closed ports and failed checks are no sign of a fault.
 
     Other open ports prove nothing: an entrypoint may first start sshd, or a temporary server on loopback."""
-    if not starting(task) or now - task.status.started_at >= USUAL_START:
+    if not starting(task) or now - task.status.started_at >= USUAL_START or find_mistake(task):
         return False
     error = task_error(task.status)
     return error is None or error.code in (*_CLOSED_PORT, Code.CHECK_FAILS)
@@ -101,7 +118,9 @@ def blocks_rollback(task: Task) -> bool:
     A task that replaces a failed one does not count. Otherwise a version that keeps crashing would escape its rollback.
     """
     retry = task.backoff > 0 or task.rollout == "failed"
-    return starting(task) and has_unlimited_start(task) and not retry
+    mistake = find_mistake(task)
+    has_started = mistake is not None and mistake.argument("mistake") == Mistake.CERTAIN
+    return starting(task) and has_unlimited_start(task) and not retry and not has_started
 
 
 def failing_check(task: Task) -> Reason | None:

@@ -939,7 +939,8 @@ ADVICE: Mapping[str, Template] = {
     Code.REQUESTS_FAIL: _requests_advice,
     Code.CHECK_FAILS: "See the error in `pyswarm logs {name}`. If that answer is expected, give the domain another "
     "`check`.",
-    Code.PUBLISHED_PORTS_CLOSED: "Make the application listen on 0.0.0.0 at that port, or correct `ports`.",
+    Code.PUBLISHED_PORTS_CLOSED: "Make the application listen on 0.0.0.0 at that port, or correct `ports`. If it "
+    "only starts slowly, give it a `healthcheck`.",
     Code.NOT_ACCEPTING: "See `pyswarm logs {name}`. If it only starts slowly, give it a `healthcheck`.",
     Code.PORTS_MISSED: "If it only starts slowly, give it a `healthcheck`.",
     Code.MEMORY_KILLS: _memory_kills_advice,

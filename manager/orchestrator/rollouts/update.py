@@ -399,9 +399,12 @@ def _too_many_failures(context: ServiceContext, status: UpdateStatus, failures: 
 def _stuck(
     context: ServiceContext, slots: Sequence[Slot], in_flight_tasks: Sequence[Task], status: UpdateStatus
 ) -> list[Task]:
-    """Return the update's new tasks that are still not RUNNING after the progress deadline has passed."""
+    """Return the update's new tasks that are still not RUNNING after the progress deadline has passed, or that
+    listen in the wrong place."""
     seconds = _deadline(context)
     late = [task for task in in_flight_tasks if not running(task)]
+    if mistaken := list(filter(startup.find_mistake, late)):
+        return mistaken
     if not seconds or not late:
         return []
     last = max(
@@ -525,9 +528,10 @@ def _failure_cause(
     cause = task_waiting(task) if in_preflight(task) else task_error(task.status) or task_waiting(task)
     if cause is None and task.status.message:
         cause = reason(Code.ERROR, detail=task.status.message)
-    return _no_progress(
-        context, reason(Code.TASK_STUCK, cause, task=task.id, state=task.status.state.name.lower())
-    )
+    cause = reason(Code.TASK_STUCK, cause, task=task.id, state=task.status.state.name.lower())
+    if startup.find_mistake(task):
+        return reason(Code.NO_PROGRESS, cause, seconds=f"{context.now - task.status.started_at:.0f}")
+    return _no_progress(context, cause)
 
 
 def _no_progress(context: ServiceContext, cause: Reason) -> Reason:

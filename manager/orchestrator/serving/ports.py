@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from collections import Counter
 from collections.abc import Sequence
 from dataclasses import replace
@@ -10,10 +11,10 @@ from functools import cached_property
 from manager.state import View
 from pyswarm.diagnosis.convergence.progress import progress_deadline
 from pyswarm.objects import Service, Task
-from pyswarm.rules.readiness import FIRST_RANDOM_PORT, declared_ports
+from pyswarm.rules.readiness import BUSY_FACTOR, FIRST_RANDOM_PORT, declared_ports, serving_ports
 from pyswarm.rules.tasks import is_job, live, running, running_since
 from pyswarm.rules.up_to_date import up_to_date
-from pyswarm.workloads import PROVES_IT_SERVES
+from pyswarm.workloads import AWAITS_PUBLISHED_PORT, PROVES_IT_SERVES
 
 MIN_PATIENCE = 60.0
 """Seconds that a new task gets to start serving, unless its predecessor needed more than half of them."""
@@ -33,12 +34,20 @@ class PortEvidence:
             return task
         model = self._find_predecessor(earlier) or self._sibling
         if model is None or (model.status.listening_ports is None and not task.routes):
-            return task
+            return self._complete_first(task)
         ports = self._choose_ports(task, model)
+        if ports is None and not task.routes:
+            return task
         if ports and self._service.replicas == 1 and not starts_first:
             # No other task serves meanwhile, so visitors must not wait for a port that they do not use.
             ports = tuple(port for port in ports if port in self._published | declared_ports(task)) or ports
         return replace(task, awaited_ports=ports, patience=self._patience(model))
+
+    def _complete_first(self, task: Task) -> Task:
+        """Give a task that follows no other the time to open a published port, unless a sidecar may be the server."""
+        if not AWAITS_PUBLISHED_PORT.holds(task) or not serving_ports(task) or self._has_sidecar:
+            return task
+        return replace(task, patience=min(MIN_PATIENCE, self._longest_wait / BUSY_FACTOR))
 
     def _find_predecessor(self, earlier: Sequence[Task]) -> Task | None:
         """Return the slot's last task that has been ready, preferably one that has reported its ports.
@@ -70,10 +79,12 @@ class PortEvidence:
     def _patience(self, model: Task) -> float:
         status = model.status
         needed = max(status.listening_since, status.running_since) - status.started_at
-        patience = max(MIN_PATIENCE, 2 * needed)
-        # The wait must end well before the update would fail for its lack of progress.
-        deadline = progress_deadline(self._service)
-        return min(patience, deadline / 2) if deadline else patience
+        return min(max(MIN_PATIENCE, 2 * needed), self._longest_wait)
+
+    @property
+    def _longest_wait(self) -> float:
+        """A wait must end well before the update would fail for its lack of progress."""
+        return progress_deadline(self._service) / 2 or math.inf
 
     @cached_property
     def _published(self) -> set[int]:

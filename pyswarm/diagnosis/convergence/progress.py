@@ -9,7 +9,8 @@ on a node that is down, an outdated task of a global service on a paused node, a
 and that fits on no node.
 
 The verdict is `failed` if the service's update was rolled back, if a task has stopped and will not be restarted, if
-the program of its health check is missing, or if the registry has refused its image to every replica."""
+the program of its health check is missing, if it listens in the wrong place, or if the registry has refused its
+image to every replica."""
 
 from __future__ import annotations
 
@@ -25,7 +26,7 @@ from pyswarm.objects import Reason, Service, Task, TaskState, UpdateStatus, aliv
 from pyswarm.rules import jobs, startup
 from pyswarm.rules.configured_waits import waits_end
 from pyswarm.rules.pending_reasons import end_reason, pending_reason, restart_delay
-from pyswarm.rules.restarts import STABLE, fails_each_time, followed, is_step
+from pyswarm.rules.restarts import STABLE, fails_each_time, followed, is_overcome, is_step
 from pyswarm.rules.rollouts import rollout_config
 from pyswarm.rules.steps import find_completion, find_steps
 from pyswarm.rules.stopping import describe_finishing
@@ -442,6 +443,10 @@ def _with_verdict(snapshot: _Snapshot, base: Progress, rolling_back: bool) -> Pr
     for task in snapshot.tasks:
         if (failure := startup.missing_check(task)) and snapshot.up_to_date(task):
             return _failed(base, failure)
+        # An update applies its `failure_action` first, unless it has to postpone that.
+        is_left_to_update = updating(snapshot.service) and not startup.blocks_rollback(task)
+        if (failure := startup.find_mistake(task)) and snapshot.up_to_date(task) and not is_left_to_update:
+            return _failed(replace(base, failing_task=task.id), failure)
     if not updating(snapshot.service) and (failure := _refused_image(snapshot, base)):
         return _failed(base, failure)
     if updating(snapshot.service) or base.running + base.excused < base.desired or base.lagging:
@@ -583,7 +588,9 @@ def _inferred_reason(snapshot: _Snapshot, slot: Sequence[Task], task: Task, need
 
 def _previous_error(slot: Sequence[Task], task: Task) -> Reason | None:
     """Return the most recent error among the slot's other tasks with the same spec."""
-    failed = (other for other in slot if other.status.err and other is not task)
+    failed = (
+        other for other in slot if other.status.err and other is not task and not is_overcome(other, slot)
+    )
     return next((task_error(other.status) for other in failed if other.spec == task.spec), None)
 
 

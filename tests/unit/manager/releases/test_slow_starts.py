@@ -7,11 +7,12 @@ from dataclasses import replace
 import pytest
 
 from manager.releases import steps
-from manager.releases.outcome import Outcome, decide
+from manager.releases.outcome import Outcome, decide, rollback_blocker
 from manager.routing.members import member_of
 from node_agent.network.plan.service_names import lookup, zone
 from pyswarm.diagnosis.convergence.deadline import ProgressDeadline
 from pyswarm.objects import NetworkTable, ServiceEntry, StackRevision, TaskState
+from pyswarm.rules.startup import Mistake
 from pyswarm.rules.tasks import live
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason, with_error
@@ -111,3 +112,26 @@ def test_a_name_leads_to_starting_tasks_while_none_is_healthy(options, healthy, 
     entry = ServiceEntry(service_id=tasks[0].service_id, name="db", mode="dnsrr", names=("db",))
     table = NetworkTable(network=next(iter(stage.view.networks())), members=members, services=(entry,))
     assert set(lookup([zone(table)], "db")) == {member.address for member in members[:reached]}
+
+
+def on_wrong_port(action, mistake):
+    stage = staged(MIGRATING.format(action))
+    (task,) = migrating(stage)
+    error = reason(Code.LISTENS_ON_OTHER_PORT, ports=8000, port=80, mistake=mistake)
+    stage._put(replace(task, status=with_error(task.status, error, stage.now)))
+    stage.tick(10)
+    return stage
+
+
+@pytest.mark.parametrize("action", ["rollback", "pause", "continue"])
+@pytest.mark.parametrize("mistake", list(Mistake))
+def test_a_diagnosed_mistake_fails_the_release_at_once(action, mistake):
+    stage = on_wrong_port(action, mistake)
+    outcome = decide(stage.view, atomic("db"), stage.now, ProgressDeadline(stage.now))
+    assert outcome.failure.find(Code.LISTENS_ON_OTHER_PORT)
+
+
+@pytest.mark.parametrize(("mistake", "is_stopped"), [(Mistake.CERTAIN, True), (Mistake.LIKELY, False)])
+def test_only_a_certain_mistake_interrupts_a_start_with_data(mistake, is_stopped):
+    assert (not migrating(on_wrong_port("rollback", mistake))) == is_stopped
+    assert (rollback_blocker(on_wrong_port("pause", mistake).view, ["db"]) is None) == is_stopped

@@ -236,3 +236,72 @@ async def test_a_release_that_clients_of_its_published_port_cannot_reach_fails(b
         )
         await asyncio.sleep(75)
         assert bench.last("t1").state == S.FAILED and fault in bench.last("t1").err
+
+
+def publishing(*ports):
+    return server(
+        endpoint=EndpointSpec(ports=tuple(PortConfig(target_port=port) for port in ports)), patience=60.0
+    )
+
+
+@pytest.mark.virtual_time
+async def test_a_first_task_with_patience_waits_for_one_of_its_published_ports(bench):
+    bench.machine.listening["t1"] = frozenset({9229})
+    async with bench.agent() as worker:
+        await worker.apply(full(publishing(80, 443, 9229), networks=TABLES))
+        await asyncio.sleep(50)
+        assert bench.last("t1").state == S.STARTING
+        bench.machine.listening["t1"] = frozenset({80})
+        await asyncio.sleep(1)
+        assert (bench.last("t1").state, bench.last("t1").missed_ports) == (S.RUNNING, ())
+
+
+@pytest.mark.virtual_time
+@pytest.mark.parametrize(
+    ("published", "listening", "seconds", "missed"),
+    [(80, (), 61, (80,)), (80, (8000,), 15, (80,)), (5678, (), 6, ())],
+    ids=["nothing", "another port", "a debugger's port"],
+)
+async def test_a_first_task_goes_on_without_its_published_port(bench, published, listening, seconds, missed):
+    bench.machine.listening["t1"] = frozenset(listening)
+    async with bench.agent() as worker:
+        await worker.apply(full(publishing(published), networks=TABLES))
+        await asyncio.sleep(seconds)
+        assert (bench.last("t1").state, bench.last("t1").missed_ports) == (S.RUNNING, missed)
+
+
+OTHER_PORT = reason(Code.LISTENS_ON_OTHER_PORT, ports=8000, port=80, http_port=8000)
+
+
+@pytest.mark.virtual_time
+@pytest.mark.parametrize(
+    ("closed", "listening", "awaited", "verdicts"),
+    [
+        (OTHER_PORT, {8000}, (8000,), ["certain", "certain"]),
+        (OTHER_PORT, {8000}, None, ["", "certain"]),
+        (OTHER_PORT, {8000}, (80,), ["", "certain"]),
+        (OTHER_PORT, {8000}, (80, 8000), ["", ""]),
+        (OTHER_PORT, set(), None, ["", "likely"]),
+        (reason(Code.LISTENS_ON_OTHER_PORT, ports=22, port=80), {22}, None, ["", ""]),
+        (
+            reason(Code.LISTENS_ON_OTHER_ADDRESS, addresses="127.0.0.1:80", port=80),
+            set(),
+            None,
+            ["", "likely"],
+        ),
+        (reason(Code.NOT_LISTENING, port=80), set(), (80,), ["", ""]),
+    ],
+    ids=["route moved", "first task", "app moved", "metrics", "loopback too", "sshd", "loopback", "nothing"],
+)
+async def test_a_closed_port_of_a_domain_is_told_from_a_slow_start(
+    bench, closed, listening, awaited, verdicts
+):
+    bench.machine.listening["t1"], bench.machine.closed_ports["t1"] = frozenset(listening), closed
+    async with bench.agent() as worker:
+        await worker.apply(full(replace(on_trial(), awaited_ports=awaited), networks=TABLES))
+        for seconds, verdict in zip((20, 70), verdicts, strict=True):
+            await asyncio.sleep(seconds)
+            assert (bench.last("t1").state, bench.last("t1").reason.argument("mistake")) == (
+                S.STARTING,
+                verdict,
+            )

@@ -133,7 +133,7 @@ def test_a_service_that_does_not_listen_on_its_published_port_gets_a_warning():
     stage = listening((8080,), options="host_port=8000")
     verdict = stage.verdict("api")
     assert (verdict.level, verdict.state) == ("warning", "not listening")
-    assert verdict.problem.cause == "Api.1 does not listen on its published port 80, but on port 8080."
+    assert verdict.problem.cause == "api.1 does not listen on its published port 80, but on port 8080."
 
 
 @pytest.mark.parametrize(
@@ -181,3 +181,24 @@ def test_a_full_data_disk_is_part_of_its_writers_verdict(command, state):
     verdict = stage.verdict("api")
     assert verdict.state == state
     assert "On n1, the disk at /data is full" in verdict.problem.cause + verdict.problem.remedy
+
+
+@pytest.mark.parametrize(
+    ("options", "patience"),
+    [
+        ("defaults=compose host_port=8000", 60),
+        ("defaults=compose host_port=8000 update.progress_deadline=1m", 10),
+        ("defaults=compose", 0),
+        ("host_port=8000", 0),
+    ],
+)
+def test_a_stacks_first_task_gets_time_for_its_published_port(options, patience):
+    assert listening(None, options=options).tasks("api")[0].patience == patience
+
+
+def test_a_first_task_that_has_missed_its_published_port_gets_a_warning():
+    stage = ServingStage()
+    stage.do("create api image=a:1 defaults=compose host_port=8000")
+    stage.change_task("api.1", missed_ports=(80,))
+    [warning] = stage.verdict("api").progress.warnings
+    assert warning.startswith("api.1 does not listen on its published port 80.")
