@@ -429,3 +429,12 @@ def test_a_viewer_gets_no_forms_or_buttons_that_change_the_cluster(page):
             expect(page.get_by_role("main").get_by_role("button")).to_have_count(0)
     finally:
         page.unroute("**/api/session")
+
+
+def test_a_crash_loop_stays_a_problem_between_its_crashes(manager, page):
+    status = TaskStatus(state=TaskState.RUNNING, timestamp=time.time(), running_since=time.time())
+    manager.note(Task(id="next"), status=status, desired_state=TaskState.RUNNING, not_before=0.0)
+    visit(page, "/")
+    expect(
+        page.get_by_role("listitem").filter(has_text="Restarted after 9 failures in a row")
+    ).to_be_visible()
