@@ -12,9 +12,10 @@ from manager.mount_contents import find_contents
 from manager.orchestrator.volumes.copies import writing_services
 from manager.state import View
 from pyswarm.data.contents import database_as_of
+from pyswarm.data.versions import Mismatch
 from pyswarm.docker.labels import KEPT_OF
 from pyswarm.objects import MountContent, Reason, Volume
-from pyswarm.risks.database_remedies import describe_way_back
+from pyswarm.risks.database_remedies import describe_way_back, find_remedy
 from pyswarm.risks.database_versions import find_unreadable
 from pyswarm.risks.sort_order import describe_harm, find_other_order
 from pyswarm.status.risks import RiskCode, new_risk
@@ -54,7 +55,9 @@ def _check_writers(staged: Staged, volume: Volume, origin: Volume, at: float) ->
                 f"service {name} would be down with the new data of {display_name(volume)}: {problem.text}. "
                 f"Afterwards, deploy it with the image and the mount that it had for {files}"
             )
-            if service.last_upgrade:
+            if problem.argument("mismatch") == Mismatch.NEEDS_CONVERSION.value:
+                text += f". {find_remedy(service, problem)}"
+            elif service.last_upgrade:
                 text += f". {describe_way_back(service)}"
             yield new_risk(RiskCode.DATABASE_VERSION_MISMATCH, text, service=name, files=files)
         elif (change := find_other_order(service.spec.task, contents)) and staged.tx.sees(service):
