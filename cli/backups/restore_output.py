@@ -158,7 +158,8 @@ def lost_lines(recovery: VolumeRecovery, local: Node, cluster: explanations.Snap
         f"volume {recovery.shown(name)}: {why}. No service uses it"
         if name in unused
         else f"volume {recovery.shown(name)}: {why}. Its services wait; "
-        f"`pyswarm volume update --node {local.id} {name}` starts them with an empty volume"
+        f"`pyswarm volume update --node {local.id} --accept volume-starts-empty {name}` starts them "
+        "with an empty volume"
         for name, why in recovery.lost.items()
     ]
 

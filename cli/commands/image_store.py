@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from contextlib import nullcontext, suppress
 from dataclasses import replace
+from functools import partial
 from typing import TYPE_CHECKING, Any
 
 import click
@@ -25,6 +26,7 @@ from cli.app import (
 )
 from cli.commands.image import ONE_PLATFORM, all_nodes_option, node_option, progress_printer, targets
 from cli.completers import complete_images
+from cli.consent import accept_option
 from cli.lazy import GoCommand, ignored_option, unsupported_option
 from cli.output import inspection
 from cli.output.activity import activity, is_interactive
@@ -70,16 +72,21 @@ async def _send_to_each(
     request: NodeRequest[Answer],
     on_progress: node_client.ProgressCallback | None = None,
 ) -> list[Answer]:
-    """Send a request to each node in turn and return the responses. Errors are raised together at the end."""
+    def send(node_id: str, name: str) -> Awaitable[Answer]:
+        return node_client.ask(client, request, node=node_id, say=on_progress or progress_printer(name))
+
+    return await _on_each(where, send)
+
+
+async def _on_each(
+    where: Sequence[tuple[str, str]], send: Callable[[str, str], Awaitable[Answer]]
+) -> list[Answer]:
+    """Call `send` with each node's id and name in turn. Errors are raised together at the end."""
     responses: list[Answer] = []
     failures = inspection.Failures()
     for node_id, name in where:
         with failures.collect(f"node {name}" if name else ""):
-            responses.append(
-                await node_client.ask(
-                    client, request, node=node_id, say=on_progress or progress_printer(name)
-                )
-            )
+            responses.append(await send(node_id, name))
     failures.finish()
     return responses
 
@@ -271,6 +278,7 @@ async def tag(client: Client, source: str, target: str, node: str, all_nodes: bo
 @unsupported_option("--platform", why=ONE_PLATFORM)
 @node_option
 @all_nodes_option
+@accept_option
 @works_locally
 @connected
 async def remove(
@@ -279,10 +287,14 @@ async def remove(
     """Remove one or more images."""
     del no_prune
     where = await targets(client, node, all_nodes)
+
+    def remove_from(name: str, node_id: str, _: str) -> Awaitable[list[dict[str, str]]]:
+        return node_client.remove_images(client, RemoveImages(references=(name,), force=force), node=node_id)
+
     failures = inspection.Failures()
     for name in names:
         with failures.collect(), suppress(NotFound) if force else nullcontext():
-            responses = await _send_to_each(client, where, RemoveImages(references=(name,), force=force))
+            responses = await _on_each(where, partial(remove_from, name))
             for entry in (entry for response in responses for entry in response):
                 click.echo("\n".join(f"{action}: {subject}" for action, subject in entry.items()))
     failures.finish()

@@ -30,7 +30,7 @@ from pyswarm.api.node_commands import (
     TagImage,
 )
 from pyswarm.docker.pruning import chosen
-from pyswarm.errors import Conflict, Invalid, NotFound, Unavailable
+from pyswarm.errors import Conflict, Invalid, NotFound, Unavailable, Unconfirmed
 from pyswarm.images.references import familiar
 from pyswarm.objects import Task
 from pyswarm.remote import node_client
@@ -146,6 +146,8 @@ async def remove(call: Call) -> web.Response:
     request = RemoveImages(references=(name,), force=call.flag("force"), keep_parents=call.flag("noprune"))
     try:
         return json_response(await node_client.ask(call.client, request))
+    except Unconfirmed:
+        raise
     except Conflict as error:
         users = await _containers_using(
             call, image, await call.client.tasks([("node", call.backend.config.node_id)])

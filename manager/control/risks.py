@@ -17,6 +17,7 @@ from manager.control import users
 from manager.control.backups import BackupService
 from manager.control.deploys import DeployService
 from manager.control.disk_survey import DiskSurvey
+from manager.control.image_removals import ImageRemovals
 from manager.control.objects import ObjectService
 from manager.control.permissions import Permissions
 from manager.control.revisions import RevisionService
@@ -61,16 +62,20 @@ class RiskService:
     revisions: RevisionService
     variables: VariableService
     disk_survey: DiskSurvey
+    image_removals: ImageRemovals
 
     async def check(self, request: CheckRisksRequest, peer: Peer) -> RisksResponse:
         if len(request.writes) > MAX_WRITES:
             raise Invalid(f"one command can change at most {MAX_WRITES:,} objects")
 
         writes = await self._pin_images(request.writes, peer)
+        removed_images = await self._list_removed_images(writes, peer)
 
         def find(disks: Disks, tx: Transaction) -> tuple[RisksResponse, list[Node], list[Node]]:
             deployed = self._stage_all(tx, writes, peer)
-            staged = Staged(tx, self.permissions.factory, deployed, disks)
+            staged = Staged(
+                tx, self.permissions.factory, deployed, replace(disks, removed_images=removed_images)
+            )
             return RisksResponse(risks=table.find(staged)), list_drained(staged), list_removed(staged)
 
         response, drained, removed = await self.controller.submit(partial(dry_run, partial(find, Disks())))
@@ -82,6 +87,13 @@ class RiskService:
         return response
 
     backups: BackupService
+
+    async def _list_removed_images(self, writes: Sequence[WriteBox], peer: Peer) -> list[str]:
+        images: list[str] = []
+        for command in filter(None, (write.node_command for write in writes)):
+            with suppress(PyswarmError):  # the write itself reports this
+                images += await self.image_removals.rehearse(command, peer)
+        return images
 
     async def _pin_images(self, writes: Sequence[WriteBox], peer: Peer) -> list[WriteBox]:
         """Pin images as the writes will, where it matters: a digest decides whether a service's data gets a new task,

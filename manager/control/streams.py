@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import json
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncGenerator, AsyncIterator, Callable
 from contextlib import AbstractContextManager, aclosing, nullcontext
 from dataclasses import dataclass, field, replace
 from functools import partial
@@ -127,7 +127,7 @@ class AgentStreams:
             transfer["waits_for"] = Names(self.controller.state.view, access.sees).in_text(holder.describe())
         return transfer
 
-    async def command(self, messages: AsyncIterator[NodeCommand], peer: Peer) -> AsyncIterator[NodeReply]:
+    async def command(self, messages: AsyncIterator[NodeCommand], peer: Peer) -> AsyncGenerator[NodeReply]:
         first = await anext(messages, None)
         if first is None or not first.verb:
             raise Invalid("a node command must start with a message that names the command")

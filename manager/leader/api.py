@@ -13,6 +13,7 @@ from manager.control.disk_survey import DiskSurvey
 from manager.control.dns import DnsService
 from manager.control.drains import DrainService
 from manager.control.git import GitService
+from manager.control.image_removals import ImageRemovals
 from manager.control.notifications import ChannelService
 from manager.control.objects import ObjectService
 from manager.control.pinning import ImagePinning
@@ -59,7 +60,10 @@ def control_handlers(parts: LeaderParts) -> Handlers:
     git = GitService(controller, factory, clock, follower)
     variables = VariableService(controller, factory, clock, follower.check_soon)
     backups = BackupService(controller, permissions, factory, dispatcher.broker, parts.info)
-    risks = RiskService(controller, permissions, objects, deploys, revisions, variables, disk_survey, backups)
+    image_removals = ImageRemovals(controller, permissions, parts.inventory, parts.streams)
+    risks = RiskService(
+        controller, permissions, objects, deploys, revisions, variables, disk_survey, image_removals, backups
+    )
     previews = PreviewService(controller, permissions)
     channels = ChannelService(controller, factory)
     usage = UsageService(controller, permissions, dispatcher.stats, dispatcher.usage_history)
@@ -118,7 +122,7 @@ def control_handlers(parts: LeaderParts) -> Handlers:
         bind(methods.EVENTS, parts.events.stream),
         bind(methods.LOGS, parts.streams.logs),
         bind(methods.EXEC, parts.streams.exec),
-        bind(methods.COMMAND, parts.streams.command),
+        bind(methods.COMMAND, image_removals.command),
         bind(methods.FAILURES, history.failures),
         bind(methods.PAST_USAGE, history.past_usage),
         bind(methods.FIGURES, usage.figures),

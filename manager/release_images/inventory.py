@@ -29,6 +29,8 @@ class Survey:
     """The images that did not come from a registry."""
     silent: Collection[str]
     """The ready nodes that did not answer."""
+    pulled: Collection[str] = ()
+    """The images that a node has pulled from their registry."""
 
 
 class Inventory:
@@ -53,7 +55,8 @@ class Inventory:
             for image in locations.keys() & answer["present"]:
                 locations[image].append(id)
         local = {image for answer in answers.values() for image in answer["local"] if locations.get(image)}
-        return Survey(locations, local, set(nodes) - answers.keys())
+        pulled = {image for answer in answers.values() for image in answer.get("pulled", ())}
+        return Survey(locations, local, set(nodes) - answers.keys(), pulled)
 
     async def survey_only_copies(self, node_id: str) -> Survey:
         """Survey the images that would be lost with a node: those that services need or users have made, that did not
@@ -114,7 +117,22 @@ class Inventory:
         pullable = await asyncio.gather(*(self._can_pull(image, users[image]) for image in absent))
         return {image for image, can_pull in zip(absent, pullable, strict=True) if not can_pull}
 
-    async def _can_pull(self, image: str, spec: ServiceSpec) -> bool:
+    async def find_lost_without(
+        self, users: Mapping[str, ServiceSpec], node_ids: Collection[str]
+    ) -> list[str]:
+        """Return the images that neither a registry nor a ready node besides these is known to have."""
+        survey = await self.survey(users)
+        absent = [image for image, nodes in survey.locations.items() if set(nodes) <= set(node_ids)]
+        # A pull shows that the registry has the image, even while the registry cannot be reached.
+        unproven = sorted(image for image in absent if image not in survey.pulled)
+        pushed = await asyncio.gather(*(self._was_pushed(image, users[image]) for image in unproven))
+        return [image for image, was_pushed in zip(unproven, pushed, strict=True) if not was_pushed]
+
+    async def _was_pushed(self, image: str, spec: ServiceSpec) -> bool:
+        """Only a name with a registry or a namespace can have been pushed."""
+        return "/" in image and await self._can_pull(image, spec, needs_registry=True)
+
+    async def _can_pull(self, image: str, spec: ServiceSpec, *, needs_registry: bool = False) -> bool:
         """Ask the registry, through a node of the service: the leader may have no route to it."""
         if image == spec.task.container.image and spec.task.pull_policy in ("build", "never"):
             return False
@@ -122,5 +140,5 @@ class Inventory:
         service = view.service_named(spec.name)
         tasks = view.tasks_of_service(service.id) if service else ()
         node_id = next((task.node_id for task in tasks if view.is_ready(task.node_id)), "")
-        request = DescribeImage(reference=image, auth=spec.task.registry_auth)
+        request = DescribeImage(reference=image, auth=spec.task.registry_auth, needs_registry=needs_registry)
         return not isinstance(await self.ask(node_id, request, RESOLVE_TIMEOUT), PyswarmError)

@@ -203,6 +203,9 @@ class LocalControl:
         if command.verb == ask.PruneImages.verb:  # only the managers know which images the services need
             prune = ask.read(ask.PruneImages, command.args)
             command = replace(prune, all=False, steps="all" if prune.all else "old").command()
+        if command.verb == ask.RemoveImages.verb:
+            removal = ask.read(ask.RemoveImages, command.args)
+            command = replace(removal, keep_needed=not removal.force).command()
         replies = (self.commands if command.verb in _NODE_COMMANDS else Commands(own)).run(command, inputs)
         async with aclosing(cast("AsyncGenerator[api.NodeReply]", replies)):
             async for reply in replies:

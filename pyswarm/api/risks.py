@@ -13,6 +13,7 @@ from pyswarm.api.control import (
 from pyswarm.api.reboots import RebootNodesRequest
 from pyswarm.api.refills import RefillRequest
 from pyswarm.api.releases import RollbackStackRequest
+from pyswarm.api.streams import NodeCommand
 from pyswarm.api.users import RemoveUserRequest, SaveUserRequest
 from pyswarm.api.variables import ChangeVariablesRequest
 from pyswarm.message import Message, dataclass
@@ -34,6 +35,7 @@ Write = (
     | SaveUserRequest
     | RemoveUserRequest
     | RefillRequest
+    | NodeCommand
 )
 """The requests that have `accepted_risks`."""
 
@@ -50,6 +52,7 @@ _FIELDS = {
     SaveUserRequest: "save_user",
     RemoveUserRequest: "remove_user",
     RefillRequest: "refill",
+    NodeCommand: "node_command",
 }
 
 
@@ -69,6 +72,7 @@ class WriteBox(Message):
     save_user: SaveUserRequest | None = None
     remove_user: RemoveUserRequest | None = None
     refill: RefillRequest | None = None
+    node_command: NodeCommand | None = None
 
     @classmethod
     def of(cls, write: Write) -> WriteBox:

@@ -138,6 +138,8 @@ class NodeCommand(Message):
     """Offers to compress the input. An agent that can unpack it replies `compress`."""
     reads_events: bool = False
     """Asks for a build's progress as `events` replies. Agents before 0.9.0 send `progress` lines all the same."""
+    accepted_risks: tuple[str, ...] = ()
+    """As for any write. Only the removal of an image has a risk."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

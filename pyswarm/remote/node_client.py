@@ -13,8 +13,8 @@ from typing import TYPE_CHECKING, Any, overload
 
 from google.protobuf.message import DecodeError
 
-from pyswarm.api import BuildEvent, NodeCommand, NodeReply
-from pyswarm.api.node_commands import Answer, AwaitRemoval, ForwardPort, NodeRequest
+from pyswarm.api import BuildEvent, Empty, NodeCommand, NodeReply
+from pyswarm.api.node_commands import Answer, AwaitRemoval, ForwardPort, NodeRequest, RemoveImages
 from pyswarm.errors import Invalid, Outage, PyswarmError
 from pyswarm.images.build_lines import EventReader
 from pyswarm.objects import Node, NodeState, Task
@@ -89,6 +89,22 @@ async def ask(
             elif reply.kind == "result":
                 return json.loads(reply.text)
     raise AssertionError("the node's reply ended without a result or an error")
+
+
+async def remove_images(client: Client, request: RemoveImages, *, node: str = "") -> list[dict[str, str]]:
+    """Like `ask`, with the client's consent to the removal's risks."""
+    steps: list[dict[str, str]] = []
+
+    async def send(command: NodeCommand) -> Empty:
+        async with aclosing(_replies(client, command)) as replies:
+            async for reply in replies:
+                if reply.kind == "result":
+                    steps.extend(json.loads(reply.text))
+        return Empty()
+
+    command = _command(node, request)
+    await (client.consent.send(command, send, client.check_risks) if client.consent else send(command))
+    return steps
 
 
 async def ask_streaming(

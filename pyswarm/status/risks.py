@@ -44,6 +44,7 @@ class RiskCode(StrEnum):
     SERVICE_STRANDED = "service-stranded"
     TARGET_DISK_FULL = "target-disk-full"
     QUORUM_NEEDS_NODE = "quorum-needs-node"
+    LAST_IMAGE_COPY = "last-image-copy"
     NODE_HAS_IMAGES = "node-has-images"
     NODE_HAS_DATA = "node-has-data"
     RUN_MAY_OVERLAP = "run-may-overlap"
@@ -104,6 +105,7 @@ VERDICTS: Mapping[str, Verdict] = {
     # The only copy would go.
     RiskCode.NODE_HAS_DATA: Verdict.REFUSE,
     RiskCode.NODE_HAS_IMAGES: Verdict.REFUSE,
+    RiskCode.LAST_IMAGE_COPY: Verdict.REFUSE,
     RiskCode.RETENTION_SHORTENED: Verdict.REFUSE,
     RiskCode.PROTECTION_LOST: Verdict.REFUSE,
     # Something private would open, or another configuration would go live.

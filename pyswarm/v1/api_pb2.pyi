@@ -1275,7 +1275,7 @@ class ExecOutputMessage(_message.Message):
     def __init__(self, kind: _Optional[str] = ..., data: _Optional[bytes] = ...) -> None: ...
 
 class NodeCommand(_message.Message):
-    __slots__ = ("node", "verb", "args", "data", "eof", "can_compress", "reads_events")
+    __slots__ = ("node", "verb", "args", "data", "eof", "can_compress", "reads_events", "accepted_risks")
     NODE_FIELD_NUMBER: _ClassVar[int]
     VERB_FIELD_NUMBER: _ClassVar[int]
     ARGS_FIELD_NUMBER: _ClassVar[int]
@@ -1283,6 +1283,7 @@ class NodeCommand(_message.Message):
     EOF_FIELD_NUMBER: _ClassVar[int]
     CAN_COMPRESS_FIELD_NUMBER: _ClassVar[int]
     READS_EVENTS_FIELD_NUMBER: _ClassVar[int]
+    ACCEPTED_RISKS_FIELD_NUMBER: _ClassVar[int]
     node: str
     verb: str
     args: str
@@ -1290,7 +1291,8 @@ class NodeCommand(_message.Message):
     eof: bool
     can_compress: bool
     reads_events: bool
-    def __init__(self, node: _Optional[str] = ..., verb: _Optional[str] = ..., args: _Optional[str] = ..., data: _Optional[bytes] = ..., eof: _Optional[bool] = ..., can_compress: _Optional[bool] = ..., reads_events: _Optional[bool] = ...) -> None: ...
+    accepted_risks: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, node: _Optional[str] = ..., verb: _Optional[str] = ..., args: _Optional[str] = ..., data: _Optional[bytes] = ..., eof: _Optional[bool] = ..., can_compress: _Optional[bool] = ..., reads_events: _Optional[bool] = ..., accepted_risks: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class NodeReply(_message.Message):
     __slots__ = ("kind", "text", "data", "error_class", "error_kind", "error_arguments", "events")
@@ -2011,7 +2013,7 @@ class AllowInPreviewsRequest(_message.Message):
     def __init__(self, stack: _Optional[str] = ..., kind: _Optional[str] = ..., name: _Optional[str] = ..., revoke: _Optional[bool] = ...) -> None: ...
 
 class WriteBox(_message.Message):
-    __slots__ = ("create", "update", "remove", "deploy", "remove_stack", "rollback_stack", "change_variables", "reboot_nodes", "set_up_backups", "save_user", "remove_user", "refill")
+    __slots__ = ("create", "update", "remove", "deploy", "remove_stack", "rollback_stack", "change_variables", "reboot_nodes", "set_up_backups", "save_user", "remove_user", "refill", "node_command")
     CREATE_FIELD_NUMBER: _ClassVar[int]
     UPDATE_FIELD_NUMBER: _ClassVar[int]
     REMOVE_FIELD_NUMBER: _ClassVar[int]
@@ -2024,6 +2026,7 @@ class WriteBox(_message.Message):
     SAVE_USER_FIELD_NUMBER: _ClassVar[int]
     REMOVE_USER_FIELD_NUMBER: _ClassVar[int]
     REFILL_FIELD_NUMBER: _ClassVar[int]
+    NODE_COMMAND_FIELD_NUMBER: _ClassVar[int]
     create: CreateRequest
     update: UpdateRequest
     remove: RemoveRequest
@@ -2036,7 +2039,8 @@ class WriteBox(_message.Message):
     save_user: SaveUserRequest
     remove_user: RemoveUserRequest
     refill: RefillRequest
-    def __init__(self, create: _Optional[_Union[CreateRequest, _Mapping]] = ..., update: _Optional[_Union[UpdateRequest, _Mapping]] = ..., remove: _Optional[_Union[RemoveRequest, _Mapping]] = ..., deploy: _Optional[_Union[DeployRequest, _Mapping]] = ..., remove_stack: _Optional[_Union[RemoveStackRequest, _Mapping]] = ..., rollback_stack: _Optional[_Union[RollbackStackRequest, _Mapping]] = ..., change_variables: _Optional[_Union[ChangeVariablesRequest, _Mapping]] = ..., reboot_nodes: _Optional[_Union[RebootNodesRequest, _Mapping]] = ..., set_up_backups: _Optional[_Union[SetUpBackupsRequest, _Mapping]] = ..., save_user: _Optional[_Union[SaveUserRequest, _Mapping]] = ..., remove_user: _Optional[_Union[RemoveUserRequest, _Mapping]] = ..., refill: _Optional[_Union[RefillRequest, _Mapping]] = ...) -> None: ...
+    node_command: NodeCommand
+    def __init__(self, create: _Optional[_Union[CreateRequest, _Mapping]] = ..., update: _Optional[_Union[UpdateRequest, _Mapping]] = ..., remove: _Optional[_Union[RemoveRequest, _Mapping]] = ..., deploy: _Optional[_Union[DeployRequest, _Mapping]] = ..., remove_stack: _Optional[_Union[RemoveStackRequest, _Mapping]] = ..., rollback_stack: _Optional[_Union[RollbackStackRequest, _Mapping]] = ..., change_variables: _Optional[_Union[ChangeVariablesRequest, _Mapping]] = ..., reboot_nodes: _Optional[_Union[RebootNodesRequest, _Mapping]] = ..., set_up_backups: _Optional[_Union[SetUpBackupsRequest, _Mapping]] = ..., save_user: _Optional[_Union[SaveUserRequest, _Mapping]] = ..., remove_user: _Optional[_Union[RemoveUserRequest, _Mapping]] = ..., refill: _Optional[_Union[RefillRequest, _Mapping]] = ..., node_command: _Optional[_Union[NodeCommand, _Mapping]] = ...) -> None: ...
 
 class CheckRisksRequest(_message.Message):
     __slots__ = ("writes",)

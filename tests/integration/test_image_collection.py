@@ -14,8 +14,15 @@ from deployer.builds.submit import build_on
 from node_agent.images.collection.collector import Loss
 from node_agent.images.collection.space import GIB, MIB, Space
 from node_agent.images.store import cache_use, held_layers
-from pyswarm.api.node_commands import BuildImage, CollectImages, IdentifyImages, ResolveImage, TagImage
-from pyswarm.errors import Invalid
+from pyswarm.api.node_commands import (
+    BuildImage,
+    CollectImages,
+    IdentifyImages,
+    RemoveImages,
+    ResolveImage,
+    TagImage,
+)
+from pyswarm.errors import Conflict, Invalid
 from pyswarm.remote.node_client import ask
 from tests.integration.image_lab import AdvancedClock, Lab, LocalRegistry, link_to, open_images
 from tests.unit.build_events import as_lines
@@ -76,6 +83,16 @@ async def test_the_image_of_a_build_that_is_cancelled_at_its_end_belongs_to_the_
     with pytest.raises(asyncio.CancelledError):
         await library.ownership.record_build(request, build)
     assert library.ownership.is_from_deploy(library.get("app").id)
+
+
+async def test_without_a_manager_a_needed_build_is_not_removed(node: Node) -> None:
+    await node.keep(current := await node.build(DATA), old=(old := await node.build(DATA, tag="old"),))
+    client = link_to(node.images, node.lab.paths).client
+    with pytest.raises(Conflict, match="no manager can tell"):
+        await ask(client, RemoveImages(references=("app",), keep_needed=True))
+    await ask(client, RemoveImages(references=("old",), keep_needed=True))
+    store = node.images.store.library.store
+    assert store.find(current) and not store.find(old)
 
 
 async def test_a_build_takes_the_space_of_a_release_whose_removal_is_deferred(node: Node) -> None:

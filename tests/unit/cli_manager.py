@@ -58,7 +58,7 @@ class AgentScript:
 
     logs: list[LogMessage] = field(default_factory=list[LogMessage])
     log_requests: list[LogsRequest] = field(default_factory=list[LogsRequest])
-    answers: dict[str, Any] = field(default_factory=dict[str, Any])
+    answers: dict[str, Any] = field(default_factory=lambda: {"image.identify": {}})
     """The scripted reply for each command verb. If it is an exception, it is raised."""
     asked: list[tuple[str, dict[str, Any]]] = field(default_factory=list[tuple[str, dict[str, Any]]])
     received: bytes = b""

@@ -11,7 +11,7 @@ from pyswarm.concurrency import run_concurrently, until_first
 from pyswarm.errors import Invalid
 from pyswarm.images.references import familiar, tagged
 from pyswarm.objects import Node, TaskState
-from pyswarm.remote.node_client import ask
+from pyswarm.remote.node_client import ask, remove_images
 from web.request import Call, Route, json_response
 
 PROGRESS_PERIOD = 0.25
@@ -95,7 +95,8 @@ async def pull(call: Call) -> web.StreamResponse:
 
 
 async def remove(call: Call) -> web.StreamResponse:
-    await ask(call.client, RemoveImages(references=_references(call)), node=(await call.get_object(Node)).id)
+    request, node = RemoveImages(references=_references(call)), await call.get_object(Node)
+    await remove_images(call.client, request, node=node.id)
     return json_response({})
 
 

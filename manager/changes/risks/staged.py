@@ -25,6 +25,8 @@ class Disks:
     """Bytes, by the id of each volume that a drain would move."""
     only_images: dict[str, list[str]] = field(default_factory=dict[str, list[str]])
     """The images that no other node and no registry has, by node id."""
+    removed_images: Collection[str] = ()
+    """The services' images of which an `image rm` would take the only copy."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -35,7 +37,7 @@ class Staged:
     deployed: str = ""
     """The stack that the transaction deploys or rolls back, if any."""
     disks: Disks = field(default_factory=Disks)
-    """Only `CheckRisks` and a node's removal fill this: other writes do not wait for the nodes."""
+    """Only `CheckRisks` and the removal of a node or an image fill this: other writes do not wait for the nodes."""
     unbuilt: Collection[str] = ()
     """The images that a deploy will build after this dry run."""
 

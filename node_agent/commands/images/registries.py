@@ -96,6 +96,8 @@ class RegistryCommands:
         return await in_thread(self._lookups.identify, request.references)
 
     async def _describe(self, request: ask.DescribeImage, exchange: Exchange) -> ask.Struct:
+        if request.needs_registry:
+            await self._lookups.require_in_registry(request.reference, request.auth)
         return await self._lookups.described(request.reference, request.auth)
 
     async def _tags(self, request: ask.ListTags, exchange: Exchange) -> list[str]:

@@ -55,9 +55,10 @@ class StoreCommands:
     async def _remove(self, request: ask.RemoveImages, exchange: Exchange) -> list[dict[str, str]]:
         await self._users.unmount_unused()
         rows: list[dict[str, str]] = []
+        needed = self._collector.list_irreplaceable() if request.keep_needed else ()
         for reference in request.references:
             rows += await self._cleaner.remove(
-                reference, force=request.force, parents=not request.keep_parents
+                reference, force=request.force, parents=not request.keep_parents, needed=needed
             )
         return rows
 

@@ -30,13 +30,14 @@ class Cleaner:
         self._holders = holders
 
     async def remove(
-        self, reference: str, *, force: bool = False, parents: bool = True
+        self, reference: str, *, force: bool = False, parents: bool = True, needed: Collection[str] = ()
     ) -> list[dict[str, str]]:
         """Remove a name (tag) from an image, and delete the image if it has no other name. Returns the steps in
         the form of Docker's API.
 
         If a task on this node uses the image, it cannot be deleted: this raises Conflict or, with `force`, removes only
-        the name. With `parents`, unnamed parent images without other children are deleted too.
+        the name. With `parents`, unnamed parent images without other children are deleted too. Deleting an
+        image whose id is `needed` raises Conflict.
         """
         image = self._library.get(reference)
         names = _matching_names(image, reference)
@@ -56,6 +57,11 @@ class Cleaner:
             )
         if not names and len(image.names) > 1 and not force:
             raise Conflict(f"cannot remove image {reference}: it has several names; use --force")
+        if image.id in needed:
+            raise Conflict(
+                f"cannot remove image {reference}: the cluster needs it, and no manager can tell whether another node "
+                "has a copy; use --force"
+            )
         ancestors = () if parents else self._library.store.ancestors(image)
         gone = await self._delete(image, {ancestor.id for ancestor in ancestors})
         return [

@@ -102,6 +102,13 @@ class Collector:
         self._measured_cache: Mapping[Target, float] = {}
         self._evicting = asyncio.Lock()
 
+    def list_irreplaceable(self) -> set[str]:
+        """Return the ids of the images that the cluster needs, and that cannot be pulled again."""
+        return self._essential() - self._pulled().keys()
+
+    def _essential(self) -> set[str]:
+        return self._ids([*set(self._needs.keep).difference(self._needs.expendable)])
+
     def expect_leftovers(self) -> None:
         self._has_leftovers = True
 
@@ -239,7 +246,7 @@ class Collector:
         recent = self._clock.now() - _RECENT
         leaves, use = self._spare_leaves(), self._library.cache_use
         last_used, newest = use.last_used(), use.current(builds=1)
-        essential = self._ids([*set(self._needs.keep).difference(self._needs.expendable)])
+        essential = self._essential()
         expendable = self._ids(self._needs.expendable) - essential
         for image in self._store.images():
             used = last_used.get(image.id, image.created)

@@ -143,6 +143,11 @@ class Lookups:
         """Return the architecture of each image in an index that `platforms` has read, by the image's digest."""
         return dict(self._contents[digest].members) if digest in self._contents else {}
 
+    async def require_in_registry(self, reference: str, auth: str) -> None:
+        """Raise the registry's error unless it has the image."""
+        wanted = parse(reference)
+        await asyncio.to_thread(self._library.registry(wanted, decode_header(auth)).manifest, wanted)
+
     async def described(self, reference: str, auth: str = "") -> Mapping[str, Any]:
         """Return the Engine API's DistributionInspect for the image that `resolve` finds."""
         digest = await self.resolve(reference, auth)

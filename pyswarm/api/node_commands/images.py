@@ -73,6 +73,9 @@ class RemoveImages(NodeRequest[list[dict[str, str]]]):
     references: tuple[str, ...]
     force: bool = False
     keep_parents: bool = False
+    keep_needed: bool = False
+    """Refuse to delete an image that was not pulled, if the leader has last listed it as needed. The agent sets this
+    for itself while no manager can check the removal."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -212,6 +215,8 @@ class DescribeImage(NodeRequest[Struct]):
     verb = "image.describe"
     reference: str
     auth: str = ""
+    needs_registry: bool = False
+    """Fail unless the registry has the image, even if the node has it. Agents before 0.10.0 ignore this."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
