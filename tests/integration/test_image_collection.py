@@ -17,12 +17,13 @@ from node_agent.images.store import cache_use, held_layers
 from pyswarm.api.node_commands import (
     BuildImage,
     CollectImages,
+    DescribeImage,
     IdentifyImages,
     RemoveImages,
     ResolveImage,
     TagImage,
 )
-from pyswarm.errors import Conflict, Invalid
+from pyswarm.errors import Conflict, Invalid, PyswarmError
 from pyswarm.remote.node_client import ask
 from tests.integration.image_lab import AdvancedClock, Lab, LocalRegistry, link_to, open_images
 from tests.unit.build_events import as_lines
@@ -93,6 +94,16 @@ async def test_without_a_manager_a_needed_build_is_not_removed(node: Node) -> No
     await ask(client, RemoveImages(references=("old",), keep_needed=True))
     store = node.images.store.library.store
     assert store.find(current) and not store.find(old)
+
+
+async def test_a_node_tells_whether_its_build_is_in_the_registry(node: Node, registry: LocalRegistry) -> None:
+    name, client = f"{registry.address}/unpushed", link_to(node.images, node.lab.paths).client
+    await node.build(DATA, tag=name)
+    pinned = (await ask(client, ResolveImage(reference=name, built=True, local=True)))["pinned"]
+    with pytest.raises(PyswarmError):
+        await ask(client, DescribeImage(reference=pinned, needs_registry=True))
+    pushed = f"{name}@{await node.images.transfer.pushes.push(name)}"
+    assert await ask(client, DescribeImage(reference=pushed, needs_registry=True))
 
 
 async def test_a_build_takes_the_space_of_a_release_whose_removal_is_deferred(node: Node) -> None:

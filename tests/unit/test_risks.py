@@ -37,8 +37,17 @@ from pyswarm.transport.rpc import Peer
 from tests.unit.leader_parts import call
 from tests.unit.manager.orchestrator.staged_volumes import DATABASE, REPLICATED, staged
 from tests.unit.rest_client import Rest
-from tests.unit.service_data import POSTGRES_16, report_content
-from tests.unit.stack_releases import NODES, agents, pinned, report_database, service, specs, write
+from tests.unit.service_data import POSTGRES_16, image, report_content
+from tests.unit.stack_releases import (
+    NODES,
+    agents,
+    pinned,
+    report_database,
+    report_ports,
+    service,
+    specs,
+    write,
+)
 from tests.unit.staged_risks import risks_of
 from tests.unit.web_client import web_client_over
 
@@ -101,6 +110,20 @@ def rename_volume(manager, project):
     write(project, **shop("new"))
 
 
+def run_on_musl(manager, project):
+    manager("service", "update", "--image", image("timescale/timescaledb:2-pg16"), "shop_db")
+    report_content(manager, "shop_db", "/db", POSTGRES_16)
+
+
+def listen_on_80(manager, project):
+    report_ports(manager, "shop_admin", (80,))
+
+
+def lose_only_copy(manager, project):
+    manager.note(volume(manager), stored_on=HOME.id)
+    lose_home(manager, project)
+
+
 class Row(NamedTuple):
     text: str
     cli: str
@@ -114,6 +137,7 @@ class Row(NamedTuple):
 
 
 OPENED = "makes a.test/admin public"
+ON_GLIBC = image("pgvector/pgvector:pg16")
 TO_OTHER = {"node": OTHER.id}
 DRAIN = (
     f"node update --availability drain {HOME.id}",
@@ -167,6 +191,27 @@ ROWS = {
         ("POST", "/api/volumes/shop_data/fail-over", TO_OTHER),
         prepare=lose_home,
         accept="home-may-still-write",
+    ),
+    "empty start": Row(
+        "shop_data would start empty",
+        f"volume update --accept home-may-still-write --node {OTHER.id} shop_data",
+        ("POST", "/api/volumes/shop_data/fail-over", TO_OTHER),
+        prepare=lose_only_copy,
+        accept="volume-starts-empty",
+    ),
+    "other C library": Row(
+        "The two sort text differently",
+        f"service update -d --image {ON_GLIBC} shop_db",
+        ("POST", "/api/services/shop_db/image", {"image": ON_GLIBC}),
+        prepare=run_on_musl,
+        accept="sort-order-changes",
+    ),
+    "closed port": Row(
+        "but service shop_admin listens on port 80",
+        "service update -d --domain-add host=b.test,port=8000,allow=192.0.2.1 shop_admin",
+        ("POST", "/api/services/shop_admin/domains", {"address": "b.test", "port": 8000}),
+        prepare=listen_on_80,
+        accept="domain-port-closed",
     ),
     "last node drained": Row("no other node is available", *DRAIN, prepare=pause_other, roles=("admin",)),
     "service stranded": Row("shop_admin stops while", *DRAIN, prepare=pin_to_home, roles=("admin",)),

@@ -24,7 +24,7 @@ from pyswarm.docker import human
 from pyswarm.errors import Invalid, NoSpace, NotFound
 from pyswarm.grouping import group_by
 from pyswarm.host.full_disk import reserved_for_services
-from pyswarm.objects import DatabaseFiles, Node, Service, Task, Volume
+from pyswarm.objects import DatabaseFiles, MountContent, Node, Service, Task, Volume
 from pyswarm.objects.anonymous_volumes import clean_path, mount_at
 from pyswarm.operations.databases.tools import find_database
 from pyswarm.operations.databases.upgrade import containers, mongodb, mysql, postgresql
@@ -139,7 +139,7 @@ async def plan_upgrade(
     files = replace(data.files, version=next(iter(facts.get("version", ())), data.files.version))
     server = _identify(spec, files, facts)
     require_one_step(service, files, server)
-    _require_same_order(service, _Data(files, data.mount), spec, facts)
+    require_same_order(service, replace(place_of(data.mount), database=files), spec, facts["variable"])
     old = await _find_old_side(client, service, replace(data, files=files), spec, server, anonymous)
     if not files.version:  # only the old image tells
         require_one_step(service, replace(files, version=old.server.version), server)
@@ -337,12 +337,13 @@ def require_one_step(service: Service, files: DatabaseFiles, new: Server) -> Non
         )
 
 
-def _require_same_order(service: Service, data: _Data, new: ServiceSpec, facts: Facts) -> None:
+def require_same_order(
+    service: Service, content: MountContent, new: ServiceSpec, image_env: Sequence[str]
+) -> None:
     """Raise Invalid for another C library within one version. A new version rebuilds the indexes anyway."""
-    task = replace(new.task, image_env=tuple(facts["variable"]))
-    content = replace(place_of(data.mount), database=data.files)
+    task = replace(new.task, image_env=tuple(image_env))
     if change := find_other_order(task, [content], service.spec.task):
-        raise _refusal(new, data.files, f"{tag_of(new)} would run {describe_harm(change)}")
+        raise _refusal(new, change.files, f"{tag_of(new)} would run {describe_harm(change)}")
 
 
 async def _find_old_side(

@@ -6,7 +6,7 @@ import pytest
 
 from pyswarm.data.versions import Server
 from pyswarm.errors import Conflict, Invalid
-from pyswarm.objects import DatabaseFiles, Service
+from pyswarm.objects import DatabaseFiles, MountContent, Service
 from pyswarm.operations.databases.upgrade.containers import (
     Place,
     list_changed_settings,
@@ -15,7 +15,11 @@ from pyswarm.operations.databases.upgrade.containers import (
     with_server_of,
 )
 from pyswarm.operations.databases.upgrade.mysql import find_removed_options
-from pyswarm.operations.databases.upgrade.planning import find_usable_space, require_one_step
+from pyswarm.operations.databases.upgrade.planning import (
+    find_usable_space,
+    require_one_step,
+    require_same_order,
+)
 from pyswarm.operations.databases.upgrade.running import require_equal_counts
 from pyswarm.operations.databases.upgrade.writers import uses_database
 from pyswarm.specs import ContainerSpec, Mount, ServiceSpec, TaskSpec
@@ -47,6 +51,15 @@ def test_no_required_version_is_skipped(engine, old, new, refusal):
     else:
         with pytest.raises(Invalid, match=refusal):
             require_one_step(*step)
+
+
+def test_another_c_library_in_the_same_version_is_sent_to_dump_and_load():
+    service = Service(id="s", spec=spec(image="postgres:17-alpine"))
+    files = DatabaseFiles(engine="postgresql", version="17")
+    content = MountContent(target="/var/lib/postgresql/data", database=files)
+    assert require_same_order(service, content, spec(image="postgres:18"), ["PG_MAJOR=18"]) is None
+    with pytest.raises(Invalid, match=r"sort text differently.*database dump shop_db.*database load shop_db"):
+        require_same_order(service, content, spec(image="db"), ["PG_MAJOR=17", "PG_VERSION=17.5-1.pgdg120+1"])
 
 
 @pytest.mark.parametrize(
