@@ -1,7 +1,7 @@
 """`python -m tests.sim.stacks` takes the same options as `python -m tests.sim`, and shrinks a failing history.
 
-The seeds from `FIRST_DATA_SEED` on give the histories that are biased to data, and those from `FIRST_GUARD_SEED` on
-the histories for guards."""
+The seeds from `FIRST_DATA_SEED` on give the histories that are biased to data, those from `FIRST_GUARD_SEED` on the
+histories for guards, and those from `FIRST_RISK_SEED` on the histories for refusals."""
 
 import sys
 from collections import Counter

@@ -21,7 +21,7 @@ from tests.sim import process
 from tests.sim.clock import VirtualLoop
 from tests.sim.history import Outcome
 from tests.sim.invariants import Violated
-from tests.sim.stacks import actions, guards, previews, volume_actions
+from tests.sim.stacks import actions, guards, previews, risky_actions, volume_actions
 from tests.sim.stacks.advice import bring_back_rows
 from tests.sim.stacks.cluster import StackCluster
 from tests.sim.stacks.coverage import pair
@@ -36,6 +36,8 @@ FIRST_DATA_SEED = 1_000_000
 """From this seed on, histories are half as long, and biased to the features and steps that put data at risk."""
 FIRST_GUARD_SEED = 2_000_000
 """From this seed on, histories change the paths and guards of a domain instead."""
+FIRST_RISK_SEED = 3_000_000
+"""From this seed on, histories lead each kind of writer to refusing risks."""
 PREVIEW_SHARE = 0.25
 """Of the histories."""
 LATE_DISK_SHARE = 0.25
@@ -55,7 +57,7 @@ TIMINGS = {
 """Rarer polls than in production, where waiting would take most of a history's CPU time."""
 
 Action = Callable[[Team, Random], bool | None]
-COMMANDS = actions.COMMANDS | volume_actions.COMMANDS | guards.COMMANDS
+COMMANDS = actions.COMMANDS | volume_actions.COMMANDS | guards.COMMANDS | risky_actions.COMMANDS
 ACTIONS = actions.ACTIONS | volume_actions.ACTIONS
 OVERLAPPING = {
     volume_actions.prune_volumes: 1,
@@ -73,6 +75,7 @@ EVENTS = (
     | DISTURBANCES
     | previews.ACTIONS
     | guards.COMMANDS
+    | risky_actions.OWN_ACTIONS
     | {actions.mount_disk_late: 0, actions.deploy_older_file: 0}
 )
 DATA_FEATURES = ("named volume", "cluster backups", "copies", "failover", "pre_deploy", "canary")
@@ -123,6 +126,8 @@ class History:
 
     @staticmethod
     def generate(seed: int, length: int = STEPS_PER_HISTORY) -> History:
+        if seed >= FIRST_RISK_SEED:
+            return History._generate_for_risks(seed, length // 2)
         if seed >= FIRST_GUARD_SEED:
             return History._generate_for_guards(seed, length * 3 // 4)
         if seed >= FIRST_DATA_SEED:
@@ -161,6 +166,13 @@ class History:
         features = ((), ("git",), ("canary",), ("git", "canary", "pre_deploy"))[seed % 4]
         steps = (_choose_step(rng, guards.ACTIONS, 0.5) for _ in range(length))
         return History(features, (Step(guards.prepare), *steps), seed)
+
+    @staticmethod
+    def _generate_for_risks(seed: int, length: int) -> History:
+        rng = Random(seed)
+        features = tuple(feature for feature in risky_actions.FEATURES if rng.random() < 0.5)
+        steps = (_choose_step(rng, risky_actions.ACTIONS, 0.3) for _ in range(length))
+        return History(features, tuple(steps), seed)
 
     def with_previews(self, rng: Random) -> History:
         """Turn the feature on, and give it the first step and a third of the others."""

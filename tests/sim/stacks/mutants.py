@@ -21,17 +21,22 @@ from manager.changes import volumes as volume_changes
 from manager.changes.restore_members import members_to_restore
 from manager.changes.risks import passwords
 from manager.changes.risks import volumes as volume_risks
+from manager.control import permissions
 from manager.dispatcher.proxy_table import ProxyTracker
+from manager.git import sources as git_sources
 from manager.orchestrator import slots, stop_order, tasks
 from manager.orchestrator.rollouts import canary, update
 from manager.orchestrator.volumes import failover as volume_failover
 from manager.orchestrator.volumes import left_data
 from manager.orchestrator.volumes import previews as preview_volumes
-from manager.releases import deploys, kept_protection, preview_cleanup, rollbacks
+from manager.releases import auto_update, deploys, kept_protection, preview_cleanup, rollbacks, steps
 from manager.routing import targets
 from manager.scheduler.scheduler import Scheduler
 from node_agent.task_storage.disks import rules as disk_rules
+from pyswarm.api import ALL_RISKS
 from pyswarm.backups import protection
+from pyswarm.client import Client
+from pyswarm.consent import Consent
 from pyswarm.diagnosis.convergence import progress
 from pyswarm.docker import container_state
 from pyswarm.objects import Node, Preview
@@ -39,6 +44,7 @@ from pyswarm.remote.volumes import arrived
 from pyswarm.risks import volume_writers
 from pyswarm.rules import generations, jobs, restarts, startup
 from pyswarm.rules.canary import versions
+from pyswarm.status import risks
 from tests.sim.stacks import guards
 from tests.sim.stacks.actions import (
     change_leader,
@@ -59,8 +65,16 @@ from tests.sim.stacks.actions import (
     toggle_autoscale,
 )
 from tests.sim.stacks.agent import StackAgent
-from tests.sim.stacks.history import FIRST_DATA_SEED, FIRST_GUARD_SEED, History, Step
+from tests.sim.stacks.history import FIRST_DATA_SEED, FIRST_GUARD_SEED, FIRST_RISK_SEED, History, Step
 from tests.sim.stacks.previews import deploy_preview, let_previews_expire, remove_preview
+from tests.sim.stacks.risky_actions import (
+    close_port_with_a_crash,
+    deploy_database_port,
+    guard_host_during_migration,
+    publish_image_with_data,
+    push_database_port,
+)
+from tests.sim.stacks.team import Answer
 from tests.sim.stacks.volume_actions import (
     copy_left_data,
     fill_staging,
@@ -102,6 +116,8 @@ class Mutant:
             first = FIRST_DATA_SEED if self in DATA_MUTANTS.values() else 0
             if Step(guards.prepare) in self.shortest.steps:
                 first = FIRST_GUARD_SEED
+            elif self in RISK_MUTANTS.values():
+                first = FIRST_RISK_SEED
             generated = map(History.generate, range(first, first + FIRST_DATA_SEED))
             histories = islice(filter(self._is_promising, generated), 100)
         return next((h for h in histories if self.is_found_by(h) and h.play().error is None), None)
@@ -109,8 +125,8 @@ class Mutant:
     def _is_promising(self, history: History) -> bool:
         """Whether the history has the features of the shortest one, and its actions in their order. Playing all would
         take long."""
-        steps = ((step.action, step.fault) for step in history.steps)
-        has_steps = all((step.action, step.fault) in steps for step in self.shortest.steps)
+        taken = ((step.action, step.fault, step.answer) for step in history.steps)
+        has_steps = all((step.action, step.fault, step.answer) in taken for step in self.shortest.steps)
         return has_steps and set(self.shortest.features) <= set(history.features)
 
 
@@ -153,6 +169,14 @@ def _nodes_without_replica(scheduler, view, request, volumes, eligible):
 
 def _any_replica_node(view, volumes):
     return next((view.node(copy.node_id) for copy in volumes[0].copies if view.is_ready(copy.node_id)), None)
+
+
+def _accept_everything(client, *names, accepting=Client.accepting):
+    return accepting(client, ALL_RISKS)
+
+
+def _keep_acceptance(source, idle=git_sources.idle):
+    return replace(idle(source), accepted_risks=source.accepted_risks)
 
 
 DATA_MUTANTS = {
@@ -282,6 +306,72 @@ DATA_MUTANTS = {
     ),
 }
 """The faults that the histories for data must find."""
+_WITHOUT_PREVIEW = {"pyswarm.consent.Consent.announce": _always(None)}
+"""A client that has seen the risks in a dry run would not send its request."""
+RISK_MUTANTS = {
+    "a request needs no acceptance": Mutant(
+        permissions,
+        "require_accepted",
+        _always(None),
+        "a request goes ahead",
+        History((), (Step(deploy_database_port),)),
+        _WITHOUT_PREVIEW,
+    ),
+    "any name accepts every risk": Mutant(
+        risks,
+        "_is_accepted",
+        lambda risk, accepted: bool(accepted),
+        "a request goes ahead",
+        History((), (Step(deploy_database_port, answer=Answer.ACCEPT_OTHERS),)),
+    ),
+    "a commit needs no acceptance": Mutant(
+        Client,
+        "accepting",
+        _accept_everything,
+        "a commit goes ahead",
+        History(("git",), (Step(push_database_port),)),
+    ),
+    "an acceptance holds for later commits": Mutant(
+        git_sources,
+        "idle",
+        _keep_acceptance,
+        "keeps an acceptance",
+        History(("git",), (Step(deploy_database_port),)),
+    ),
+    "an image update needs no acceptance": Mutant(
+        auto_update,
+        "require_accepted",
+        _always(None),
+        "an image update goes ahead",
+        History(("auto_update", "Swarm's rules"), (Step(publish_image_with_data),)),
+    ),
+    "the step after pre_deploy needs no acceptance": Mutant(
+        steps,
+        "require_accepted",
+        _always(None),
+        "after pre_deploy goes ahead",
+        History(("pre_deploy",), (Step(guard_host_during_migration),)),
+    ),
+    "an automatic rollback needs no acceptance": Mutant(
+        rollbacks,
+        "require_accepted",
+        _always(None),
+        "an automatic rollback goes ahead",
+        History((), (Step(close_port_with_a_crash),)),
+    ),
+    "a revision does not record its acceptance": Mutant(
+        deploys, "name_refusing", _always(()), "does not record", History((), (Step(deploy_database_port),))
+    ),
+    "a client refuses after its write": Mutant(
+        Consent,
+        "_warn",
+        lambda consent, found: risks.require_accepted(found, ()),
+        "` changes [",
+        History((), (Step(deploy_database_port),)),
+        _WITHOUT_PREVIEW,
+    ),
+}
+"""The faults that the histories for risks must find."""
 EMPTY = "starts without the data"
 MUTANTS = DATA_MUTANTS | {
     "naming a volume empties the database": Mutant(
@@ -420,6 +510,7 @@ MUTANTS = DATA_MUTANTS | {
         stop_order, "stop_deadline", lambda task: task.meta.updated_at + 3600.0, "too late"
     ),
 }
+MUTANTS |= RISK_MUTANTS
 
 
 def main() -> int:

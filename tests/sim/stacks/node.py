@@ -1,7 +1,8 @@
 """A simulated node that also runs the team's application, reports its usage, and answers the leader's commands.
 
 A `good` version works, a `crash` version exits with 1, an `errors` version fails all visitors' requests, a
-`broken` one also its route checks, and a job's `hang` version never ends."""
+`broken` one also its route checks, and a job's `hang` version never ends. A `stateful` version writes to a volume of
+its image."""
 
 from __future__ import annotations
 
@@ -30,6 +31,7 @@ from pyswarm.errors import PyswarmError
 from pyswarm.objects import (
     Assignments,
     ContainerStats,
+    MountContent,
     ProxyReport,
     RouteAnswer,
     Task,
@@ -187,6 +189,9 @@ class Node(StackAgent):
     def _update_status(self, local: LocalTask, **changes: object) -> None:
         if _role(local.task) == "db" and changes.get("state") == TaskState.READY:
             changes["image_volumes"] = (DATA,)
+        is_stateful = _role(local.task) and version_of(local.task.spec.container.image).startswith("stateful")
+        if is_stateful and changes.get("state") == TaskState.RUNNING:
+            changes |= {"image_volumes": (DATA,), "contents": (MountContent(target=DATA, has_content=True),)}
         super()._update_status(local, **changes)
 
     async def _prepare(self, local: LocalTask, image: str) -> None:

@@ -85,6 +85,7 @@ class Project:
     panel: str = "good0"
     panel_domains: tuple[dict, ...] = ()
     """With these, a second service shares the host of `web`."""
+    panel_ports: tuple[str, ...] = ()
 
     def write(self, directory: Path) -> None:
         (directory / "site").mkdir(exist_ok=True, parents=True)
@@ -101,6 +102,7 @@ class Project:
             services["panel"] = {
                 "image": image("api", self.panel),
                 "restart": "always",
+                "ports": self.panel_ports,
                 "x-pyswarm": settings,
             }
         seed = {"deploy": {"mode": "replicated-job", "replicas": 2}, "x-pyswarm": {"max_concurrent": 1}}

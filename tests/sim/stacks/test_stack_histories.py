@@ -10,7 +10,15 @@ from unittest.mock import patch
 import pytest
 
 from tests.sim.stacks import actions, coverage, previews, sign_in, volume_actions
-from tests.sim.stacks.history import EVENTS, FIRST_DATA_SEED, FIRST_GUARD_SEED, History, Step, play
+from tests.sim.stacks.history import (
+    EVENTS,
+    FIRST_DATA_SEED,
+    FIRST_GUARD_SEED,
+    FIRST_RISK_SEED,
+    History,
+    Step,
+    play,
+)
 from tests.sim.stacks.mutants import MUTANTS, storm
 from tests.sim.stacks.project import FEATURES, Project
 from tests.suites import parameters
@@ -18,6 +26,8 @@ from tests.suites import parameters
 BATCHES = range(0, 200, 4)
 STORM_BATCHES = range(0, 100, 4)
 SHORT_MUTANTS = [name for name, mutant in MUTANTS.items() if mutant.shortest]
+SHORT_HISTORIES = {MUTANTS[name].shortest: name for name in SHORT_MUTANTS}
+"""Some mutants share one."""
 MOVING_SLOT = ("named volume", "per-slot volumes", "volumes_move_after")
 REGRESSIONS = {
     "a restore does not name the replaced data": History(
@@ -209,6 +219,13 @@ def test_nothing_opens_without_a_request(seed: int) -> None:
 
 
 @pytest.mark.sim
+@pytest.mark.extended
+@pytest.mark.parametrize("seed", range(30))
+def test_no_writer_goes_ahead_without_an_acceptance(seed: int) -> None:
+    passed(History.generate(FIRST_RISK_SEED + seed))
+
+
+@pytest.mark.sim
 @pytest.mark.parametrize("writer", ["an unrelated commit", "an automatic rollback"])
 def test_kept_protection_is_notified(writer: str) -> None:
     log = passed(MUTANTS[f"{writer} opens a domain"].shortest).log
@@ -252,9 +269,9 @@ def test_many_storms(first: int) -> None:
 
 
 @pytest.mark.sim
-@pytest.mark.parametrize("name", SHORT_MUTANTS)
-def test_the_history_of_a_mutant_passes_without_it(name: str) -> None:
-    passed(MUTANTS[name].shortest)
+@pytest.mark.parametrize("history", SHORT_HISTORIES, ids=SHORT_HISTORIES.get)
+def test_the_history_of_a_mutant_passes_without_it(history: History) -> None:
+    passed(history)
 
 
 @pytest.mark.sim
