@@ -76,7 +76,7 @@ class ReachModel:
 
     def hear(self, text: str) -> None:
         self._announced.update(
-            re.findall(r"this change (?:makes|lets more visitors reach(?: the private)?) ([^\s:]+)", text)
+            re.findall(r"this change (?:makes|lets more visitors reach(?: the private)?) ([^\s:,]+)", text)
         )
 
     def check(self) -> None:
