@@ -207,7 +207,7 @@ def test_only_a_lost_volume_that_a_service_needs_is_said_to_delay_it():
     cluster = _restored(stage)
     plan = recovery.VolumeRecovery(lost=dict.fromkeys(("rows", "spare"), "it has no backup"))
     rows, spare = restore_output.lost_lines(plan, cluster.known.nodes["new"], cluster)
-    assert "Its services wait; `pyswarm volume update --node new rows`" in rows
+    assert "Its services wait; `pyswarm volume update --node new --accept volume-starts-empty rows`" in rows
     assert spare == "volume spare: it has no backup. No service uses it"
 
 
