@@ -93,5 +93,7 @@ def entry_of(route: Route) -> dict[str, object]:
     }
     default, names = Route(host=""), (field.name for field in fields(route))
     changed = (name for name in names if name != "ended" and getattr(route, name) != getattr(default, name))
-    entry = {name: value for name in changed if (value := written.get(name, getattr(route, name))) != ""}
+    entry: dict[str, object] = {
+        name: value for name in changed if (value := written.get(name, getattr(route, name))) != ""
+    }
     return entry | {guard: [] if guard == "allow" else False for guard in route.ended if guard not in entry}

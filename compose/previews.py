@@ -40,7 +40,7 @@ def read_settings(root: Node, report: Report) -> PreviewSettings | None:
         limit=written.limit or default.limit,
         # Validated against the schema's enum.
         tls=cast(Literal["auto", "acme", "cluster", "off"], written.tls or default.tls),
-        basic_auth=written.basic_auth or "",
+        basic_auth=written.basic_auth if isinstance(written.basic_auth, str) else "",
         allow=tuple(written.allow or ()),
         sign_in=tuple(written.sign_in or ()),
         ended=list_ended_guards(written),

@@ -7,6 +7,7 @@ from dataclasses import replace
 from manager.changes.factory import ObjectFactory
 from manager.changes.previews import own_settings
 from manager.releases import declared
+from manager.releases.volume_protection import keep_volume_protection
 from manager.routing.previews import read_routed_specs
 from manager.state import View
 from pyswarm.api import DeployRequest
@@ -14,7 +15,6 @@ from pyswarm.docker.labels import CONFIG_HASH_LABEL
 from pyswarm.objects import Reason, Volume
 from pyswarm.risks.private_domains import describe_kept_guards, describe_kept_preview_guards
 from pyswarm.rules.exposure import keep_in_deploy, keep_in_previews
-from pyswarm.rules.volume_protection import keep_volume_protection
 from pyswarm.specs import ServiceSpec, VolumeSpec
 from pyswarm.stack_names import stack_of
 from pyswarm.validation.volume_groups import declared_followers

@@ -10,6 +10,7 @@ from manager.changes import previews
 from manager.changes.risks.openings import as_specs
 from manager.orchestrator.volumes.replication import backup_secret
 from manager.planner import Transaction
+from manager.releases.volume_protection import keep_volume_protection
 from manager.state import View
 from pyswarm.api import RevisionContent
 from pyswarm.backups.retention import combine_keeps
@@ -18,7 +19,6 @@ from pyswarm.objects import PreviewSettings, Reason, Volume
 from pyswarm.risks.private_domains import describe_kept_preview_guards
 from pyswarm.rules.exposure import keep_in_rollback
 from pyswarm.rules.outside_changes import merged
-from pyswarm.rules.volume_protection import keep_volume_protection
 from pyswarm.specs import ServiceSpec, VolumeSpec
 from pyswarm.validation.group_settings import own_spec
 

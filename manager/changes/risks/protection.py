@@ -1,6 +1,6 @@
 """Finds the changes that end replicas or backups, or shorten the retention of backups.
 
-A setting that a change only leaves out stays (`pyswarm.rules.volume_protection`). So protection ends here by an
+A setting that a change only leaves out stays (`manager.releases.volume_protection`). So protection ends here by an
 explicit value, or else by a side effect, which is `PROTECTION_LOST`."""
 
 from __future__ import annotations
