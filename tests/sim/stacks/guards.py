@@ -11,11 +11,11 @@ from tests.sim.stacks.team import WEB, Team
 
 GUARDS = (
     {},
-    {"sign_in": False, "basic_auth": False, "allow": []},
     {"sign_in": True},
     {"basic_auth": "staff"},
     {"allow": "192.0.2.0/24"},
     {"allow": "192.0.2.0/25", "sign_in": True},
+    {"sign_in": False, "basic_auth": False, "allow": []},
 )
 
 
