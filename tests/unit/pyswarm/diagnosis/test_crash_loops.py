@@ -1,6 +1,5 @@
 """A crash loop is one problem while it lasts, and explains nothing afterwards."""
 
-from pyswarm.diagnosis.explanations import last_failed
 from pyswarm.objects import TaskState
 from tests.unit.manager.orchestrator.serving_stage import ServingStage
 
@@ -24,7 +23,6 @@ def test_a_health_check_that_passes_between_crashes_ends_no_loop():
 
 def test_a_repaired_service_that_moves_does_not_get_its_old_crash_as_the_cause(monkeypatch):
     stage = crashing()
-    crash = last_failed(stage.tasks()).status.err
     stage.tick(600)
     stage.do("node n2")
     next_state = stage._next_state
@@ -37,4 +35,4 @@ def test_a_repaired_service_that_moves_does_not_get_its_old_crash_as_the_cause(m
     assert stage.tasks()[-1].status.state < TaskState.RUNNING
     verdict = stage.verdict()
     assert verdict.level == "converging"
-    assert crash not in " ".join(verdict.answer.said)
+    assert "failed" not in " ".join(verdict.answer.said)
