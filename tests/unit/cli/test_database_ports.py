@@ -40,16 +40,20 @@ def test_only_ports_that_the_internet_reaches_are_reported(advertised, local, po
     assert any(database_warnings([database.spec], [server])) == warned
 
 
-def test_commands_that_publish_a_database_warn(tmp_path):
+def test_commands_that_publish_a_database_are_refused(tmp_path):
     objects = [Cluster(id="c"), node("n", addr=PUBLIC), network("ingress", ingress=True), network("bridge")]
     file = tmp_path / "compose.yml"
     file.write_text("services: {db: {image: mysql, ports: ['3306:3306']}}")
     with CliManager(tmp_path, node_id="n", objects=objects) as swarm:
-        created = swarm("service", "create", "-d", "--no-resolve-image", "--name=db", "-p", "5432:5432", "db")
-        assert f"port 5432 (PostgreSQL) on the public address {PUBLIC}" in created.stderr
-        assert "(Redis)" in swarm("service", "update", "-d", "--publish-add", "6379:6379", "db").stderr
+        create = ("service", "create", "-d", "--no-resolve-image", "--name=db", "-p", "5432:5432")
+        assert f"port 5432 (PostgreSQL) on the public address {PUBLIC}" in swarm(*create, "db", code=1).stderr
+        swarm(*create, "--accept", "database-port-published", "db")
         assert (
-            "(MySQL)" in swarm("stack", "deploy", "-d", "--resolve-image=never", "-c", str(file), "s").stderr
+            "(Redis)" in swarm("service", "update", "-d", "--publish-add", "6379:6379", "db", code=1).stderr
+        )
+        assert (
+            "(MySQL)"
+            in swarm("stack", "deploy", "-d", "--resolve-image=never", "-c", str(file), "s", code=1).stderr
         )
         file.write_text("services: {db: {image: mongo, ports: ['27017:27017']}}")
         assert "(MongoDB)" in swarm("compose", "-f", str(file), "-p", "c", "--dry-run", "up", "-d").stderr

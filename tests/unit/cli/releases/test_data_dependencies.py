@@ -18,6 +18,7 @@ from tests.unit.stack_releases import history, hooked, report_database, service,
 ADMIN = Peer("admin")
 USES = [{"environment": ["URL=db://a:${KEY}@db", "MODE=${MODE:-a}"]}, {"secrets": ["key"]}]
 WARNING = "volume shop_data may need the old value of KEY"
+ACCEPT = ("--accept", "old-password-needed")
 
 
 def deploy(swarm, project, stack="shop", version=1, use=USES[0], code=0):
@@ -40,6 +41,13 @@ def check(swarm, volume, source="shop_data", at=None, peer=ADMIN):
     return call(swarm, swarm.control.check_restore(request, peer)).warnings
 
 
+def change_despite_refusal(swarm, *arguments):
+    """Run `stack env ARGUMENTS` with the risk accepted, and return the refusal without that."""
+    refusal = swarm("stack", "env", *arguments, code=1).stderr
+    swarm("stack", "env", *arguments, *ACCEPT)
+    return refusal
+
+
 def run_last_command(swarm, warning):
     return swarm(*shlex.split(re.findall("`pyswarm (.*?)`", warning)[-1]))
 
@@ -49,13 +57,13 @@ def test_each_step_that_replaces_a_password_names_its_volume(swarm, project, use
     swarm("stack", "env", "set", "shop", "MODE=a")
     deploy(swarm, project, use=use)
     old = read_key(swarm)
-    assert WARNING in swarm("stack", "env", "unset", "shop", "KEY").stderr
+    assert WARNING in change_despite_refusal(swarm, "unset", "shop", "KEY")
     assert "volume shop_data may hold" in deploy(swarm, project, use=use, code=1).stderr
     assert WARNING in swarm("stack", "env", "generate", "shop", "KEY").stderr
-    assert WARNING in swarm("stack", "env", "set", "shop", "KEY=new").stderr
+    assert WARNING in change_despite_refusal(swarm, "set", "shop", "KEY=new")
     assert "volume" not in swarm("stack", "env", "set", "shop", f"KEY={old}", "MODE=b").stderr
     swarm("stack", "rm", "shop")
-    assert "shop_data" in swarm("stack", "env", "unset", "shop", "--all").stderr
+    assert "shop_data" in change_despite_refusal(swarm, "unset", "shop", "--all")
 
 
 @pytest.mark.parametrize("use", USES)
@@ -63,7 +71,7 @@ def test_an_older_backup_has_an_older_password_and_schema(swarm, project, use):
     deploy(swarm, project, use=use)
     old, at = read_key(swarm), history(swarm)[0].applied_at
     assert not check(swarm, "shop_data", at=at)
-    swarm("stack", "env", "set", "shop", "KEY=new")
+    swarm("stack", "env", "set", "shop", "KEY=new", *ACCEPT)
     deploy(swarm, project, version=2, use=use)
     password, migration = check(swarm, "shop_data", at=at)
     assert "`pyswarm stack run shop web -- migrate`" in migration and old not in password
@@ -87,7 +95,7 @@ def test_only_its_operators_learn_about_the_source_stack(swarm, project):
 def test_a_volume_that_a_release_has_left_lacks_its_migration(swarm, project):
     for version, name in enumerate(("old", "new")):
         write(project, {"web": hooked(version, volumes=[f"{name}:/db"])}, volumes={name: {}})
-        swarm("stack", "deploy", "-p", "shop")
+        swarm("stack", "deploy", "-p", "shop", "--accept", "data-left-in-volume")
     assert "`pre_deploy` migration" in check(swarm, "shop_new", "shop_old")[0]
 
 
@@ -113,5 +121,5 @@ def test_a_new_password_names_a_database_in_a_bind(swarm, project):
     report_database(swarm, "shop_db")
     assert (
         "the data in /srv/db may need the old value of KEY"
-        in swarm("stack", "env", "set", "shop", "KEY=new").stderr
+        in swarm("stack", "env", "set", "shop", "KEY=new", code=1).stderr
     )

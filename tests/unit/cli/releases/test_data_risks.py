@@ -119,10 +119,12 @@ def test_scratch_files_are_no_data(swarm, project, target, database, asks):
     assert ("keep_anonymous_volumes: false" in output) == asks
 
 
-def test_a_script_is_warned_and_continues(swarm, project, terminal):
+def test_a_script_is_refused_until_it_accepts(swarm, project, terminal):
     deploy_swarm_form(swarm, project)
     terminal.isatty = lambda: False
-    assert run(swarm, "stack restart -d shop").count(DISCARDS) == 1
+    assert run(swarm, "stack restart -d shop", 1).count(DISCARDS) == 1
+    assert specs(swarm)["shop_web"].task.force_update == 0
+    assert run(swarm, "stack restart -d shop --accept data-discarded").count(DISCARDS) == 1
     assert specs(swarm)["shop_db"].task.force_update == 1
 
 
@@ -403,7 +405,7 @@ async def test_the_web_ui_asks(tmp_path):
         assert FOREIGN in (await ui("POST", "/api/compose/deploy", upload("staging"), status=409))["error"]
 
 
-async def test_a_docker_client_gets_a_warning(tmp_path):
+async def test_a_docker_client_is_refused(tmp_path):
     def body(stack):
         labels = {"com.docker.stack.namespace": stack}
         mount = {
@@ -418,7 +420,7 @@ async def test_a_docker_client_gets_a_warning(tmp_path):
     async with rest_over(tmp_path) as rest:
         await rest("POST", "/volumes/create", {"Name": "shop_data", "Labels": body("shop")["Labels"]})
         assert (await rest("POST", "/services/create", body("shop")))["Warnings"] is None
-        assert FOREIGN in (await rest("POST", "/services/create", body("staging")))["Warnings"][0]
+        assert FOREIGN in (await rest("POST", "/services/create", body("staging"), status=409))["message"]
 
 
 @pytest.mark.parametrize("is_from_before", [True, False])

@@ -10,6 +10,7 @@ import pytest
 from tests.unit.stack_releases import service, specs, write
 
 WARNING = "This deploy names none"
+ACCEPT = ("--accept", "other-files-read")
 
 
 @pytest.fixture(autouse=True)
@@ -56,7 +57,8 @@ def test_each_way_to_choose_is_remembered(swarm, project, monkeypatch, arguments
         assert WARNING not in swarm("deploy", *arguments.split()).stderr
     before = specs(swarm)
 
-    for plan in (["stack", "plan"], ["deploy", "--dry-run"], ["stack", "plan", "."]):
+    assert "--accept other-files-read" in swarm("deploy", "--dry-run", code=1).stderr
+    for plan in (["stack", "plan"], ["deploy", "--dry-run", *ACCEPT], ["stack", "plan", "."]):
         shown = swarm(*plan).stderr
         assert shown.count(f"stack shop was deployed with {earlier} (revision 1)") == 1
     options = shlex.split(shown.partition("name it: `")[2].partition("`")[0])
@@ -70,10 +72,12 @@ def test_each_way_to_choose_is_remembered(swarm, project, monkeypatch, arguments
     assert specs(swarm) == before
 
 
-def test_a_script_warns_once_and_then_has_the_new_choice(swarm, project):
+def test_a_script_accepts_once_and_then_has_the_new_choice(swarm, project):
     swarm("deploy")
     add_override(project)
-    assert swarm("deploy").stderr.count(WARNING) == 1
+    assert swarm("deploy", code=1).stderr.count(WARNING) == 1
+    assert "DEBUG=1" not in env(swarm)
+    assert swarm("deploy", *ACCEPT).stderr.count(WARNING) == 1
     assert "DEBUG=1" in env(swarm)
     assert WARNING not in swarm("deploy").stderr
 
@@ -135,7 +139,7 @@ def test_a_choice_that_cannot_be_repeated_is_an_ordinary_question(swarm, project
 def test_a_rollback_brings_its_choice_back_and_an_edit_keeps_it(swarm, project):
     add_override(project)
     swarm("deploy", "compose.yml")
-    swarm("deploy")
+    swarm("deploy", *ACCEPT)
     swarm("stack", "rollback", "shop", "1")
     swarm("service", "update", "--label-add", "a=b", "shop_web")
     assert "was deployed with file compose.yml (revision 3)" in swarm("stack", "plan").stderr

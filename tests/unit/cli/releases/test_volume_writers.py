@@ -14,6 +14,8 @@ from tests.unit.web_client import web_client_over
 
 DEPLOY = ("stack", "deploy")
 WARNING = "several tasks can write to volume shop_data"
+ACCEPT_LEFT_DATA = ("--accept", "data-left-in-volume")
+"""For a change of `volumes_per_slot`, after which the service has other volumes."""
 SIDECAR = service(command="backup", volumes=["data:/db"])
 
 
@@ -44,8 +46,9 @@ def test_a_dry_run_and_a_deploy_warn_once(swarm, project, before, after, warns):
     write_shop(project, **before)
     assert WARNING not in swarm(*DEPLOY).stderr
     write_shop(project, **after)
+    accept = ACCEPT_LEFT_DATA if "volumes_per_slot" in str((before, after)) else ()
     for flag in ("--dry-run", "--detach"):
-        assert swarm(*DEPLOY, "--prune", flag).stderr.count(WARNING) == warns
+        assert swarm(*DEPLOY, "--prune", flag, *accept).stderr.count(WARNING) == warns
 
 
 @pytest.mark.parametrize(
@@ -91,8 +94,9 @@ async def test_the_web_ui_asks(tmp_path):
         await ui("POST", "/api/compose/deploy", upload(1))
         scale = f"/api/services/{ui.manager.objects(lambda view: view.service_named('shop_db').id)}/scale"
         for path, body in (("/api/compose/deploy", upload(2)), (scale, {"replicas": 2})):
-            assert WARNING in (await ui("POST", path, body, status=409))["error"]
-        await ui("POST", f"{scale}?confirmed=true", {"replicas": 2})
+            question = await ui("POST", path, body, status=409)
+            assert WARNING in question["error"]
+        await ui("POST", f"{scale}?accepted={question['risks'][0]['id']}", {"replicas": 2})
         assert specs(ui.manager)["shop_db"].mode.replicas == 2
 
 
@@ -119,7 +123,7 @@ def test_a_second_server_is_a_problem_while_it_lasts(swarm, project, services, i
             "corrupts" in swarm(command, "shop", code=int(is_problem and command == "why")).stdout
         ) == is_problem
     write_shop(project, db=db())
-    swarm(*DEPLOY, "--prune")
+    swarm(*DEPLOY, "--prune", *(ACCEPT_LEFT_DATA if "volumes_per_slot" in str(services) else ()))
     assert "corrupts" not in swarm("why", "shop_db").stdout
 
 
