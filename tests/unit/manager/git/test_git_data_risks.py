@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 from types import SimpleNamespace
 
 import pytest
@@ -35,14 +36,29 @@ def push(swarm, repository, content) -> None:
 
 
 @pytest.mark.parametrize(
-    ("before", "after", "warning"),
+    ("before", "after", "warning", "risk"),
     [
-        (files(postgres(16)), files(postgres(17)), "`pyswarm database upgrade shop_db`"),
-        (files(service(1, volumes=[DATA])), files(service(2, volumes=[DATA])), "loses the data"),
-        (files(postgres(16)), files(postgres(16), {"name": "blog_data"}), "has the data of stack blog"),
+        (
+            files(postgres(16)),
+            files(postgres(17)),
+            "`pyswarm database upgrade shop_db`",
+            "database-version-mismatch",
+        ),
+        (
+            files(service(1, volumes=[DATA])),
+            files(service(2, volumes=[DATA])),
+            "loses the data",
+            "data-discarded",
+        ),
+        (
+            files(postgres(16)),
+            files(postgres(16), {"name": "blog_data"}),
+            "has the data of stack blog",
+            "foreign-volume-written",
+        ),
     ],
 )
-def test_a_commit_waits_for_a_user(swarm, repository, project, monkeypatch, before, after, warning):
+def test_a_commit_waits_for_a_user(swarm, repository, project, monkeypatch, before, after, warning, risk):
     write(project, {"db": postgres(16)}, volumes={"data": {}})
     swarm("stack", "deploy", "-p", "blog")
     repository.push("First", before)
@@ -52,17 +68,18 @@ def test_a_commit_waits_for_a_user(swarm, repository, project, monkeypatch, befo
     push(swarm, repository, after)
     assert specs(swarm) == running
     [notice] = swarm.objects(lambda view: view.get(Channel, "ops")).outbox
-    assert "cannot be deployed" in notice.title
+    assert "is held back" in notice.title
     for text in (notice.body, swarm("why", "shop", code=None).stdout, swarm("status", "shop").stdout):
-        assert warning in " ".join(text.split()) and "`pyswarm stack git deploy shop`" in " ".join(
-            text.split()
-        )
+        text = " ".join(text.split())
+        [command] = re.findall("`pyswarm (stack git deploy shop.*?)`", text)
+        assert warning in text and f"--accept {risk}" in command
 
     terminal = SimpleNamespace(isatty=lambda: True)
     monkeypatch.setattr("cli.consent.sys", SimpleNamespace(stdin=terminal, stderr=terminal))
     assert warning in swarm("stack", "git", "deploy", "shop", code=130).stderr
     assert specs(swarm) == running
-    swarm("stack", "git", "deploy", "--yes", "shop")
+    terminal.isatty = lambda: False
+    swarm(*command.split())
     assert specs(swarm) != running
 
 
