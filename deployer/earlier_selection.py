@@ -6,7 +6,7 @@ import asyncio
 import os
 import shlex
 from collections.abc import Collection, Iterable, Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -83,7 +83,17 @@ async def compare(client: Client, stack: str, current: Selection) -> Difference 
     parts = tuple(part for part in Part if part in current.unnamed and earlier.get(part) != current.get(part))
     if Part.FILES in parts and await asyncio.to_thread(_is_renamed, earlier, current):
         parts = tuple(part for part in parts if part != Part.FILES)
+    if Part.ENV_FILES in parts and not current.env_files:
+        stored = await variables.stored(client, stack)
+        if await asyncio.to_thread(_is_replaced_by_stored, sources, earlier, stored):
+            parts = tuple(part for part in parts if part != Part.ENV_FILES)
     return Difference(stack, revision, earlier, current, parts) if parts else None
+
+
+def _is_replaced_by_stored(sources: StackSources, earlier: Selection, stored: Collection[str]) -> bool:
+    """Return whether the earlier env files are gone, and the cluster has each of their variables instead."""
+    names = variables.values_in(replace(sources, variables={}))
+    return not any(map(earlier.has_file, earlier.env_files)) and all(name in stored for name in names)
 
 
 def _is_renamed(earlier: Selection, current: Selection) -> bool:

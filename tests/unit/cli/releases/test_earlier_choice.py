@@ -92,6 +92,14 @@ def test_the_user_can_have_the_defaults(swarm, monkeypatch, arguments, answer):
     assert env(swarm) == {"MODE=default"}
 
 
+def test_stored_variables_replace_a_missing_env_file_once_they_cover_it(swarm, project):
+    swarm("deploy", "--env-file", "prod.env")
+    (project / "prod.env").unlink()
+    assert WARNING in swarm("deploy", code=1).stderr
+    swarm("stack", "env", "set", "shop", "MODE=production")
+    assert WARNING not in swarm("deploy").stderr
+
+
 def test_the_offer_comes_before_the_error_of_a_missing_variable(swarm, project, monkeypatch):
     write(project, {"web": service(environment=["MODE=${MODE:?}"])}, name="shop")
     swarm("deploy", "--env-file", "prod.env")
