@@ -9,7 +9,8 @@ from manager.changes.risks.staged import Staged
 from manager.mount_contents import find_contents
 from manager.orchestrator.volumes.left_data import review
 from pyswarm.data.contents import server_contents
-from pyswarm.objects import Reason, Service
+from pyswarm.data.versions import list_data_directories
+from pyswarm.objects import Reason, Service, Volume
 from pyswarm.risks.left_data import MountTable, outside_volumes
 from pyswarm.risks.volume_writers import added_writers, lasting_specs
 from pyswarm.rules.revisions import recorded_stack
@@ -63,8 +64,21 @@ def _find_left_by(staged: Staged, stack: str) -> Iterator[Reason]:
     for notice in left:
         is_removed = all(spec.name != notice.argument("service") for spec in remaining)
         # A service that is created meanwhile may be the removed one under a new name, and would start empty.
-        is_replaced = notice.argument("heir") or any(
+        is_replaced = _has_likely_heir(staged, notice) or any(
             MountTable(spec.task.container.mounts).at(notice.argument("path")) for spec in created
         )
         is_harmless = is_removed and not is_replaced and notice.code != Code.DATA_LEFT_IN_TRASH
         yield replace(notice, code=RiskCode.DATA_UNUSED.value) if is_harmless else notice
+
+
+def _has_likely_heir(staged: Staged, notice: Reason) -> bool:
+    """Before its first start, any new service counts as an heir, because its image may have a volume at the path. That
+    is far-fetched if the removed service had a named volume there, and the new one mounts nothing."""
+    heir = staged.view.service_named(notice.argument("heir"))
+    volume = staged.view.by_name(Volume, notice.argument("volume"))
+    if heir is None or volume is None or volume.owner is not None:
+        return heir is not None
+    path = notice.argument("path")
+    return bool(MountTable(heir.spec.task.container.mounts).at(path)) or path in list_data_directories(
+        heir.spec.task
+    )
