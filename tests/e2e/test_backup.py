@@ -94,7 +94,7 @@ def test_a_backup_is_restored_on_another_machine(swarm: LabCluster, tmp_path: Pa
     swarm.cli("exec", "shop_db.1", "rm", "/more/rows")
     # The restore must wait for the stopped task's cleanup, which these files slow down.
     swarm.cli("exec", "shop_db.1", "sh", "-c", "mkdir /cache && cd /cache && seq 10000 | xargs mkdir")
-    assert swarm.cli("volume", "restore", "--snapshot", snapshot, "shop_more") == "shop_more\n"
+    assert swarm.cli("volume", "restore", "--only", "--snapshot", snapshot, "shop_more") == "shop_more\n"
     swarm.wait_running("shop_db", 1)
     assert swarm.cli("exec", "shop_db.1", "cat", "/more/rows") == "twenty\nthirty\n"
     _backups_are_used_elsewhere(swarm, tmp_path)

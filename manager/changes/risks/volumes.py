@@ -179,7 +179,7 @@ def _describe_new_members(staged: Staged, restored: Sequence[Volume]) -> dict[st
             if member.id not in restored_ids and exclusion(member) != "opted-out":
                 texts[member.spec.name] = (
                     f"{display_name(member)} stays as it is: it is now written together with {display_name(volume)}, "
-                    "but is not part of this backup"
+                    "but is not part of this backup. --only restores just the volume that you name"
                 )
     return texts
 

@@ -9,7 +9,7 @@ from manager.backups import destination
 from pyswarm.api import UpdateRequest
 from pyswarm.backups.volume_rules import choose_backup, choose_group
 from pyswarm.clock import rfc3339
-from pyswarm.errors import Conflict, Invalid, NotFound, PermissionDenied
+from pyswarm.errors import Conflict, Invalid, NotFound, PermissionDenied, Unconfirmed
 from pyswarm.objects import (
     Grant,
     NodeDescription,
@@ -89,7 +89,9 @@ async def restore():
     stacks = (*_stack("shop", BackupSpec(to="/backups", secret="key")), *_stack("staging", None))
     async with leading(objects=[home, *stacks]) as leader:
 
-        async def run(snapshot, *stacks, target="staging_db", only=False, version="0.5.0", group=()):
+        async def run(
+            snapshot, *stacks, target="staging_db", only=False, version="0.5.0", group=(), accept=()
+        ):
             view = leader.controller.state.view
             user = User(id="u", name="ann", grants=tuple(Grant(role="operator", stack=s) for s in stacks))
             await leader.put(
@@ -97,7 +99,12 @@ async def restore():
                 replace(view.node("n1"), description=NodeDescription(engine_version=version)),
             )
             request = UpdateRequest(
-                kind="volume", id=target, snapshot=snapshot, only=only, backup_group=group
+                kind="volume",
+                id=target,
+                snapshot=snapshot,
+                only=only,
+                backup_group=group,
+                accepted_risks=accept,
             )
             await leader.control.update(request, Peer("user", "u") if stacks else Peer("admin"))
             return {volume.id: volume for volume in leader.controller.state.view.volumes() if volume.move}
@@ -141,7 +148,10 @@ async def test_only_an_administrator_reads_the_backups_of_a_volume_that_is_not_i
 
 
 async def test_a_recorded_group_limits_the_counterparts(restore) -> None:
-    assert list(await restore("shop_db:latest", group=("shop_db",))) == ["staging_db"]
+    with pytest.raises(Unconfirmed, match="staging_wal stays as it is"):
+        await restore("shop_db:latest", group=("shop_db",))
+    started = await restore("shop_db:latest", group=("shop_db",), accept=("member-not-restored",))
+    assert list(started) == ["staging_db"]
 
 
 def test_the_advice_to_restore_one_volume_keeps_the_choices() -> None:
