@@ -214,7 +214,7 @@ async def test_an_added_domain_gets_the_port_that_the_files_would_give_it(ui, pr
     (project / "compose.yml").write_text(
         FILE.replace("  web:\n", "  web:\n    expose: [22, $PORT]\n    profiles: [a]\n")
     )
-    await cli(ui, "deploy", "--profile", "a")
+    await cli(ui, "deploy", "--profile", "a", "--accept", "other-files-read")
     (project / ".env").unlink()
     if by_form:
         await ui("POST", "/api/services/shop_web/domains", {"address": "wiki.test"})

@@ -139,7 +139,7 @@ def test_a_database_in_a_nodes_directory_has_one_server_at_a_time(kind, source):
     assert exclusive_volume(cluster.tx.view, cluster.service) == source
 
 
-@pytest.mark.parametrize(("database", "codes"), [(POSTGRES, [Code.SECOND_WRITER]), (None, [])])
+@pytest.mark.parametrize(("database", "codes"), [(POSTGRES, [Code.SECOND_DATABASE_SERVER]), (None, [])])
 def test_a_second_replica_on_a_bind_is_a_risk_only_for_a_database(database, codes):
     cluster = Cluster(MOUNTS["bind"])
     cluster.report(database)

@@ -140,9 +140,9 @@ def test_simultaneous_first_deploys_get_the_same_value(swarm, project):
 
 @pytest.mark.parametrize("use", [USES, {"secrets": ["key"]}, {"configs": ["site"]}, {"env_file": ".env"}])
 def test_no_value_is_made_silently_for_an_existing_volume(swarm, project, use):
+    (project / ".env").write_text("KEY=\n")
     write_app(project, [], volumes=["data:/data"])
     swarm(*DEPLOY)
-    (project / ".env").write_text("KEY=\n")
     write_app(project, volumes=["data:/data"], **use)
     error = swarm(*DEPLOY, code=1).stderr
     assert "volume shop_data may hold data" in error and not stored(swarm)

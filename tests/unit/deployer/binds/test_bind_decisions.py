@@ -158,7 +158,7 @@ def test_the_working_directory_does_not_choose_the_volume_but_the_path_does(swar
     monkeypatch.setenv("PWD", str(project.parent))
     assert "is up to date" in deploy(swarm, project / "compose.yml")
     bind(project, web=["./renamed:/x"])
-    assert "new volume shop_bind-renamed" in deploy(swarm)
+    assert "new volume shop_bind-renamed" in deploy(swarm, "--accept", "data-left-in-volume")
 
 
 def test_an_existing_bind_is_kept_from_any_directory(swarm, project, tmp_path):

@@ -109,10 +109,11 @@ def test_a_new_url_keeps_the_webhooks_secret(swarm, repository):
     assert source(swarm).webhook_key == key
 
 
-def test_connecting_warns_of_a_replaced_password(git_manager, repository, tmp_path):
+def test_connecting_does_not_replace_a_password_unasked(git_manager, repository, tmp_path):
     git_manager("volume", "create", "--label", "com.docker.stack.namespace=shop", "shop_data")
     git_manager("stack", "env", "set", "shop", "DB_PASSWORD=old")
     (tmp_path / "new.env").write_text("DB_PASSWORD=new\n")
     repository.push("First", compose(1))
-    result = connect(git_manager, repository, "--detach", "--env-file", str(tmp_path / "new.env"))
-    assert "may need the old value of DB_PASSWORD" in result.stderr
+    flags = ("--detach", "--env-file", str(tmp_path / "new.env"))
+    assert "may need the old value of DB_PASSWORD" in connect(git_manager, repository, *flags, code=1).stderr
+    connect(git_manager, repository, *flags, "--accept", "old-password-needed")
