@@ -291,7 +291,7 @@ def volume(
         every=extra.every or 0.0,
         before=tuple(extra.before or ()),
         after=tuple(extra.after or ()),
-        failover=extra.failover,
+        failover=None if extra.failover is False else extra.failover,
         backup=_backup(extra.backup),
         ended=_list_ended(extra),
     )
@@ -299,7 +299,11 @@ def volume(
 
 def _list_ended(extra: model.PyswarmVolume) -> tuple[str, ...]:
     """Return the settings that the files turn off explicitly, as `VolumeSpec.ended` names them."""
-    is_ended = {"before": extra.before == [], "backup": extra.backup is True}
+    is_ended = {
+        "before": extra.before == [],
+        "backup": extra.backup is True,
+        "failover": extra.failover is False,
+    }
     if extra.backup is not None and not isinstance(extra.backup, bool):
         is_ended["every"] = extra.backup.every == 0
         is_ended |= {period: count == 0 for period, count in extra.backup.keep.items()}

@@ -13,6 +13,7 @@ from compose.shapes import (
     AnyScalarText,
     Bool,
     Custom,
+    Duration,
     Float,
     Int,
     ListOf,
@@ -408,6 +409,15 @@ def _read_passwords(node: Node, path: str, report: Report) -> Node:
 
 
 PASSWORDS: Shape[bool | str] = Custom("a secret's name, or false", _read_passwords, NumberOrObj(Bool(), TEXT))
+
+
+def _read_failover(node: Node, path: str, report: Report) -> Node:
+    return node if node.value is False else Duration().read(node, path, report)
+
+
+FAILOVER: Shape[bool | float] = Custom(
+    "a duration such as 1m, or false", _read_failover, NumberOrObj(Bool(), Duration())
+)
 
 
 def _read_hook(node: Node, path: str, report: Report) -> Node:

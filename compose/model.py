@@ -16,6 +16,7 @@ from compose.forms import (
     COUNT,
     DNS,
     EXTRA_HOSTS,
+    FAILOVER,
     FRACTION,
     HOOK,
     LABELS,
@@ -574,9 +575,9 @@ class PyswarmVolume(Part, extensions=False):
     """A command that runs before each copy or backup, in a container that writes to the volume. `[]` ends it."""
     after = maybe(SCRIPT)
     """A command that runs after the snapshot for a copy or backup is taken, in the same container as `before`."""
-    failover = SPAN
+    failover = maybe(FAILOVER)
     """How long the home node must be down before the newest replica takes over, at least `30s`. It extends, with
-    `copies`, to the service's volumes that set no `copies`. Default: never.
+    `copies`, to the service's volumes that set no `copies`. `false` ends it. Default: never.
     """
     backup = maybe(BoolOrObj(of(VolumeBackup)))
     """The volume's own restic destination, `true` for the cluster's, or `false` for no backups. Default: `true`."""

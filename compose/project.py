@@ -324,6 +324,7 @@ _ENDINGS: dict[str, object] = {
     "before": [],
     "backup": False,
     "basic_auth": False,
+    "failover": False,
     "sign_in": False,
 }
 """The values of `x-pyswarm` that end a protection, which leaving them out would not."""

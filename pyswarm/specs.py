@@ -937,8 +937,8 @@ class VolumeSpec(Message):
     means manual failover only."""
     backup: BackupSpec | None = None
     ended: tuple[str, ...] = ()
-    """In a deploy: the settings that are turned off explicitly. These are `before`, `backup`, and the backup's `every`
-    and periods of `keep`. The leader keeps those that are only left out, and does not store this field."""
+    """In a deploy: the settings that are turned off explicitly. These are `failover`, `before`, `backup`, and the
+    backup's `every` and periods of `keep`. The leader keeps those that are only left out, and stores no such list."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

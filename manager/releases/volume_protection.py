@@ -28,9 +28,12 @@ def keep_volume_protection(
     if wanted.per_node or wanted.driver.options.keys() & {"type", "device"}:
         return wanted, []
     if not wanted.copies and live.copies > max(1, group_copies):
-        every, failover = wanted.every or live.every, wanted.failover or live.failover
-        spec = replace(spec, copies=live.copies, every=every, failover=failover)
+        spec = replace(spec, copies=live.copies, every=wanted.every or live.every)
         kept["replicas"] = "`copies: 1`"
+    if spec.copies > 1 and live.failover and not wanted.failover and "failover" not in wanted.ended:
+        spec = replace(spec, failover=live.failover)
+        if wanted.copies:  # otherwise `copies: 1` ends both
+            kept["`failover`"] = "`failover: false`"
     is_opted_out = wanted.labels.get(BACKUP_LABEL) == "false"
     if not (is_opted_out and wanted.backup is None):
         spec = replace(spec, backup=_keep_backup(volume, wanted, cluster, kept))

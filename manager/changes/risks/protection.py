@@ -30,7 +30,7 @@ def find_ended_replicas(staged: Staged) -> Iterator[Reason]:
                 f"volume {shown} is no longer replicated, so no other node can take over with its recent data"
             )
             source = staged.view.by_name(Volume, before.settings_from)
-            if after.spec.copies == 1 or (source and source.spec.copies == 1):
+            if after.spec.copies == 1 or (source and not source.spec.failover):
                 yield new_risk(RiskCode.REPLICAS_END, text, volume=name)
             else:
                 cause = f"It took its settings from {display_name(source)}. " if source else ""

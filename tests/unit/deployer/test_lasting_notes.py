@@ -189,7 +189,10 @@ def test_one_failover_setting_extends_to_binds_until_it_is_removed(swarm, site):
     assert "up to date" in run("deploy", 2, **settings)
     assert "~ volume" not in run("plan", 2, **settings)
     swarm("stack", "rollback", "shop")
+    assert "`failover: false`" in run("deploy", copies=2)
+    assert failover_times() == [60, 60, 60]
+    run("deploy", copies=2, failover=False)
     assert failover_times() == [None, None, None]
     run("deploy", **settings)
-    assert "no copies" not in run("deploy")
+    assert "no copies" not in run("deploy", copies=1)
     assert failover_times() == [None, None, None]
