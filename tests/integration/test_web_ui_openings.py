@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 
 import pytest
 from playwright.sync_api import expect
@@ -16,11 +17,11 @@ HOST = "invoices.accountspayable.backoffice.internal.mycompany.test"
 """It is wider than a dialog."""
 ADDRESS = f"{HOST}/admin"
 PRIVATE = {"host": HOST, "path": "/admin", "allow": "192.0.2.1"}
-WARNING = f"makes {ADDRESS} public"
+WARNING = re.compile(f"makes {ADDRESS}(/keys)? public")
 
 
-def build_services(domain):
-    return {"web": service(**{"x-pyswarm": {"domains": [domain]}})}
+def build_services(*domains):
+    return {"web": service(**{"x-pyswarm": {"domains": list(domains)}})}
 
 
 @pytest.fixture
@@ -66,7 +67,9 @@ def remove_stack(page):
 def deploy(page):
     visit(page, "/deploy")
     page.get_by_label("Stack", exact=True).fill("admin")
-    page.get_by_label("compose.yml").fill(json.dumps({"services": build_services(f"{HOST}/staff")}))
+    page.get_by_label("compose.yml").fill(
+        json.dumps({"services": build_services(PRIVATE, f"{ADDRESS}/keys")})
+    )
     press(page, "Show plan")
     expect_whole_warning(page.locator(".plan"))
     check_on_phone(page, "opening-plan")
