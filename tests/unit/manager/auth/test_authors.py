@@ -31,7 +31,7 @@ from tests.unit.stack_releases import history, pinned, service, specs, write
 from tests.unit.web_client import web_client_over
 
 ROOT = Peer("admin")
-AGENT = service(volumes=["${DIRECTORY:-/default}:/host"])
+AGENT = service(volumes=["${DIRECTORY:-/default}:/host:ro"])
 
 
 def operator(git_manager, name: str = "ann") -> Peer:
