@@ -158,8 +158,8 @@ class Deployment:
     """The result of `build`."""
     _unbuilt_images: tuple[str, ...] = field(default=(), init=False, repr=False)
     """The images whose builds are skipped."""
-    _own_risks: tuple[Reason, ...] = field(default=(), init=False, repr=False)
-    """The risks that the leader cannot find, because a request does not say what its user named."""
+    _own_risks: tuple[Reason, ...] | None = field(default=None, init=False, repr=False)
+    """The result of `_find_own_risks`."""
     risks: Sequence[Reason] = field(default=(), init=False)
     """The risks that `check` has announced."""
     notes: Sequence[Reason] = field(default=(), kw_only=True, repr=False)
@@ -190,10 +190,6 @@ class Deployment:
         )
         if client.consent is None:
             deployment.client = client.with_consent(Consent(warn=deployment._report_risks))
-        if stack.selection and (
-            difference := await earlier_selection.compare(client, stack.name, stack.selection)
-        ):
-            deployment._own_risks = (difference.risk,)
         await deployment._fit(stack, on_event)
         if not await generation.refusal(client, deployment.stack):
             for notice in generation.notices(
@@ -240,6 +236,7 @@ class Deployment:
         `skips_builds` plans a `submit` without `build`, which takes an image that was never built from its registry."""
         from compose.plan import plan_stack
 
+        await self._find_own_risks()
         request = replace(self.request, skips_builds=skips_builds)
         if skips_builds:
             request = replace(request, unbuilt_images=request.unbuilt_images + request.built_images)
@@ -289,17 +286,28 @@ class Deployment:
         if refusal := await self._refusal():
             raise Invalid(refusal)
         answer = await requests.check(self.client, self.request, self.stack.specs.external_volumes)
-        self.risks, consent = answer.all_risks, self.client.consent
-        assert consent is not None
-        confirmed: list[Reason] = []
-        if answer.risks and self.options.confirm_risks is not None:
-            self.options.confirm_risks(answer.risks)
-            confirmed += answer.risks
+        # These come second, so that the dry run does not wait for the previous revision.
+        risks = tuple(dict.fromkeys((*await self._find_own_risks(), *answer.risks)))
+        self.risks, consent = (*answer.left_data, *risks), self.client.consent
+        assert consent is not None, "`prepare` gives the client one"
+        if risks and self.options.confirm_risks is not None:
+            self.options.confirm_risks(risks)
+            consent.record_answer(risks)
         if answer.left_data and self.options.confirm_left_data is not None:
             self.options.confirm_left_data([notice.text for notice in answer.left_data])
-            confirmed += answer.left_data
-        consent.record_answer(confirmed)
+            consent.record_answer(answer.left_data)
         consent.announce(self.risks)
+
+    async def _find_own_risks(self) -> tuple[Reason, ...]:
+        """Return the risks that the leader cannot find, because a request does not say what its user named. From now
+        on, `request` carries them."""
+        if self._own_risks is None:
+            selection = self.stack.selection
+            difference = selection and await earlier_selection.compare(
+                self.client, self.stack.name, selection
+            )
+            self._own_risks = (difference.risk,) if difference else ()
+        return self._own_risks
 
     async def _refusal(self) -> str:
         from_git = self.options.release.git_attempt  # such a deploy is confined to its checkout
@@ -364,6 +372,7 @@ class Deployment:
     async def submit(self) -> DeployResponse:
         """Send the stack and its files to the managers, which record it as a revision in one transaction."""
         await self.generate()
+        await self._find_own_risks()
         upload = partial(bundles.upload, self.client, self.stack.name, self.files.bundles, self.on_event)
         await outlast_outages(self.client, upload, self.warn)
         async with copied(self.client, self.stack.specs, self.files.copies, self.on_event):
@@ -456,7 +465,7 @@ class Deployment:
             build_log=self.build_log.text,
             build_node=self.build_node,
             notes=tuple(self.notes),
-            risks=self._own_risks,
+            risks=self._own_risks or (),
         )
         if release.atomic and options.timeout:
             release = replace(release, timeout=options.timeout)

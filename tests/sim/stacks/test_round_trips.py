@@ -45,12 +45,14 @@ def test_round_trips_of_a_command(terminal: Terminal, trips: dict, command: str,
     assert len(trips) == expected, trips
 
 
-@pytest.mark.parametrize("options", ["", "-p shop"])
-def test_round_trips_until_a_change_is_accepted(terminal: Terminal, trips: dict, options: str) -> None:
-    """The previous revision comes first: it shows whose stack this is, and whether other files were deployed."""
+@pytest.mark.parametrize(("options", "expected"), [("", 5), ("-p shop", 4)])
+def test_round_trips_until_a_change_is_accepted(
+    terminal: Terminal, trips: dict, options: str, expected: int
+) -> None:
+    """If the user names no stack, the previous revision must first show that the stack is this project's."""
     Path("compose.yml").write_text(Path("compose.yml").read_text().replace("=red", "=blue"))
     assert terminal.run(f"stack deploy --detach {options}").code == 0
-    assert len(trips) == 5, trips
+    assert len(trips) == expected, trips
 
 
 @pytest.mark.parametrize("event", ["nothing", "write", "stream", "question", "outage", "end of a block"])
