@@ -37,12 +37,11 @@ def database_warnings(services: Iterable[ServiceSpec], nodes: Collection[Node]) 
 
 
 def find_new_ports(
-    before: ServiceSpec | None, spec: ServiceSpec, nodes: Collection[Node], *, only_public: bool
+    old_ports: Collection[PortConfig], spec: ServiceSpec, nodes: Collection[Node], *, only_public: bool
 ) -> Iterator[Reason]:
     """Yield a risk for each well-known database port that other machines can reach only after the change.
 
     `only_public` is for a first deploy, which changes nothing that its user relied on."""
-    old_ports = before.endpoint.ports if before else ()
     for port in spec.endpoint.ports:
         database, address = _database_at(port), parse_ip(port.host_ip)
         if database is None or (address and address.is_loopback):

@@ -46,7 +46,18 @@ def find_database_ports(staged: Staged) -> Iterator[Reason]:
     for before, after in staged.changed(Service):
         if after and after.spec.endpoint.ports and not (after.pending_delete or _is_container(after.spec)):
             nodes, is_first = list(staged.view.nodes()), before is None and not _joins_stack(staged, after)
-            yield from find_new_ports(before and before.spec, after.spec, nodes, only_public=is_first)
+            earlier = [before] if before else _list_removed_beside(staged, after)
+            old_ports = [port for service in earlier for port in service.spec.endpoint.ports]
+            yield from find_new_ports(old_ports, after.spec, nodes, only_public=is_first)
+
+
+def _list_removed_beside(staged: Staged, service: Service) -> list[Service]:
+    """Return the services that the change removes from a new service's stack. It may be one of them, renamed."""
+    return [
+        before
+        for before, after in staged.updated(Service)
+        if (after.pending_delete or after.retiring) and stack_of(before) == stack_of(service)
+    ]
 
 
 def find_ignored_traefik_guards(staged: Staged) -> Iterator[Reason]:
