@@ -55,19 +55,24 @@ class Difference:
         base = str(Path.cwd()) if self.current.disk is DISK else self.current.directory
         return [_shorten(path, base) for path in selection.get(part)]
 
-    def _list_options(self) -> Iterator[str]:
+    def _list_options(self, selection: Selection) -> Iterator[str]:
         options = {Part.FILES: "-c", Part.PROFILES: "--profile", Part.ENV_FILES: "--env-file"}
         for part in self.parts:
-            for name in self._list_names(self.earlier, part) or [os.devnull]:
+            for name in self._list_names(selection, part) or [os.devnull]:
                 yield from (options[part], name)
+
+    def _name_choice(self, selection: Selection) -> str:
+        return escaped(shlex.join(self._list_options(selection)))
 
     @property
     def risk(self) -> Reason:
         earlier, current = self.describe(self.earlier), self.describe(self.current)
         text = (
             f"stack {self.stack} was deployed with {earlier} (revision {self.revision}). This deploy names none, and "
-            f"so uses {current}. To repeat the earlier choice, name it: `{escaped(shlex.join(self._list_options()))}`"
+            f"so uses {current}. To repeat the earlier choice, name it: `{self._name_choice(self.earlier)}`"
         )
+        if all(map(self.current.get, self.parts)):
+            text += f". If you mean the new one, name that: `{self._name_choice(self.current)}`"
         return new_risk(RiskCode.OTHER_FILES_READ, text, stack=self.stack, earlier=earlier, current=current)
 
 
@@ -84,16 +89,16 @@ async def compare(client: Client, stack: str, current: Selection) -> Difference 
     if Part.FILES in parts and await asyncio.to_thread(_is_renamed, earlier, current):
         parts = tuple(part for part in parts if part != Part.FILES)
     if Part.ENV_FILES in parts and not current.env_files:
-        stored = await variables.stored(client, stack)
-        if await asyncio.to_thread(_is_replaced_by_stored, sources, earlier, stored):
+        given = {*await variables.stored(client, stack), *(os.environ if current.disk is DISK else ())}
+        if await asyncio.to_thread(_is_replaced_by, sources, earlier, given):
             parts = tuple(part for part in parts if part != Part.ENV_FILES)
     return Difference(stack, revision, earlier, current, parts) if parts else None
 
 
-def _is_replaced_by_stored(sources: StackSources, earlier: Selection, stored: Collection[str]) -> bool:
-    """Return whether the earlier env files are gone, and the cluster has each of their variables instead."""
+def _is_replaced_by(sources: StackSources, earlier: Selection, given: Collection[str]) -> bool:
+    """Return whether the earlier env files are gone, and each of their variables is stored or exported instead."""
     names = variables.values_in(replace(sources, variables={}))
-    return not any(map(earlier.has_file, earlier.env_files)) and all(name in stored for name in names)
+    return not any(map(earlier.has_file, earlier.env_files)) and all(name in given for name in names)
 
 
 def _is_renamed(earlier: Selection, current: Selection) -> bool:

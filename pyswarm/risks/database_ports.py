@@ -9,6 +9,7 @@ from pyswarm.data.engines import BY_PORT, Engine
 from pyswarm.data_path import is_private_address
 from pyswarm.hostport import parse_ip
 from pyswarm.objects import Node, Reason
+from pyswarm.rules.exposure.openings import is_reachable
 from pyswarm.specs import PortConfig, ServiceSpec
 from pyswarm.status.note_codes import NoteCode
 from pyswarm.status.notes import lasting_note
@@ -43,8 +44,8 @@ def find_new_ports(
 
     `only_public` is for a first deploy, which changes nothing that its user relied on."""
     for port in spec.endpoint.ports:
-        database, address = _database_at(port), parse_ip(port.host_ip)
-        if database is None or (address and address.is_loopback):
+        database = _database_at(port)
+        if database is None or not is_reachable(port):
             continue
         if only_public and not any(_public_addresses(spec, port, nodes)):
             continue

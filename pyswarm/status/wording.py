@@ -389,7 +389,7 @@ TEXT: dict[str, Template] = {
         ", and makes it public",
     ),
     Code.GUARD_BYPASSED: "service {service} publishes {port}, which bypasses the `{guard}` of {address}: anyone "
-    "can visit there, and claim any user's name. Remove the port",
+    "can visit there, and claim any user's name. Remove the port, or bind it to 127.0.0.1",
     Code.PROTECTION_KEPT: "{subject} keeps its {kept}, which this change lacks. To end that, {ending}",
     Code.SECOND_WRITER: _second_writer,
     Code.NEW_SHARED_VOLUME: (

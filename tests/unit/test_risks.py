@@ -612,3 +612,41 @@ def test_a_password_that_no_data_needs_can_be_rotated(swarm, project, name, data
     )
     report_content(swarm, "shop_app", "/data", database)
     swarm("stack", "env", "set", "shop", f"{name}=second", code=code)
+
+
+@pytest.mark.parametrize(
+    ("path", "has_content", "age", "code"),
+    [
+        ("/data", False, 600, 0),
+        ("/var/cache/app", True, 600, 0),
+        ("/data", True, 600, 1),
+        ("/data", False, 1, 1),
+    ],
+)
+def test_dropping_a_mount_is_refused_unless_it_is_known_to_hold_nothing(
+    swarm, project, path, has_content, age, code
+):
+    deploy_services(swarm, project, {"web": service(volumes=[f"data:{path}"])})
+    report_content(swarm, "shop_web", path, has_content=has_content)
+    (task,) = swarm.objects(lambda view: list(view.tasks()))
+    swarm.note(task, status=replace(task.status, started_at=SystemClock().now() - age))
+    deploy_services(swarm, project, {"web": service()}, "-d", code=code)
+
+
+def test_a_guard_is_bypassed_only_by_a_port_that_other_machines_reach(swarm, project):
+    guarded = {"x-pyswarm": {"domains": [{"host": "a.test", "port": 80, "allow": "192.0.2.1", "tls": "off"}]}}
+    swarm("network", "create", "--driver", "overlay", "--ingress", "ingress")
+    deploy_services(swarm, project, {"web": service(ports=["127.0.0.1:8080:80"], **guarded)}, "-d")
+    opened = {"web": service(ports=["8080:80"], **guarded)}
+    assert "guard-bypassed: " in deploy_services(swarm, project, opened, "-d", code=1)
+
+
+def test_a_stack_that_is_created_service_by_service_is_judged_as_new(swarm):
+    create = ("service", "create", "-d", "--label", "com.docker.stack.namespace=shop", "--name")
+    swarm("network", "create", "--driver", "overlay", "--ingress", "ingress")
+    swarm(*create, "shop_web", pinned(1))
+    swarm(*create, "shop_db", "--publish", "5432:5432", pinned(1))
+    assert (
+        "database-port-published: "
+        in swarm("service", "update", "--publish-add", "6379:6379", "shop_web", code=1).stderr
+    )

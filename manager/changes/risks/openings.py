@@ -75,10 +75,10 @@ def find_ignored_traefik_guards(staged: Staged) -> Iterator[Reason]:
 
 
 def _joins_stack(staged: Staged, service: Service) -> bool:
-    """Return whether the service's stack had services before the change, not counting those that its own `pre_deploy`
-    commands needed."""
+    """Return whether a deploy adds the service to a stack that had services, not counting those that its own
+    `pre_deploy` commands needed."""
     stack = stack_of(service)
-    if not stack:
+    if not stack or not staged.deployed:  # Docker's client creates even a new stack one service at a time
         return False
     waiting = (revision for revision in staged.view.revisions(stack) if revision.state == "pre_deploy")
     early = {id for revision in waiting for id in revision.started_early}

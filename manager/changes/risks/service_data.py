@@ -48,10 +48,9 @@ def find_discarded_data(staged: Staged) -> Iterator[Reason]:
                 f"service {name} loses the data in its anonymous volume at {paths}, which goes to the trash "
                 "(`pyswarm volume trash`). Only a named volume outlasts a task of a Swarm service"
             )
-            if stack_of(service):
-                text += (
-                    ". If it is only a cache, give the service `x-pyswarm: {keep_anonymous_volumes: false}`"
-                )
+            text += f". If it is only a cache, give its containers the label `{DISCARD_LABEL}=true`"
+            if stack_of(service):  # Docker's client drops this key, but sends the label
+                text += ", which `x-pyswarm: {keep_anonymous_volumes: false}` does in pyswarm's own deploys"
             yield new_risk(RiskCode.DATA_DISCARDED, text, service=name, paths=paths)
 
 

@@ -8,15 +8,21 @@ from dataclasses import replace
 from manager.changes.risks.staged import Staged
 from manager.mount_contents import find_contents
 from manager.orchestrator.volumes.left_data import review
-from pyswarm.data.contents import server_contents
+from pyswarm.data.contents import contents_of_task, server_contents
+from pyswarm.data.mounts import is_worth_keeping
 from pyswarm.data.versions import list_data_directories
-from pyswarm.objects import Reason, Service, Volume
+from pyswarm.objects import Reason, Service, Task, Volume
 from pyswarm.risks.left_data import MountTable, outside_volumes
 from pyswarm.risks.volume_writers import added_writers, lasting_specs
 from pyswarm.rules.revisions import recorded_stack
+from pyswarm.rules.tasks import running
 from pyswarm.status.codes import Code
 from pyswarm.status.risks import RiskCode
 from pyswarm.workloads import HAS_REVISIONS
+
+_FIRST_WRITES = 60.0
+"""Seconds for which a new task's empty mount proves nothing: it may be creating its data, and its node looks only every
+few seconds."""
 
 
 def find_added_writers(staged: Staged) -> list[Reason]:
@@ -67,8 +73,23 @@ def _find_left_by(staged: Staged, stack: str) -> Iterator[Reason]:
         is_replaced = _has_likely_heir(staged, notice) or any(
             MountTable(spec.task.container.mounts).at(notice.argument("path")) for spec in created
         )
-        is_harmless = is_removed and not is_replaced and notice.code != Code.DATA_LEFT_IN_TRASH
+        is_unneeded = is_removed and not is_replaced and notice.code != Code.DATA_LEFT_IN_TRASH
+        is_harmless = is_unneeded or _holds_nothing(staged, notice)
         yield replace(notice, code=RiskCode.DATA_UNUSED.value) if is_harmless else notice
+
+
+def _holds_nothing(staged: Staged, notice: Reason) -> bool:
+    """Return whether the nodes know that the mount which a service leaves is empty, or only a cache."""
+    view, path = staged.view, notice.argument("path")
+    service = view.service_named(notice.argument("service"))
+    tasks = list(filter(running, view.tasks_of_service(service.id) if service else ()))
+
+    def is_known_empty(task: Task) -> bool:
+        content = next((content for content in contents_of_task(task) if content.target == path), None)
+        has_settled = staged.tx.now - task.status.started_at > _FIRST_WRITES and view.is_ready(task.node_id)
+        return has_settled and content is not None and not is_worth_keeping(content)
+
+    return bool(tasks) and all(map(is_known_empty, tasks))
 
 
 def _has_likely_heir(staged: Staged, notice: Reason) -> bool:

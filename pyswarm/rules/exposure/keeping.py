@@ -25,6 +25,7 @@ from pyswarm.rules.exposure.openings import (
     all_routes,
     find_bypasses,
     find_openings,
+    is_reachable,
     routes_of,
 )
 from pyswarm.specs import PortConfig, Route, ServiceSpec
@@ -206,7 +207,7 @@ def _drop_bypasses(running: Specs, spec: ServiceSpec, earlier_ports: Collection[
     """Return the spec without the `earlier_ports` that were closed since, and would bypass its guards."""
     if not any(map(list_guards, routes_of(running, spec.name))):
         return spec
-    live_ports = running[spec.name].endpoint.ports
+    live_ports = list(filter(is_reachable, running[spec.name].endpoint.ports))
     live_targets = {port.target_port for port in live_ports}
     live_published = {port.published_port for port in live_ports if port.published_port}
     dropped: list[PortConfig] = []

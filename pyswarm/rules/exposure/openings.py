@@ -8,6 +8,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from itertools import product
 
+from pyswarm.hostport import parse_ip
 from pyswarm.rules.exposure.guards import Guard, list_guards, list_lowered, needs_login
 from pyswarm.rules.exposure.matching import RouteIndex, list_prefixes, match_routes, prefix_of
 from pyswarm.rules.route_ports import published_port
@@ -147,12 +148,18 @@ def _find_other_ways(
     return [route for route in candidates if route.address not in staying]
 
 
+def is_reachable(port: PortConfig) -> bool:
+    """Return whether other machines can reach a published port."""
+    address = parse_ip(port.host_ip)
+    return address is None or not address.is_loopback
+
+
 def find_bypasses(spec: ServiceSpec) -> Iterator[tuple[PortConfig, Route]]:
-    """Yield each published port that may lead to the same server as a route with a guard, and that route."""
+    """Yield each port on which other machines may reach the same server as a route with a guard, and that route."""
     guarded_by_port: dict[int, Route] = {}
     for route in spec.domains:
         if list_guards(route) and not route.redirect:
             guarded_by_port.setdefault(route.port or published_port(spec), route)
-    for port in spec.endpoint.ports:
+    for port in filter(is_reachable, spec.endpoint.ports):
         if port.protocol == "tcp" and port.target_port in guarded_by_port:
             yield port, guarded_by_port[port.target_port]

@@ -292,7 +292,7 @@ def test_a_one_off_does_not_take_its_commands_options_silently(swarm, project):
     swarm("stack", "deploy", "shop")
     for stack in (["shop"], ["-p", "shop"]):
         assert "put -- before" in swarm("stack", "run", *stack, "db", "df", "-h", code=2).stderr
-    assert "put -- before" in swarm("stack", "run", "shop", "db", "mysql", "-u", "root").stderr
+    assert "put -- before" in swarm("stack", "run", "shop", "db", "mysql", "-u", "root", code=2).stderr
     assert "put -- before" not in swarm("stack", "run", "shop", "db", "-u", "root", "--", "ls", "-h").stderr
     assert "Usage:" in swarm("stack", "run", "db", "-h").stdout
 

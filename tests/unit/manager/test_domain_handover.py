@@ -365,7 +365,7 @@ def test_an_old_task_serves_as_it_last_did(swarm, release, held, history, new, e
     for routes in history:
         release(web=site_version(1, *routes))
     held.add("shop_web")
-    release("--detach", web=site_version(2, *new))
+    release("--detach", "--accept", "domain-opened", web=site_version(2, *new))
     assert swarm.objects(backends) == expected
 
 
@@ -401,7 +401,7 @@ def test_a_split_waits_for_the_new_service_and_loses_no_guard(swarm, release, he
     before = swarm.objects(list_served)
     held.add("shop_api")
     for _ in range(2):
-        release("--detach", web=site_version(1, *old), api=site_version(1, new))
+        release("--detach", "--accept", "domain-opened", web=site_version(1, *old), api=site_version(1, new))
         assert swarm.objects(list_served) == before | waiting
     held.clear()
     swarm.wait_for(lambda view: list_served(view) == before or None)

@@ -107,6 +107,29 @@ def test_the_offer_comes_before_the_error_of_a_missing_variable(swarm, project, 
     assert "up to date" in swarm("deploy", input="1\n").stdout
 
 
+def test_exported_variables_replace_a_missing_env_file(swarm, project, monkeypatch):
+    (project / ".env").write_text("MODE=production\n")
+    swarm("deploy")
+    (project / ".env").unlink()
+    monkeypatch.setenv("MODE", "production")
+    assert WARNING not in swarm("deploy").stderr
+
+
+def test_a_refusal_names_a_new_dotenv(swarm, project):
+    swarm("deploy")
+    (project / ".env").write_text("MODE=new\n")
+    assert "name that: `--env-file .env`" in swarm("deploy", code=1).stderr
+    swarm("deploy", "--env-file", ".env")
+    assert WARNING not in swarm("deploy").stderr
+    assert env(swarm) == {"MODE=new"}
+
+
+def test_a_compose_file_may_get_another_default_name(swarm, project):
+    swarm("deploy")
+    (project / "compose.yml").rename(project / "docker-compose.yaml")
+    assert WARNING not in swarm("deploy").stderr
+
+
 def test_a_developers_dotenv_is_not_read_unasked(swarm, project, monkeypatch):
     swarm("deploy")
     (project / ".env").write_text("MODE=development\n")

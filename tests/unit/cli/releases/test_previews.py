@@ -347,13 +347,13 @@ def test_a_branch_opens_no_path_that_production_guards(manager, project, product
     assert sorted(route.path for owner, route in served if owner.preview_of and route.allow) == closed
 
 
-def test_removing_the_guard_that_a_preview_inherits_says_so(manager, project):
+def test_removing_the_guard_that_a_preview_inherits_is_refused(manager, project):
     write_site(project, {})
     deploy_preview(manager, "a", "-d")
     write_site(project, {"allow": ["192.0.2.0/24"]})
     manager("deploy", "-d")
     write(project, {"web": service()}, name="shop", **PREVIEWS)
-    assert "makes a-shop.try.test public" in manager("deploy", "-d").stderr
+    assert "makes a-shop.try.test public" in manager("deploy", "-d", code=1).stderr
 
 
 @pytest.mark.parametrize(

@@ -742,13 +742,15 @@ def test_only_the_first_commit_and_plans_show_a_lasting_note(swarm, repository):
     assert swarm("stack", "plan", "--git", repository.url, "shop").stderr.count("is obsolete") == 1
 
 
-def test_a_commit_that_adds_an_override_file_warns_unless_the_files_are_named(swarm, repository):
+def test_a_commit_that_adds_an_override_file_is_refused_unless_the_files_are_named(swarm, repository):
     repository.push("First", named_project("store"))
     swarm("stack", "deploy", "--git", repository.url)
     repository.push("Second", {"compose.override.yml": "services: {web: {environment: [DEBUG=1]}}"})
     warning = "stack store was deployed with file compose.yml (revision 1)"
     assert warning not in swarm("stack", "plan", "--git", repository.url, "-c", "compose.yml").stderr
-    assert warning in swarm("stack", "deploy", "--git", repository.url).stderr
+    assert warning in swarm("stack", "deploy", "--git", repository.url, code=1).stderr
+    swarm("stack", "deploy", "--git", repository.url, "--accept", "other-files-read")
+    assert history(swarm, "store")[-1].accepted_risks == ("other-files-read",)
 
 
 def test_git_deploys_outlive_revoked_credentials_and_stop_with_their_user(swarm, repository):

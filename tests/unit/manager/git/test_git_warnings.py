@@ -81,7 +81,7 @@ def test_a_commit_that_changes_nothing_sends_its_warning_once(swarm, repository)
 
 def test_no_message_has_a_stored_value(swarm, repository):
     swarm("stack", "env", "set", "shop", "TOKEN=correct-horse")
-    repository.push("First", compose(1, network_mode="${TOKEN}"))
+    repository.push("First", compose(1, volumes=["./:/cache:${TOKEN}"]))
     connect(swarm, repository)
     push(swarm, repository, compose(1, init="${TOKEN}"))
     for body in (last_outcome(swarm), queued(swarm)[-1].body):
