@@ -57,7 +57,11 @@ def refusal_message(error: Unconfirmed, method: str, path: str) -> str:
     collection, *rest = re.sub(r"^/v[\d.]+/", "", path).strip("/").split("/")
     action = "rm" if method == "DELETE" else rest[-1]
     command = _COMMANDS.get(f"{collection} {action}", f"{collection.removesuffix('s')} {action}")
+    flags = accept_flags(error.names)
+    # `docker stack deploy` sends these requests too.
+    is_deploy_step = command in ("service create", "service update")
+    for_stack = f", or for a stack with `pyswarm stack deploy {flags}`" if is_deploy_step else ""
     return (
         f"{error}\nDocker's clients cannot accept a risk. To go ahead anyway, make the change with "
-        f"`pyswarm {command} {accept_flags(error.names)}`"
+        f"`pyswarm {command} {flags}`{for_stack}"
     )

@@ -46,7 +46,9 @@ def _describe(opening: Opening, old_routes: Collection[Route]) -> Reason:
     # A route that the change leaves as it is only gets the requests of another.
     if opening.is_stated and opening.new not in old_routes:
         return reason(Code.GUARD_EDITED, **subject, public="yes" if opening.is_public else "")
-    return reason(Code.DOMAIN_OPENED if opening.is_public else Code.GUARD_LOWERED, **subject)
+    if opening.is_public:
+        return reason(Code.DOMAIN_OPENED, **subject, ending=_ENDINGS[opening.guard])
+    return reason(Code.GUARD_LOWERED, **subject)
 
 
 def describe_kept_guards(

@@ -380,7 +380,7 @@ TEXT: dict[str, Template] = {
     Code.UPDATE_PAUSED: "update paused due to {cause}",  # Docker
     Code.UPDATE_ROLLED_BACK: "update rolled back due to {cause}",  # Docker
     Code.DOMAIN_OPENED: "this change makes {address} public, although it does not edit its `{guard}`. To keep it "
-    "private, give that address a domain with `{guard}`",
+    "private, give that address a domain with `{guard}`. If it should be public, say so there with `{ending}`",
     Code.GUARD_LOWERED: "this change lets more visitors reach the private {address}, although it does not edit its "
     "`{guard}`. To keep them out, give that address a domain with the same `{guard}`",
     Code.GUARD_EDITED: _with(

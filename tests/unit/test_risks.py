@@ -650,3 +650,12 @@ def test_a_stack_that_is_created_service_by_service_is_judged_as_new(swarm):
         "database-port-published: "
         in swarm("service", "update", "--publish-add", "6379:6379", "shop_web", code=1).stderr
     )
+
+
+@pytest.mark.parametrize(("name", "code"), [("STRIPE_SECRET_KEY", 0), ("POSTGRES_PASSWORD", 1)])
+def test_a_known_server_needs_only_its_own_variables(swarm, project, name, code):
+    swarm("stack", "env", "set", "shop", f"{name}=first")
+    image = "postgres:16@" + pinned(1).partition("@")[2]
+    db = service(image=image, volumes=["data:/db"], environment=[f"{name}=${{{name}}}"])
+    deploy_services(swarm, project, {"db": db})
+    swarm("stack", "env", "set", "shop", f"{name}=second", code=code)

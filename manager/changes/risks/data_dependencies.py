@@ -16,6 +16,7 @@ from manager.state import View
 from pyswarm.api import ChangeVariablesRequest, GitInputs, StackSources
 from pyswarm.data.contents import contents_of_task, server_contents
 from pyswarm.data.mounts import database_sources, is_written
+from pyswarm.data.versions import server_of
 from pyswarm.docker.labels import KEPT_OF
 from pyswarm.generated_values import hide_values
 from pyswarm.objects import Config, Reason, Secret, StackRevision, Volume
@@ -27,7 +28,9 @@ from pyswarm.stack_names import member_key, stack_of
 from pyswarm.status.risks import RiskCode, new_risk
 from pyswarm.volume_owners import display_name
 
-_ENCRYPTION_KEY = re.compile(r"CRYPT|SALT|MASTER|APP_KEY", re.IGNORECASE)
+_ENCRYPTION_KEY = re.compile(r"CRYPT|SALT|MASTER|^APP_KEY$", re.IGNORECASE)
+_SERVER_VARIABLE = re.compile(r"POSTGRES|PG|SQL|MARIA|MONGO|REDIS|VALKEY|DB|DATABASE", re.IGNORECASE)
+"""Finds the variables that a database's image, or its init scripts, may read."""
 _PASSWORD = re.compile(r"PASS|PWD|SECRET|SALT|(^|_)(KEY|PW)($|_)", re.IGNORECASE)
 
 
@@ -74,7 +77,10 @@ def find_dependencies(
     def read_inputs(spec: ServiceSpec) -> str:
         container = spec.task.container
         texts = (read_file(file.source_id) for file in (*container.secrets, *container.configs))
-        return "\0".join((*container.env, *(container.command or ()), *(container.args or ()), *texts))
+        env = container.env
+        if server_of(spec.task):  # a shared env file also gives it the app's keys, which it ignores
+            env = [entry for entry in env if _SERVER_VARIABLE.search(entry.partition("=")[0])]
+        return "\0".join((*env, *(container.command or ()), *(container.args or ()), *texts))
 
     inputs, volumes = [(spec, read_inputs(spec)) for spec in services], view.stack(stack).members(Volume)
     secrets = {name: read_file(id) for name, id in sources.secret_variables.items()}

@@ -28,8 +28,10 @@ from pyswarm.errors import Unconfirmed
 def test_a_docker_client_is_sent_to_a_command_that_accepts(route):
     method, path = route.split()
     message = refusal_message(Unconfirmed("", ["data-discarded"]), method, f"/v1.47{path}")
-    [command] = re.findall("`pyswarm (.*) --accept data-discarded`", message)
-    assert "--accept RISK" in CliRunner().invoke(cli, [*command.split(), "--help"]).output
+    commands = re.findall("`pyswarm ([^`]*) --accept data-discarded`", message)
+    assert commands
+    for command in commands:
+        assert "--accept RISK" in CliRunner().invoke(cli, [*command.split(), "--help"]).output
 
 
 def test_a_migration_over_ssh_passes_the_acceptance_on(monkeypatch):
