@@ -8,10 +8,12 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Literal
 
+from pyswarm.status.risks import RISK_NAMES
 from tests.routines.visitors import Visit, longest_outage
 
-Kind = Literal["step", "requests", "writes", "restarts", "warning", "alarm"]
+Kind = Literal["step", "requests", "writes", "restarts", "warning", "risk", "alarm"]
 _WARNING = re.compile(r"^(?:warning|note)\b.*(?:\n +.*)*", re.MULTILINE | re.IGNORECASE)
+_ACCEPTANCE = re.compile(r"--accept[ =]([a-z,-]+)|(--yes)\b")
 
 
 @dataclass(frozen=True)
@@ -31,6 +33,8 @@ class Allowance:
     writes_lost_since: float | None = None
     warnings: list[str] = field(default_factory=list)
     """A pattern for each warning or note that may be printed."""
+    risks: list[str] = field(default_factory=list)
+    """The names of the risks that a command may accept, or be refused for."""
 
 
 @dataclass(frozen=True)
@@ -55,6 +59,7 @@ class Cost:
     restarts: Mapping[str, int] = field(default_factory=dict)
     """For each service that restarted, the most restarts of one replica."""
     warnings: Sequence[str] = ()
+    risks: Sequence[str] = ()
     failed_steps: Sequence[str] = ()
     wrong_alarms: Sequence[str] = ()
 
@@ -84,6 +89,9 @@ class Cost:
             yield Fault("restarts", f"restarts of {service}: {self.restarts[service]} instead of {allowed}")
         for warning in self._unexpected_warnings():
             yield Fault("warning", warning)
+        for risk in self.risks:
+            if risk not in self.allowance.risks:
+                yield Fault("risk", f"a command accepts, or is refused for, {risk}")
 
     def _may_fail(self, traffic: Traffic) -> bool:
         rightly_restarted = self.restarts.keys() & self.allowance.restarts.keys()
@@ -100,6 +108,12 @@ class Cost:
 
 def warnings_in(output: str) -> list[str]:
     return [" ".join(warning.split()) for warning in _WARNING.findall(output)]
+
+
+def risks_in(command: str, output: str = "") -> list[str]:
+    """Return the names of the risks that a command accepts, or is refused for. `--yes` stands for itself."""
+    accepted = {name for names, yes in _ACCEPTANCE.findall(command) for name in (names or yes).split(",")}
+    return sorted({*accepted, *(name for name in RISK_NAMES if f"\n{name}: " in output)})
 
 
 def problems(costs: Mapping[str, Cost]) -> list[str]:

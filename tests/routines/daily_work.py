@@ -114,6 +114,7 @@ def connect_psql(shop: Project) -> None:
 
 def change_password(shop: Project) -> None:
     shop.may_restart("db", *shop.app.own_services)
+    shop.may_accept("old-password-needed")  # pyswarm cannot know that the database has the new one
     in_database, in_variable, redeploy = shop.commands("Change a database password")
     with shop.terminal(in_database) as terminal:
         terminal.answer("new password", NEW_PASSWORD)
@@ -121,8 +122,7 @@ def change_password(shop: Project) -> None:
         terminal.finish()
     with shop.terminal(in_variable) as terminal:
         terminal.answer("DB_PASSWORD:", NEW_PASSWORD)
-        terminal.answer("[y/N]", "y")
-        terminal.finish()
+        assert "may need the old value" in terminal.finish(), "the manual's acceptance is needed"
     shop.run(redeploy)
 
 

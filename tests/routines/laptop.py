@@ -29,17 +29,17 @@ class Output:
 
 
 class Terminal:
-    """A command that runs on a terminal."""
+    """A command that runs on a terminal. It must not ask whether to go on, since an answer would hide a refusal."""
 
     def __init__(self, process: subprocess.Popen[str]) -> None:
         self._process = process
 
     def wait_for(self, text: str) -> None:
-        shown = b""
-        while text.encode() not in shown:
-            chunk = os.read(self._process.stdout.fileno(), 65536)
-            assert chunk, f"the command ended before {text!r}:\n{shown.decode(errors='replace')}"
-            shown += chunk
+        shown = ""
+        for shown in self._watch():
+            if text in shown:
+                return
+        raise AssertionError(f"the command ended before {text!r}:\n{shown}")
 
     def answer(self, prompt: str, line: str) -> None:
         self.wait_for(prompt)
@@ -47,9 +47,18 @@ class Terminal:
 
     def finish(self) -> str:
         """Wait until the command has succeeded, and return its output since the last answer."""
-        rest = self._process.stdout.read()
+        *_, rest = "", *self._watch()
         assert self._process.wait() == 0, rest
         return rest
+
+    def _watch(self) -> Iterator[str]:
+        """Yield all the output since this call, whenever it grows."""
+        output = b""
+        while chunk := os.read(self._process.stdout.fileno(), 65536):
+            output += chunk
+            shown = output.decode(errors="replace")
+            assert "[y/n]" not in shown.lower(), f"the command asks a question:\n{shown}"
+            yield shown
 
 
 class Laptop:

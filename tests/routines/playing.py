@@ -70,7 +70,11 @@ def play(lab: Lab, routine: Routine) -> Result:
         writes = {app: cost.traffic[-1].visits for app, cost in costs.items() if cost.traffic}
         wrong_alarms = list(alarms.faults(lab.mailboxes.take("ops"), writes, is_accident=team.is_accident))
         costs[SERVERS] = Cost(
-            team.allowed, warnings=team.warnings, failed_steps=team.failed_steps, wrong_alarms=wrong_alarms
+            team.allowed,
+            warnings=team.warnings,
+            risks=team.risks,
+            failed_steps=team.failed_steps,
+            wrong_alarms=wrong_alarms,
         )
     except Exception:
         error = traceback.format_exc()
@@ -102,6 +106,7 @@ def _measure(project: Project, before: State, after: State) -> Cost:
         lost_writes=_take_lost_writes(project) if app.visitors else {},
         restarts=_count_restarts(app, before, after),
         warnings=project.warnings,
+        risks=project.risks,
         failed_steps=project.failed_steps,
     )
 

@@ -9,7 +9,7 @@ from typing import Any
 from tests.e2e.cluster import until
 from tests.routines import manual
 from tests.routines.apps import App
-from tests.routines.costs import Allowance, warnings_in
+from tests.routines.costs import Allowance, risks_in, warnings_in
 from tests.routines.lab import DEADLINE, Lab
 from tests.routines.laptop import Output, Terminal
 from tests.routines.visitors import FAILURES
@@ -18,7 +18,7 @@ OTHER_MANAGER = "is unavailable; used"
 
 
 class Shell:
-    """A shell in the laptop's home directory, for the length of one routine. It notes the warnings that it shows."""
+    """A shell in the laptop's home directory, for the length of one routine. It notes warnings and risks."""
 
     def __init__(self, lab: Lab) -> None:
         self.lab = lab
@@ -26,6 +26,7 @@ class Shell:
         self.names: dict[str, str] = {}
         self.allowed = Allowance()
         self.warnings: list[str] = []
+        self.risks: list[str] = []
         self.failed_steps: list[str] = []
         self.sections: set[str] = set()
         """The headings of the manual that were used."""
@@ -44,6 +45,7 @@ class Shell:
     def attempt(self, line: str) -> Output:
         output = self.lab.laptop.attempt(line, self.directory)
         self.warnings += warnings_in(output.text)
+        self.risks += risks_in(line, output.text)
         return output
 
     def run(self, line: str) -> str:
@@ -53,11 +55,15 @@ class Shell:
 
     @contextmanager
     def terminal(self, line: str) -> Iterator[Terminal]:
+        self.risks += risks_in(line)
         with self.lab.laptop.terminal(line, self.directory) as terminal:
             yield terminal
 
     def may_warn(self, *patterns: str) -> None:
         self.allowed.warnings += patterns
+
+    def may_accept(self, *risks: str) -> None:
+        self.allowed.risks += risks
 
 
 class Project(Shell):

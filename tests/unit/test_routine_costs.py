@@ -1,14 +1,18 @@
 """The rules by which `make routines` judges a routine, and its ties to the manual."""
 
 import re
+import subprocess
 
 import pytest
 
+from pyswarm.errors import Unconfirmed
+from pyswarm.status.risks import RiskCode, new_risk, require_accepted
 from tests.e2e.example_stacks import ROOT
 from tests.routines import alarms, manual
 from tests.routines.alarms import Mail
 from tests.routines.catalog import ROUTINES, select
-from tests.routines.costs import Allowance, Cost, Traffic, warnings_in
+from tests.routines.costs import Allowance, Cost, Traffic, risks_in, warnings_in
+from tests.routines.laptop import Terminal
 from tests.routines.visitors import Visit, longest_outage
 
 FAILED_PAGE = [Traffic("pages", (), [Visit(0, 1, "503")])]
@@ -29,6 +33,8 @@ DATABASE_MAY_RESTART = Allowance(restarts={"db": 1})
         (Cost(Allowance(writes_lost_since=6), lost_writes={"record": 5}), ["writes"]),
         (Cost(Allowance(warnings=["disk"]), warnings=["warning: disk"]), []),
         (Cost(Allowance(warnings=["disk"]), warnings=["warning: disk"] * 2), ["warning"]),
+        (Cost(Allowance(risks=["group-split"]), risks=["group-split"]), []),
+        (Cost(Allowance(risks=["group-split"]), risks=["data-discarded"]), ["risk"]),
     ],
 )
 def test_a_cost_beyond_the_allowance_is_a_fault(cost, kinds):
@@ -63,6 +69,21 @@ def test_an_outage_lasts_from_the_first_unanswered_request_to_the_next_answer():
 def test_warnings_and_notes_are_found_with_their_further_lines():
     output = "Updating web\nwarning: the disk\n  is full\nnote: one more\nshop is deployed\n"
     assert warnings_in(output) == ["warning: the disk is full", "note: one more"]
+
+
+def test_risks_are_found_in_a_command_and_in_its_refusal():
+    assert risks_in("pyswarm deploy --accept group-split,data-discarded") == ["data-discarded", "group-split"]
+    assert risks_in("pyswarm deploy --yes") == ["--yes"]
+    with pytest.raises(Unconfirmed) as refusal:
+        require_accepted([new_risk(RiskCode.GROUP_SPLIT, "the group splits")], ())
+    assert risks_in("pyswarm deploy", f"Error: {refusal.value}") == ["group-split"]
+
+
+def test_a_question_on_a_terminal_fails_the_routine():
+    asking = ["sh", "-c", "printf 'Continue? [y/N]: '; read answer"]
+    with subprocess.Popen(asking, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as process:
+        with pytest.raises(AssertionError, match="asks a question"):
+            Terminal(process).finish()
 
 
 def test_a_routine_runs_alone_with_those_that_it_needs():
