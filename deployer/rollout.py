@@ -5,8 +5,8 @@ Only the leader decides the outcome, so a command cannot disagree with the stack
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Sequence
-from contextlib import suppress
+from collections.abc import AsyncGenerator, Sequence
+from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING
 
@@ -33,7 +33,7 @@ from pyswarm.remote.wait import (
 )
 from pyswarm.rules.revisions import in_progress
 from pyswarm.rules.up_to_date import Known
-from pyswarm.stack_names import stack_filter
+from pyswarm.stack_names import stack_filter, stack_of
 
 if TYPE_CHECKING:
     from pyswarm.client import Client
@@ -76,12 +76,39 @@ class Rollout:
         """Wait for the revision's outcome, and for its automatic rollback. If `pre_deploy` commands hold back the
         changes in `response`, they are reported afterwards."""
         progress = _ProgressEvents(self.on_event, revision.working_routes)
+        async with self._time_limit(revision, progress):
+            revision = await self._outcome(await self._pre_deploy(revision, response), progress)
+        if revision.state != "succeeded":
+            raise await self._failure(revision, progress.latest)
+
+    async def follow_edit(self, revision: StackRevision, waited: float) -> None:
+        """Wait for the outcome of an edit whose service has converged, which took `waited` seconds of the timeout.
+
+        A later change that supersedes or shares the revision ends the wait, and answers for the outcome."""
+        progress = _ProgressEvents(self.on_event, revision.working_routes)
+
+        def is_over(latest: StackRevision) -> bool:
+            return not in_progress(latest) or latest.applied_at != revision.applied_at
+
+        async with (
+            self._time_limit(revision, progress, waited),
+            run_concurrently(self._report(revision, progress)),
+        ):
+            ended = await releases.until(self.client, revision.stack, revision.number, is_over)
+        if ended.state == "failed" and ended.applied_at == revision.applied_at:
+            raise await self._failure(ended, progress.latest)
+
+    @asynccontextmanager
+    async def _time_limit(
+        self, revision: StackRevision, progress: _ProgressEvents, waited: float = 0.0
+    ) -> AsyncGenerator[None]:
+        """End the block at the timeout, with an error that says what the revision still waits for."""
         leader_keeps_time = revision.atomic and revision.timeout == self.timeout
         timeout = self.timeout if in_progress(revision) and not leader_keeps_time else None
         try:
             with events.if_interrupted(self.on_event, continues(revision.stack)):
-                async with asyncio.timeout(timeout):
-                    revision = await self._outcome(await self._pre_deploy(revision, response), progress)
+                async with asyncio.timeout(None if timeout is None else timeout - waited):
+                    yield
         except TimeoutError:
             headline = (
                 f"revision {revision.number} of stack {revision.stack} has not converged after {timeout:g} s"
@@ -96,8 +123,6 @@ class Rollout:
                 for brief in (False, True)
             )
             raise NotConverged(full).abridged(brief) from None
-        if revision.state != "succeeded":
-            raise await self._failure(revision, progress.latest)
 
     async def _pre_deploy(self, revision: StackRevision, response: DeployResponse | None) -> StackRevision:
         ended = await follow_commands(self.client, revision, self.on_event)
@@ -109,40 +134,27 @@ class Rollout:
         """Report progress until the leader has recorded the revision's outcome."""
         if not revision.applied_at:
             return revision
-
-        async def report() -> None:
-            with suppress(PyswarmError):
-                ids = await self._service_ids(revision.stack, revision.services)
-                await report_progress(
-                    self.client, ids, SystemClock(), progress, self.timeout or revision.timeout or None
-                )
-
         ended = revision
         if revision.state != "succeeded":
-            async with run_concurrently(report()):
+            async with run_concurrently(self._report(revision, progress)):
                 ended = await releases.outcome(self.client, revision.stack, revision.number)
         succeeded = ended.state == "succeeded"
         if not progress.latest or (succeeded and any(each.verdict != "stable" for each in progress.latest)):
             with suppress(PyswarmError):  # the watch trails the leader, whose outcome stands in any case
-                progress.show(await self._current_progress(ended), 0.0)
+                services = await assess_stack(self.client, ended.stack)
+                progress.show([service for service in services if service.name in ended.services], 0.0)
         if succeeded:
             progress.finish(progress.latest)
         elif cause := recorded_cause(ended):
             progress.add(cause)
         return ended
 
-    async def _current_progress(self, revision: StackRevision) -> list[Progress]:
-        nodes, services, tasks = await asyncio.gather(
-            self.client.nodes(),
-            self.client.services(),
-            self.client.tasks([stack_filter(revision.stack)]),
-        )
-        known = Known({node.id: node for node in nodes}, {service.id: service for service in services})
-        return [
-            assess(service, tasks, SystemClock().now(), known, rolling_back=True)
-            for service in services
-            if service.spec.name in revision.services
-        ]
+    async def _report(self, revision: StackRevision, progress: _ProgressEvents) -> None:
+        with suppress(PyswarmError):
+            ids = await self._service_ids(revision.stack, revision.services)
+            await report_progress(
+                self.client, ids, SystemClock(), progress, self.timeout or revision.timeout or None
+            )
 
     async def _failure(self, revision: StackRevision, services: Sequence[Progress]) -> NotConverged:
         """Return the error of a revision that did not succeed, once its automatic rollback has ended."""
@@ -183,6 +195,19 @@ class Rollout:
     async def _service_ids(self, stack: str, names: Sequence[str]) -> list[str]:
         services = await self.client.services([stack_filter(stack)])
         return [service.id for service in services if service.spec.name in names]
+
+
+async def assess_stack(client: Client, stack: str) -> list[Progress]:
+    """Return the current progress of each of the stack's services."""
+    nodes, services, tasks = await asyncio.gather(
+        client.nodes(), client.services(), client.tasks([stack_filter(stack)])
+    )
+    known = Known({node.id: node for node in nodes}, {service.id: service for service in services})
+    return [
+        assess(service, tasks, SystemClock().now(), known, rolling_back=True)
+        for service in services
+        if stack_of(service.spec) == stack
+    ]
 
 
 def continues(stack: str) -> str:

@@ -45,6 +45,7 @@ from pyswarm.status.wording import advice
 
 if TYPE_CHECKING:
     from pyswarm.client import Client
+    from pyswarm.diagnosis.convergence.progress import Progress
 
 
 @click.group(
@@ -90,6 +91,37 @@ async def converge(
         quiet=bool(options.get("quiet")),
     )
     await wait(client, request, current_app().clock)
+
+
+async def assess_for_wait(client: Client, edited: Service, options: Mapping[str, Any]) -> Sequence[Progress]:
+    """Return the `before` of `converge_edit`. Call this before the edit."""
+    if options["detach"]:
+        return ()
+    from deployer.service_edits import assess_before_edit
+
+    return await assess_before_edit(client, edited)
+
+
+async def converge_edit(
+    client: Client,
+    edited: Service,
+    before: Sequence[Progress],
+    options: Mapping[str, Any],
+    rolling_back: bool,
+) -> None:
+    """Like `converge`, and then fail as a deploy would if the edit has broken a domain of the service's stack."""
+    clock = current_app().clock
+    began = clock.monotonic()
+    await converge(client, [edited.id], options, rolling_back)
+    if not before:
+        return
+    from cli.output.deploy import deploy_display
+    from deployer.rollout import Rollout
+    from deployer.service_edits import find_revision
+
+    if revision := await find_revision(client, edited, before):
+        async with deploy_display(quiet=True) as show:
+            await Rollout(client, show, options["timeout"]).follow_edit(revision, clock.monotonic() - began)
 
 
 @service.command("ls")
@@ -193,10 +225,11 @@ async def inspect(client: Client, services: tuple[str, ...], format: str, human_
 async def rollback(client: Client, name: str, **options: Any) -> None:
     """Revert changes to a service's configuration."""
     before = await client.get(Service, name)
+    stack_before = await assess_for_wait(client, before, options)
     changed = await client.rollback(before)
     click.echo(name)
     async with reporting_service_change(client, before, changed, show_warning):
-        await converge(client, [changed.id], options, rolling_back=True)
+        await converge_edit(client, changed, stack_before, options, rolling_back=True)
 
 
 @service.command()

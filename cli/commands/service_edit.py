@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any, cast
 import click
 
 from cli.app import connected, show_warning, warn
-from cli.commands.service import converge, note_autoscaling
+from cli.commands.service import assess_for_wait, converge, converge_edit, note_autoscaling
 from cli.completers import complete
 from cli.consent import risk_options
 from cli.lazy import GoCommand
@@ -90,6 +90,7 @@ def _resolve(options: Mapping[str, Any]) -> str:
 async def update(client: Client, name: str, **options: Any) -> None:
     """Update a service."""
     found = await client.get(Service, name)
+    stack_before = await assess_for_wait(client, found, options)
     rolling_back = bool(options["rollback"])
     if rolling_back:
         changed = await client.rollback(found)
@@ -119,7 +120,7 @@ async def update(client: Client, name: str, **options: Any) -> None:
         _warn_unpinned(changed, options)
     _warn_of_unlikely_values(route for route in changed.spec.domains if route not in found.spec.domains)
     async with reporting_service_change(client, found, changed, show_warning):
-        await converge(client, [changed.id], options, rolling_back)
+        await converge_edit(client, changed, stack_before, options, rolling_back)
     if changed.spec.domains != found.spec.domains:
         await show_addresses(client, [changed.spec], wait=not options["detach"], write=warn)
 
