@@ -128,6 +128,8 @@ class Monitor:
         if error := await self._listening.find_fault():
             return error
         await self.routes.until_admitted()
+        if missed:  # whether the deploy fails depends on the ports that are open instead
+            await self._listening.report_ports()
         self._assigned.set_status_and_error(
             TaskState.RUNNING,
             None,

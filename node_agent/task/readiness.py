@@ -72,9 +72,8 @@ class Listening:
         async def give_up() -> None:
             await asyncio.sleep(self._context.options.closed_port_delay)
             self._show_wait(task, published)
-            # A task that has opened another port and is idle has probably finished its start.
-            has_server = self._poll(lambda ports: bool(readiness.select_server_ports(ports)))
-            await within(max(0.0, task.patience - PUBLISHED_TIMEOUT - self._age()), has_server)
+            # Another open port does not shorten the wait: it may be for metrics, and giving up then fails the deploy.
+            await asyncio.sleep(max(0.0, task.patience - PUBLISHED_TIMEOUT - self._age()))
             await self._until_idle(readiness.BUSY_FACTOR * task.patience, await self._read_cpu_time())
 
         await first_result(self._poll(lambda ports: not published.isdisjoint(ports)), give_up())
@@ -164,9 +163,9 @@ class Listening:
         while readiness.has_own_listeners(self._assigned.task):
             await asyncio.sleep(min(max(_MIN_WATCH_PAUSE, self._age() / 10), _MAX_WATCH_PAUSE))
             if self._assigned.status.state == TaskState.RUNNING:
-                await self._report_ports()
+                await self.report_ports()
 
-    async def _report_ports(self) -> None:
+    async def report_ports(self) -> None:
         open_ports = await self._context.runtime.listening_ports(self._assigned.id, _RUNNING_MAX_AGE)
         if open_ports is None:
             return

@@ -14,6 +14,7 @@ from pyswarm.objects import Service, Task, TaskState, alive
 from pyswarm.rules.pending_reasons import end_reason
 from pyswarm.rules.restarts import STABLE
 from pyswarm.rules.tasks import SELF_ENDED, by_slot, ended_at, is_global, is_job, live, ran_for
+from pyswarm.specs import ServiceSpec
 from pyswarm.status.codes import Code
 from pyswarm.status.wording import advice, plain_text
 from pyswarm.workloads import REPORTS_CRASHES
@@ -50,12 +51,13 @@ def find_lapse(service: Service, tasks: Sequence[Task], progress: Progress, now:
         cause = "it exited with code 0 and is not restarted, so nothing answers on its published ports"
         remedy = "To keep it running, set `restart: unless-stopped`."
         return Lapse("exited", cause, remedy, max(tasks, key=ended_at).id)
-    return _find_serving_lapse(serving.list_serving(tasks), spec.name, now)
+    return _find_serving_lapse(serving.list_serving(tasks), spec, now)
 
 
-def _find_serving_lapse(tasks: Sequence[Task], name: str, now: float) -> Lapse | None:
+def _find_serving_lapse(tasks: Sequence[Task], spec: ServiceSpec, now: float) -> Lapse | None:
+    name = spec.name
     for task in tasks:
-        if closed := serving.find_closed_ports(task, now):
+        if closed := serving.find_closed_ports(spec, task, now):
             return Lapse("not listening", closed.text, advice(closed, name=name), task.id)
     for task in tasks:
         if serving.keeps_running_out_of_memory(task, now):

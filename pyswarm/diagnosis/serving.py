@@ -4,16 +4,17 @@ The evidence is in the tasks: nodes report ports, answers and memory kills, and 
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from itertools import pairwise
 
 from pyswarm.docker import human
-from pyswarm.objects import Reason, RouteAnswer, Task
+from pyswarm.objects import Reason, RouteAnswer, Service, Task
 from pyswarm.rules import readiness, route_checks
 from pyswarm.rules.restarts import REPEATED_KILLS, STABLE
 from pyswarm.rules.startup import USUAL_START
 from pyswarm.rules.tasks import live, running, running_since
+from pyswarm.specs import ServiceSpec, ports_of_slot
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
 from pyswarm.status.wording import advice
@@ -90,16 +91,49 @@ def list_answered_routes(task: Task) -> set[str]:
     return {route.address for route in route_checks.judged_routes(task)} - unanswered
 
 
-def find_closed_ports(task: Task, now: float) -> Reason | None:
+def find_closed_ports(spec: ServiceSpec, task: Task, now: float) -> Reason | None:
     """Return that a running task listens on none of its published ports, once it has had its time to start."""
-    published, listening = readiness.serving_ports(task), task.status.listening_ports
+    published, listening = _find_serving_ports(spec, task), task.status.listening_ports
     is_starting = now - task.status.started_at < USUAL_START and not task.status.missed_ports
     if listening is None or not published or published & set(listening) or task.status.health or is_starting:
         return None
+    return _describe_closed_ports(task, published)
+
+
+def find_wrong_port(service: Service, task: Task) -> Reason | None:
+    """Return that a new, running task has finished its start on another port than the published one."""
+    status = task.status
+    if not status.listening_ports or not (status.missed_ports or status.health == "healthy"):
+        return None
+    listening = set(status.listening_ports)
+    if task.awaited_ports is None:
+        published = _find_serving_ports(service.spec, task)
+        has_missed = bool(status.missed_ports and published) and published.isdisjoint(listening)
+        is_server = bool(readiness.select_server_ports(listening))
+        return _describe_closed_ports(task, published) if has_missed and is_server else None
+    if service.previous_spec is None:
+        return None
+    # Only the former target is evidence against a replacement. Any other port may open long before the published one.
+    closed = {
+        port.new_target
+        for port in readiness.list_retargeted_ports(service.previous_spec.endpoint, service.spec.endpoint)
+        if port.old_target in listening and port.new_target in set(task.awaited_ports) - listening
+    }
+    return _describe_closed_ports(task, closed) if closed else None
+
+
+def _find_serving_ports(spec: ServiceSpec, task: Task) -> frozenset[int]:
+    """Return the task's `serving_ports` as they are published now. Ingress ports change without a new task."""
+    endpoint = replace(spec.endpoint, ports=ports_of_slot(spec.endpoint.ports, task.slot))
+    return readiness.serving_ports(replace(task, endpoint=endpoint))
+
+
+def _describe_closed_ports(task: Task, closed: Collection[int]) -> Reason:
+    listening = task.status.listening_ports
     return reason(
         Code.PUBLISHED_PORTS_CLOSED,
         replica=replica_name(task),
-        ports=readiness.describe_ports(published),
+        ports=readiness.describe_ports(closed),
         others=readiness.describe_ports(listening[:_MAX_NAMED]) if listening else "",
     )
 
@@ -123,22 +157,25 @@ def keeps_running_out_of_memory(task: Task, now: float) -> bool:
     return now - times[-1] < max(STABLE, 2 * longest_gap)
 
 
-def list_start_warnings(tasks: Iterable[Task], now: float) -> Iterator[str]:
+def list_start_warnings(spec: ServiceSpec, tasks: Iterable[Task], now: float) -> Iterator[str]:
     """Yield what speaks against new tasks that count as ready. Each kind is named once."""
     new = [task for task in list_serving(tasks) if now - running_since(task) < START_WARNING_TIME]
-    missed = next(filter(None, (_describe_missed_ports(task, now) for task in new)), None)
+    missed = next(filter(None, (_describe_missed_ports(spec, task, now) for task in new)), None)
     failed_checks = (failed for task in new for failed in route_checks.failed_checks(task))
     failed_check = next((route_checks.describe_failure(*failed) for failed in failed_checks), None)
     for warning in filter(None, (missed, failed_check)):
         yield f"{warning}. {advice(warning, name=new[0].service_name)}"
 
 
-def _describe_missed_ports(task: Task, now: float) -> Reason | None:
-    closed = set(task.status.missed_ports) - set(task.status.listening_ports or ())
-    if not closed:
+def _describe_missed_ports(spec: ServiceSpec, task: Task, now: float) -> Reason | None:
+    missed, listening = task.status.missed_ports, task.status.listening_ports or ()
+    if not missed:
         return None
     if task.awaited_ports is None:  # a first task owes only one of its published ports
-        listening = task.status.listening_ports or ()
-        return find_closed_ports(replace(task, status=replace(task.status, listening_ports=listening)), now)
+        reported = replace(task, status=replace(task.status, listening_ports=listening))
+        return find_closed_ports(spec, reported, now)
+    unpublished = readiness.published_ports(task) - {port.target_port for port in spec.endpoint.ports}
+    if not (closed := set(missed) - set(listening) - unpublished):
+        return None
     ports, seconds = readiness.describe_ports(closed), f"{task.patience:.0f}"
     return reason(Code.PORTS_MISSED, replica=replica_name(task), ports=ports, seconds=seconds)

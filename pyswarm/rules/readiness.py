@@ -10,7 +10,7 @@ from typing import NamedTuple
 from pyswarm.objects import Reason, Task
 from pyswarm.rules import route_ports, startup
 from pyswarm.rules.tasks import running
-from pyswarm.specs import ContainerSpec, ServiceSpec
+from pyswarm.specs import ContainerSpec, EndpointSpec, ServiceSpec
 from pyswarm.status.codes import Code
 from pyswarm.workloads import PROVES_IT_SERVES
 
@@ -71,6 +71,29 @@ def find_unpublished_move(task: Task, listening: Set[int]) -> frozenset[int]:
     if not awaited & declared or declared & listening:
         return frozenset()
     return frozenset(port for port in listening if port not in awaited and port < FIRST_RANDOM_PORT)
+
+
+class RetargetedPort(NamedTuple):
+    published: int
+    old_target: int
+    new_target: int
+
+
+def list_retargeted_ports(before: EndpointSpec, after: EndpointSpec) -> list[RetargetedPort]:
+    """Return the published TCP ports that a change leads to another port of the container."""
+    old, new = _pair_ports(before), _pair_ports(after)
+    dropped = dict(sorted(old - new))
+    return [
+        RetargetedPort(published, dropped[published], target)
+        for published, target in sorted(new - old)
+        if published in dropped
+    ]
+
+
+def _pair_ports(endpoint: EndpointSpec) -> set[tuple[int, int]]:
+    """Return the node's and the container's side of each TCP port, unless the node's is chosen automatically."""
+    fixed = (port for port in endpoint.ports if port.protocol == "tcp" and port.published_port)
+    return {(port.published_port, port.target_port) for port in fixed}
 
 
 def judge_closed_port(

@@ -25,7 +25,7 @@ class RiskCode(StrEnum):
     VOLUME_DATA_HIDDEN = "volume-data-hidden"
     TRAEFIK_GUARD_IGNORED = "traefik-guard-ignored"
     SORT_ORDER_CHANGES = "sort-order-changes"
-    DOMAIN_PORT_CLOSED = "domain-port-closed"
+    PORT_CLOSED = "port-closed"
     VOLUME_STARTS_EMPTY = "volume-starts-empty"
     DATABASE_PORT_PUBLISHED = "database-port-published"
     OTHER_FILES_READ = "other-files-read"
@@ -116,7 +116,7 @@ VERDICTS: Mapping[str, Verdict] = {
     RiskCode.DATABASE_PORT_PUBLISHED: Verdict.REFUSE,
     RiskCode.OTHER_FILES_READ: Verdict.REFUSE,
     # A domain would fail, and its working task may be stopped.
-    RiskCode.DOMAIN_PORT_CLOSED: Verdict.REFUSE,
+    RiskCode.PORT_CLOSED: Verdict.REFUSE,
     # Sharing uploads is normal, and a removed service's data stays.
     Code.SECOND_WRITER: Verdict.WARN,
     Code.NEW_SHARED_VOLUME: Verdict.WARN,

@@ -211,7 +211,7 @@ ROWS = {
         "service update -d --domain-add host=b.test,port=8000,allow=192.0.2.1 shop_admin",
         ("POST", "/api/services/shop_admin/domains", {"address": "b.test", "port": 8000}),
         prepare=listen_on_80,
-        accept="domain-port-closed",
+        accept="port-closed",
     ),
     "last node drained": Row("no other node is available", *DRAIN, prepare=pause_other, roles=("admin",)),
     "service stranded": Row("shop_admin stops while", *DRAIN, prepare=pin_to_home, roles=("admin",)),

@@ -11,7 +11,13 @@ from functools import cached_property
 from manager.state import View
 from pyswarm.diagnosis.convergence.progress import progress_deadline
 from pyswarm.objects import Service, Task
-from pyswarm.rules.readiness import BUSY_FACTOR, FIRST_RANDOM_PORT, declared_ports, serving_ports
+from pyswarm.rules.readiness import (
+    BUSY_FACTOR,
+    FIRST_RANDOM_PORT,
+    declared_ports,
+    list_retargeted_ports,
+    serving_ports,
+)
 from pyswarm.rules.tasks import is_job, live, running, running_since
 from pyswarm.rules.up_to_date import up_to_date
 from pyswarm.workloads import AWAITS_PUBLISHED_PORT, PROVES_IT_SERVES
@@ -62,6 +68,8 @@ class PortEvidence:
         if model.status.listening_ports is None:
             return None
         ports = {port for port in model.status.listening_ports if self._is_fixed(port, model)}
+        if not up_to_date(self._service, model):
+            ports = self._follow_published_ports(ports, model)
         if not ports:
             ports = self._published - declared_ports(model)
         if ports and model.spec_version != task.spec_version:
@@ -69,6 +77,16 @@ class PortEvidence:
         if ports and self._has_sidecar:
             return None
         return tuple(sorted(ports))
+
+    def _follow_published_ports(self, ports: set[int], model: Task) -> set[int]:
+        """Replace each of the model's `ports` whose published port now leads elsewhere with that new target."""
+        spec, previous = self._service.spec, self._service.previous_spec
+        # Ingress ports change without a new task, so the model's own may be outdated.
+        earlier = (model.endpoint, previous.endpoint) if previous else (model.endpoint,)
+        changes = (port for endpoint in earlier for port in list_retargeted_ports(endpoint, spec.endpoint))
+        served = [port for port in changes if port.old_target in ports]
+        given_up = {port.old_target for port in served} - self._published
+        return (ports - given_up) | {port.new_target for port in served}
 
     def _is_fixed(self, port: int, task: Task) -> bool:
         """Return whether the task listens on the port by choice, so that its successor will too."""

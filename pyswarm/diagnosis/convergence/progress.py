@@ -378,7 +378,7 @@ def _progress(snapshot: _Snapshot, every_replica: bool) -> Progress:
         failing_task=max(failed, key=lambda t: (t.status.timestamp, t.id)).id if failed else "",
         verb=Verb.COMPLETED if has_to_complete or completed else Verb.RUNNING,
         notes=(*_notes(snapshot), *autoscaling_notes(snapshot.service, len(excused))),
-        warnings=tuple(serving.list_start_warnings(done, snapshot.now)),
+        warnings=tuple(serving.list_start_warnings(snapshot.service.spec, done, snapshot.now)),
         route_failures=tuple(failure for task in done for failure in serving.list_route_failures(task)),
         excused=len(excused),
         awaits_data=any(map(awaits_data, snapshot.tasks)),
@@ -447,6 +447,9 @@ def _with_verdict(snapshot: _Snapshot, base: Progress, rolling_back: bool) -> Pr
         is_left_to_update = updating(snapshot.service) and not startup.blocks_rollback(task)
         if (failure := startup.find_mistake(task)) and snapshot.up_to_date(task) and not is_left_to_update:
             return _failed(replace(base, failing_task=task.id), failure)
+    for task in serving.list_serving(snapshot.tasks):
+        if (failure := serving.find_wrong_port(snapshot.service, task)) and snapshot.up_to_date(task):
+            return _failed(replace(base, failing_task=task.id, warnings=()), failure)
     if not updating(snapshot.service) and (failure := _refused_image(snapshot, base)):
         return _failed(base, failure)
     if updating(snapshot.service) or base.running + base.excused < base.desired or base.lagging:

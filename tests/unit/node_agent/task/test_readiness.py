@@ -259,7 +259,7 @@ async def test_a_first_task_with_patience_waits_for_one_of_its_published_ports(b
 @pytest.mark.virtual_time
 @pytest.mark.parametrize(
     ("published", "listening", "seconds", "missed"),
-    [(80, (), 61, (80,)), (80, (8000,), 15, (80,)), (5678, (), 6, ())],
+    [(80, (), 61, (80,)), (80, (8000,), 61, (80,)), (5678, (), 6, ())],
     ids=["nothing", "another port", "a debugger's port"],
 )
 async def test_a_first_task_goes_on_without_its_published_port(bench, published, listening, seconds, missed):
@@ -268,6 +268,16 @@ async def test_a_first_task_goes_on_without_its_published_port(bench, published,
         await worker.apply(full(publishing(published), networks=TABLES))
         await asyncio.sleep(seconds)
         assert (bench.last("t1").state, bench.last("t1").missed_ports) == (S.RUNNING, missed)
+
+
+@pytest.mark.virtual_time
+async def test_a_first_task_with_another_port_gets_its_whole_time_and_then_names_that_port(bench):
+    bench.machine.listening["t1"] = frozenset({9100})
+    async with bench.agent() as worker:
+        await worker.apply(full(publishing(80), networks=TABLES))
+        await asyncio.sleep(58)
+        assert bench.last("t1").state == S.STARTING
+        assert (await bench.reaches("t1", S.RUNNING)).listening_ports == (9100,)
 
 
 OTHER_PORT = reason(Code.LISTENS_ON_OTHER_PORT, ports=8000, port=80, http_port=8000)

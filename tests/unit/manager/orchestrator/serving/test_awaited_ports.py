@@ -7,7 +7,7 @@ import pytest
 from pyswarm.diagnosis.disks import finding_of
 from pyswarm.objects import DiskShortage, TaskState
 from pyswarm.rules.readiness import missing_ports
-from pyswarm.specs import EndpointSpec, PortConfig
+from pyswarm.specs import EndpointSpec, PortConfig, with_container
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason, with_error
 from tests.unit.manager.orchestrator.serving_stage import ServingStage
@@ -202,3 +202,73 @@ def test_a_first_task_that_has_missed_its_published_port_gets_a_warning():
     stage.change_task("api.1", missed_ports=(80,))
     [warning] = stage.verdict("api").progress.warnings
     assert warning.startswith("api.1 does not listen on its published port 80.")
+
+
+def leading_to(port):
+    return EndpointSpec(ports=(PortConfig(published_port=9330, target_port=port),))
+
+
+def first_start(port, **status):
+    stage = ServingStage()
+    stage.do("create api image=a:1 defaults=compose")
+    stage.change_spec("api", endpoint=leading_to(port))
+    stage.do("tick 1m")
+    stage.change_task("api.1", **status)
+    task = stage._task("api.1")
+    stage._put(replace(task, awaited_ports=None))
+    return stage
+
+
+@pytest.mark.parametrize(
+    ("ports", "verdict"),
+    [((80,), "failed"), ((), "stable"), ((9229, 41234), "stable"), ((80, 8000), "stable")],
+)
+def test_a_first_task_that_serves_only_on_another_port_fails_its_deploy(ports, verdict):
+    stage = first_start(8000, missed_ports=(8000,), listening_ports=ports)
+    assert stage.verdict("api").progress.verdict == verdict
+
+
+def test_a_corrected_port_ends_the_complaints_about_the_same_task():
+    stage = first_start(8000, missed_ports=(8000,), listening_ports=(80,))
+    task = stage._task("api.1")
+    stage.change_spec("api", endpoint=leading_to(80))
+    stage.do("tick 2m")
+    verdict = stage.verdict("api")
+    assert (stage._task("api.1").id, verdict.state, verdict.progress.warnings) == (task.id, "healthy", ())
+
+
+def test_a_port_that_was_closed_without_a_new_task_is_reported():
+    stage = first_start(80, listening_ports=(80,))
+    stage.change_spec("api", endpoint=leading_to(8000))
+    stage.do("tick 2m")
+    assert stage.verdict("api").state == "not listening"
+
+
+def released_with_port(port, old_ports):
+    stage = first_start(80, listening_ports=old_ports)
+    service = stage._service("api")
+    spec = with_container(replace(service.spec, endpoint=leading_to(port)), image="a:2")
+    stage._put(replace(service, spec=spec, previous_spec=service.spec, spec_version=service.spec_version + 1))
+    stage.do("tick 1m")
+    return stage
+
+
+@pytest.mark.parametrize(("old_ports", "awaited"), [((80,), (8000,)), ((3000,), (3000,))])
+def test_a_release_owes_the_new_target_of_a_published_port_that_worked(old_ports, awaited):
+    assert released_with_port(8000, old_ports)._task("api.1").awaited_ports == awaited
+
+
+@pytest.mark.parametrize(
+    ("status", "verdict"),
+    [
+        ({"listening_ports": (80,), "health": "healthy"}, "failed"),
+        ({"listening_ports": (80,), "missed_ports": (8000,)}, "failed"),
+        ({"listening_ports": (9100,), "missed_ports": (8000,)}, "stable"),
+        ({"listening_ports": (80, 8000), "health": "healthy"}, "stable"),
+    ],
+    ids=["healthy", "with data", "still migrating", "moved"],
+)
+def test_a_release_that_stays_on_the_former_target_fails_its_deploy(status, verdict):
+    stage = released_with_port(8000, (80,))
+    stage.change_task("api.1", **status)
+    assert stage.verdict("api").progress.verdict == verdict
