@@ -27,6 +27,7 @@ from pyswarm.api.node_commands import (
 from pyswarm.concurrency import run_concurrently
 from pyswarm.data.contents import server_contents
 from pyswarm.data.versions import select_variables
+from pyswarm.docker.labels import IMAGE_ID_LABEL
 from pyswarm.errors import Invalid, NotFound, PyswarmError, Unavailable
 from pyswarm.images.references import registry_of
 from pyswarm.objects import Node, Reason, Service, TaskState
@@ -520,6 +521,12 @@ def _with_image_facts(spec: ServiceSpec, service: Service | None, answer: Resolv
         pairs = (name.partition("/") for name in (answer.get("platforms", ()) if answer else ()))
         platforms = tuple(Platform(os=system, architecture=architecture) for system, _, architecture in pairs)
         env = select_variables(answer.get("env", ()) if answer else ())
+    image_id = spec.task.container.labels.get(IMAGE_ID_LABEL)
+    earlier_id = service.spec.task.container.labels.get(IMAGE_ID_LABEL) if service else None
+    if answer is None and image_id and image_id != earlier_id:
+        env = select_variables(
+            spec.task.image_env
+        )  # `compose up` pins nothing, and has read them on its node
     placement = replace(spec.task.placement, image_platforms=platforms)
     return replace(spec, task=replace(spec.task, placement=placement, built_image=built, image_env=env))
 

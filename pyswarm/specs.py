@@ -433,8 +433,8 @@ class TaskSpec(Message):
     built_image: str = ""
     """Marks an image that a deploy built; "" for any other. The managers set it with `marked_as_built`."""
     image_env: tuple[str, ...] = ()
-    """The image's own variables that identify a database server, as far as the managers saw them when they pinned it.
-    See `pyswarm.data.versions`."""
+    """The image's own variables that identify a database server, as far as the managers saw them when they pinned it,
+    or `compose up` on its node. See `pyswarm.data.versions`."""
 
     def marked_as_built(self, *, may_be_in_registry: bool) -> TaskSpec:
         """Return the spec with its image marked as a deploy's build."""

@@ -22,10 +22,11 @@ from deployer.projects.service_images import (
     reason_to_skip_pull,
     service_images,
 )
-from deployer.projects.specs import IMAGE_ID_LABEL, checked, closure, select_services
+from deployer.projects.specs import checked, closure, select_services
 from deployer.projects.steps import PullImage, PushImage
 from pyswarm.api.node_commands import InspectImage
 from pyswarm.docker import human
+from pyswarm.docker.labels import IMAGE_ID_LABEL
 from pyswarm.errors import NotFound, PyswarmError
 from pyswarm.generated_values import refuse_placeholders
 from pyswarm.remote import node_client

@@ -7,7 +7,6 @@ Docker marks anonymous volumes.
 
 from __future__ import annotations
 
-import asyncio
 import posixpath
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import replace
@@ -15,12 +14,10 @@ from graphlib import TopologicalSorter
 from typing import TYPE_CHECKING
 
 from deployer.projects.scope import Scope
-from pyswarm.api.node_commands import InspectImage
 from pyswarm.clock import RandomIds
 from pyswarm.docker.labels import ANONYMOUS
 from pyswarm.objects import Service, Task
 from pyswarm.objects.anonymous_volumes import SHARED_SLOT, SLOT, clean_path
-from pyswarm.remote import node_client
 from pyswarm.remote.volume_deletion import remove_anonymous, remove_volume
 from pyswarm.rules.node_paths import pinned_node
 from pyswarm.specs import Mount, ServiceSpec, with_container
@@ -30,16 +27,14 @@ if TYPE_CHECKING:
     from compose.convert import StackSpecs
 
 
-async def name_anonymous_volumes(
-    scope: Scope, specs: StackSpecs, images: Mapping[str, str], *, renew: Callable[[str], bool]
+def name_anonymous_volumes(
+    scope: Scope, specs: StackSpecs, declared: Mapping[str, Collection[str]], *, renew: Callable[[str], bool]
 ) -> StackSpecs:
     """Return the specs with generated names for the anonymous volumes that Compose files and images declare.
 
     A deployed service keeps its volumes, unless `renew`, given its name, asks for new ones.
-    `images` maps image names to ids.
+    `declared` has the paths of each image's volumes, by the image's name.
     """
-    paths = await asyncio.gather(*(_image_volume_paths(scope, id) for id in images.values()))
-    declared = dict(zip(images, paths, strict=True))
     previous = {service.spec.name: service.spec for service in scope.services}
     wanted = {spec.name: spec for spec in specs.services}
     order = TopologicalSorter({spec.name: [d.service for d in spec.depends_on] for spec in specs.services})
@@ -85,12 +80,6 @@ def _anonymous_mounts(spec: ServiceSpec | None) -> list[Mount]:
 def _own_volumes(spec: ServiceSpec | None) -> dict[str, str]:
     """Map paths to the names of a service's anonymous volumes, except those that it has from `volumes_from`."""
     return {mount.target: mount.source for mount in _anonymous_mounts(spec) if SLOT in mount.source}
-
-
-async def _image_volume_paths(scope: Scope, image: str) -> Collection[str]:
-    """Return the paths at which the image declares volumes."""
-    found = await node_client.ask(scope.client, InspectImage(name=image), node=await scope.node())
-    return (found.get("Config") or {}).get("Volumes") or ()
 
 
 def with_names(

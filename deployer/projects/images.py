@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Mapping, Sequence
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
 from deployer.projects.apply import apply
@@ -24,6 +25,13 @@ from pyswarm.remote import node_client
 
 if TYPE_CHECKING:
     from compose.convert import Build, StackSpecs
+
+
+@dataclass(frozen=True, slots=True)
+class ImageConfig:
+    volumes: Sequence[str]
+    """The paths at which the image declares volumes."""
+    env: Sequence[str]
 
 
 async def prepare(scope: Scope, specs: StackSpecs, options: UpOptions) -> Mapping[str, str]:
@@ -71,6 +79,17 @@ async def image_id(scope: Scope, reference: str) -> str:
     return str(found.get("Id", ""))
 
 
+async def read_configs(scope: Scope, ids: Mapping[str, str]) -> dict[str, ImageConfig]:
+    """Return the configuration of each image that `prepare` has found, by name."""
+
+    async def read(identifier: str) -> ImageConfig:
+        found = await node_client.ask(scope.client, InspectImage(name=identifier), node=await scope.node())
+        config = found.get("Config") or {}
+        return ImageConfig(tuple(config.get("Volumes") or ()), config.get("Env") or ())
+
+    return dict(zip(ids, await asyncio.gather(*map(read, ids.values())), strict=True))
+
+
 async def _pull_if_needed(scope: Scope, image: ServiceImage, policy: str, quiet: bool) -> None:
     if policy != "always" and await image_id(scope, image.reference):
         return
@@ -96,7 +115,11 @@ async def build_images(
     if not builds:
         return
     from compose.builds import in_order  # slow to import, and most commands build nothing
+    from deployer.unfetched import Unfetched
 
+    unfetched = Unfetched(scope.observed.loaded().directory, is_local=True)
+    await asyncio.to_thread(unfetched.add_builds, builds)
+    unfetched.refuse()
     ordered = [_with_default_platform(scope, each) for each in in_order(builds)]
     names = [written_name(scope.observed.loaded(), each.service) for each in ordered]
     await apply(scope, [BuildImages(ordered, names, quiet, for_deploy)])

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Literal
 
 from deployer.projects.errors import UnknownService
 from pyswarm import __version__
-from pyswarm.docker.labels import CONFIG_HASH_LABEL, CONTAINER_NAME_LABEL, VERSION_LABEL
+from pyswarm.docker.labels import CONFIG_HASH_LABEL, CONTAINER_NAME_LABEL, IMAGE_ID_LABEL, VERSION_LABEL
 from pyswarm.docker.labels import DIRECTORY_LABEL as DIRECTORY_LABEL
 from pyswarm.docker.labels import FILES_LABEL as FILES_LABEL
 from pyswarm.docker.labels import ONEOFF_LABEL as ONEOFF_LABEL
@@ -42,12 +42,8 @@ if TYPE_CHECKING:
 
 SERVICE_LABEL = "com.docker.compose.service"
 NETWORK_LABEL = "com.docker.compose.network"
-IMAGE_ID_LABEL = "com.docker.compose.image"
-"""Docker Compose's label for the id of a container's image. Because the label is part of the spec, a new
-image recreates the container.
-"""
 MOUNTED_IMAGES_LABEL = "pyswarm.mounted-images"
-"""Does the same for the images that the container mounts as volumes."""
+"""Like `IMAGE_ID_LABEL`, for the images that the container mounts as volumes."""
 
 
 # ------------------------------------------------------------------------------------------- which services

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Mapping, Sequence
+from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING
 
@@ -10,7 +11,7 @@ from deployer.build_secrets import stored_copy_warnings
 from deployer.projects import anonymous_volumes
 from deployer.projects import specs as local
 from deployer.projects.apply import apply
-from deployer.projects.images import prepare
+from deployer.projects.images import ImageConfig, prepare, read_configs
 from deployer.projects.observed import Resources
 from deployer.projects.options import UpOptions
 from deployer.projects.plan.networks import find_outdated
@@ -28,8 +29,10 @@ from deployer.projects.scope import Scope
 from deployer.projects.service_providers import providers
 from deployer.projects.steps import RunProvider, Start
 from pyswarm.api.node_commands import ProbePaths
+from pyswarm.data.versions import select_variables
 from pyswarm.errors import NotFound, PyswarmError
 from pyswarm.remote import node_client
+from pyswarm.specs import ServiceSpec
 
 if TYPE_CHECKING:
     from compose.convert import StackSpecs
@@ -76,8 +79,17 @@ async def _resolve(scope: Scope, specs: StackSpecs, options: UpOptions) -> Stack
     images = await prepare(scope, specs, options)
     specs = local.localized(specs, scope.observed.loaded(), await scope.node(), images)
     renews = partial(options.renews, stack=scope.name)
-    specs = await anonymous_volumes.name_anonymous_volumes(scope, specs, images, renew=renews)
+    configs = await read_configs(scope, images)
+    declared = {name: config.volumes for name, config in configs.items()}
+    specs = anonymous_volumes.name_anonymous_volumes(scope, specs, declared, renew=renews)
+    specs = replace(specs, services=tuple(_with_image_env(spec, configs) for spec in specs.services))
     return specs if options.no_start else await run_providers(scope, specs, options.providers)
+
+
+def _with_image_env(spec: ServiceSpec, configs: Mapping[str, ImageConfig]) -> ServiceSpec:
+    """Add the variables by which the managers tell a database's version."""
+    config = configs.get(spec.task.container.image)
+    return replace(spec, task=replace(spec.task, image_env=select_variables(config.env))) if config else spec
 
 
 async def _read_resources(scope: Scope, specs: StackSpecs, options: UpOptions) -> Resources:

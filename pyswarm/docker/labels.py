@@ -26,6 +26,10 @@ NUMBER_LABEL = "com.docker.compose.container-number"
 FILES_LABEL = "com.docker.compose.project.config_files"
 DIRECTORY_LABEL = "com.docker.compose.project.working_dir"
 VERSION_LABEL = "com.docker.compose.version"
+IMAGE_ID_LABEL = "com.docker.compose.image"
+"""Docker Compose's label for the id of a container's image. Because the label is part of the spec, a new
+image recreates the container.
+"""
 CONFIG_HASH_LABEL = "pyswarm.config-hash"
 """Service label that holds the result of `compose config --hash`."""
 

@@ -200,6 +200,18 @@ def _place(fields: Fields) -> str:
     return f"{'directory' if fields['volume'].startswith('/') else 'volume'} {fields['volume']}"
 
 
+def _second_database_server(fields: Fields) -> str:
+    advice = (
+        f"If the service was renamed, add `{fields['option']}` to remove the old one. Otherwise give it its own files"
+        if fields["option"]
+        else "Keep one replica, or give each its own, empty volume with `x-pyswarm: {volumes_per_slot: true}`"
+    )
+    return (
+        f"with this change to {fields['service']}, a second server would run on the database in {_place(fields)}, "
+        f"which corrupts it. {advice}"
+    )
+
+
 def _second_writer(fields: Fields) -> str:
     return (
         f"with this change to {fields['service']}, several tasks can write to {_place(fields)} at once. That is fine "
@@ -396,11 +408,7 @@ TEXT: dict[str, Template] = {
         "the tasks of {service} share the volume {volume}. That is fine for uploads, but corrupts a database. "
         "`x-pyswarm: {{volumes_per_slot: true}}` gives each replica its own volume"
     ),
-    Code.SECOND_DATABASE_SERVER: lambda fields: (
-        f"with this change to {fields['service']}, a second server would run on the database in {_place(fields)}, "
-        "which corrupts it. Keep one replica, or give each its own, empty volume with "
-        "`x-pyswarm: {volumes_per_slot: true}`"
-    ),
+    Code.SECOND_DATABASE_SERVER: _second_database_server,
     Code.DATABASE_SHARED: lambda fields: (
         f"several tasks write to the database in {_place(fields)}, which corrupts it"
     ),

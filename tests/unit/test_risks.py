@@ -530,7 +530,8 @@ def test_a_databases_files_get_no_second_server_but_a_sidecar(swarm, project):
     deploy_services(swarm, project, {"db": db})
     report_database(swarm, "shop_db")
     assert "second-database-server: " in swarm("service", "scale", "-d", "shop_db=2", code=1).stderr
-    assert "second-database-server: " in deploy_services(swarm, project, {"db": db, "copy": db}, code=1)
+    refusal = deploy_services(swarm, project, {"db": db, "copy": db}, code=1)
+    assert "second-database-server: " in refusal and "renamed, add `--prune`" in refusal
     sidecar = db | {"command": ["backup"]}
     assert "several tasks can write" in deploy_services(swarm, project, {"db": db, "backup": sidecar}, "-d")
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from dataclasses import replace
 
 from manager.changes.risks.staged import Staged
@@ -11,14 +11,17 @@ from manager.orchestrator.volumes.left_data import review
 from pyswarm.data.contents import contents_of_task, server_contents
 from pyswarm.data.mounts import is_worth_keeping
 from pyswarm.data.versions import list_data_directories
+from pyswarm.docker.labels import is_compose_run
 from pyswarm.objects import Reason, Service, Task, Volume
 from pyswarm.risks.left_data import MountTable, outside_volumes
 from pyswarm.risks.volume_writers import added_writers, lasting_specs
 from pyswarm.rules.revisions import recorded_stack
 from pyswarm.rules.tasks import running
+from pyswarm.stack_names import stack_of
 from pyswarm.status.codes import Code
+from pyswarm.status.reasons import reason
 from pyswarm.status.risks import RiskCode
-from pyswarm.workloads import HAS_REVISIONS
+from pyswarm.workloads import HAS_REVISIONS, is_project_service
 
 _FIRST_WRITES = 60.0
 """Seconds for which a new task's empty mount proves nothing: it may be creating its data, and its node looks only every
@@ -43,7 +46,26 @@ def find_added_writers(staged: Staged) -> list[Reason]:
     ]
     contents = (content for service in services for content in find_contents(staged.view, service.spec))
     databases = {content.source for content in server_contents(contents) if content.source}
-    return added_writers(lasting_specs(originals), wanted, list(staged.view.volumes()), databases)
+    risks = added_writers(lasting_specs(originals), wanted, list(staged.view.volumes()), databases)
+    if written and all(is_compose_run(spec.labels) for spec in written):
+        # A single command is meant to work on its service's files.
+        return [risk for risk in risks if risk.code == Code.SECOND_DATABASE_SERVER]
+    return [_with_rename_advice(staged, risk, created) for risk in risks]
+
+
+def _with_rename_advice(staged: Staged, risk: Reason, created: Collection[str]) -> Reason:
+    """Name the option that removes a service's old self, if a stack's new service is a second server."""
+    name, volume = risk.argument("service"), risk.argument("volume")
+    service = staged.view.service_named(name) if name in created else None
+    if (
+        risk.code != Code.SECOND_DATABASE_SERVER
+        or service is None
+        or service.replicas > 1
+        or not stack_of(service)
+    ):
+        return risk
+    option = "--remove-orphans" if is_project_service(service.spec) else "--prune"
+    return reason(Code.SECOND_DATABASE_SERVER, volume=volume, service=name, option=option)
 
 
 def find_left_data(staged: Staged) -> Iterator[Reason]:
