@@ -100,6 +100,7 @@ def _pause_repository(tx: Transaction, stack: str) -> None:
 def _continues(last: StackRevision, new: StackRevision) -> bool:
     return (
         (last.trigger, last.author) == (new.trigger, new.author)
+        and last.state != "failed"  # its outcome must stay in the history
         and new.applied_at - last.applied_at <= SAME_DEPLOY_WINDOW
         and RevisionScope.of(last).changed.isdisjoint(RevisionScope.of(new).changed)
     )

@@ -96,7 +96,8 @@ def _find_left_by(staged: Staged, stack: str) -> Iterator[Reason]:
             MountTable(spec.task.container.mounts).at(notice.argument("path")) for spec in created
         )
         is_unneeded = is_removed and not is_replaced and notice.code != Code.DATA_LEFT_IN_TRASH
-        is_harmless = is_unneeded or _holds_nothing(staged, notice)
+        # A preview starts empty anyway, and its volumes end with it.
+        is_harmless = is_unneeded or view.stack(stack).preview or _holds_nothing(staged, notice)
         yield replace(notice, code=RiskCode.DATA_UNUSED.value) if is_harmless else notice
 
 

@@ -89,3 +89,9 @@ def test_a_later_change_ends_the_wait(swarm, site, monkeypatch, name):
     monkeypatch.setattr(releases, "until", until_after_change)
     swarm(*UPDATE, "BUG=1", "shop_api")
     assert name in history(swarm)[-1].changed and "HANG=1" in specs(swarm)[name].task.container.env
+
+
+def test_the_next_edit_does_not_erase_a_failed_one(swarm, site):
+    swarm(*UPDATE, "BUG=1", "shop_api", code=1)
+    swarm(*UPDATE, "V=2", "--detach", "shop_worker")
+    assert [(r.number, r.state) for r in history(swarm)][1] == (2, "failed")
