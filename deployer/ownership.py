@@ -34,7 +34,7 @@ async def check(client: Client, stack: Stack, running: Sequence[ServiceSpec], on
     if last := await _last_from_files(client, stack.name):
         previous, previous_commit = (
             (await client.revision(stack.name, last.number)).content.sources,
-            last.commit,
+            last.live_commit or last.commit,
         )
         if previous is None:  # a viewer gets no files, and can only plan
             return

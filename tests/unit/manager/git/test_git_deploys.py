@@ -621,6 +621,21 @@ def test_the_files_name_is_used_unless_another_project_has_it(swarm, repository)
     assert "stack store may belong to another project" in refused.stderr
 
 
+def test_a_checkout_still_owns_its_stack_after_a_commit_that_changed_nothing(swarm, repository, monkeypatch):
+    project = repository.directory / "shop"
+    project.mkdir()
+    (project / "compose.yml").write_text(compose(1)["compose.yml"])
+    monkeypatch.chdir(project)
+    swarm("deploy")
+    repository.push("First")
+    connect(swarm, repository, "--path", "shop")
+    assert [revision.commit for revision in history(swarm)] == [""]
+    swarm("stack", "git", "disconnect", "shop")
+    (project / "compose.yml").write_text(compose(2)["compose.yml"])
+    swarm("deploy")
+    assert len(history(swarm)) == 2
+
+
 def test_a_plan_changes_nothing_and_has_the_limits_of_a_deploy(swarm, repository):
     repository.push("First", {**compose(1, privileged=True, volumes=["./site.conf:/c:ro"]), "site.conf": "x"})
     planned = swarm("stack", "plan", "--git", repository.url, "--privileged", "--detailed-exitcode", code=3)
