@@ -18,6 +18,7 @@ import heapq
 from collections import Counter
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
+from itertools import islice
 from typing import Protocol
 
 from manager.scheduler.filters import Request, dynamic_reason
@@ -94,9 +95,10 @@ class _Lazy:
         special: Iterable[str],
         rank: Callable[[str], Rank],
     ) -> None:
-        self._special = dict.fromkeys(special)
-        self._ranked = _Ranked(self._special.keys() & eligible.keys(), rank)
-        self._fresh = (id for _, id in order if id in eligible and id not in self._special)
+        ranked = eligible.keys() & special
+        self._ranked = _Ranked(ranked, rank)
+        fresh = (id for _, id in order if id in eligible and id not in ranked)
+        self._fresh = islice(fresh, len(eligible) - len(ranked))  # no search goes on after the last one
 
     def pop(self) -> str | None:
         fresh = next(self._fresh, None)
