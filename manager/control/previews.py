@@ -21,8 +21,8 @@ from manager.state import View
 from pyswarm.api import AllowInPreviewsRequest, DeployRequest, Empty, PreviewRequest, PreviewsResponse
 from pyswarm.errors import Conflict, Invalid, NotFound, PermissionDenied
 from pyswarm.objects import Preview, Service, StackPreviews
-from pyswarm.specs import JOB_KINDS, ServiceSpec
 from pyswarm.rules.exposure import keep_in_previews
+from pyswarm.specs import JOB_KINDS, ServiceSpec
 from pyswarm.stack_names import member_key, previewed_name
 from pyswarm.transport.rpc import Peer
 

@@ -69,8 +69,9 @@ def describe_kept_guards(
             what, ending = f"`{guard}`", f"give that domain `{_ENDINGS[guard]}`, or use `{flag}`"
         notices.append(_kept(old.address, what, ending, address=old.address))
     for spec in wanted:
+        still_open = set(with_kept[spec.name].endpoint.ports)
         for port in spec.endpoint.ports:
-            if port not in with_kept[spec.name].endpoint.ports:
+            if port not in still_open:
                 what = f"port {port.published_port or port.target_port} closed"
                 ending = "use `pyswarm service update --publish-add`"
                 notices.append(_kept(f"service {spec.name}", f"guard with {what}", ending))

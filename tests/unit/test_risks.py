@@ -18,7 +18,7 @@ from pyswarm.api import methods
 from pyswarm.client import Client, update_request
 from pyswarm.clock import SystemClock
 from pyswarm.consent import Consent
-from pyswarm.errors import Unconfirmed
+from pyswarm.errors import Unconfirmed, accept_flags
 from pyswarm.host.nodeconfig import NodeConfig
 from pyswarm.objects import (
     Cluster,
@@ -133,7 +133,7 @@ class Row(NamedTuple):
     prepare: object = None
     roles: tuple = ("admin", "operator")
     accept: str = ""
-    """The risk's name, if it refuses."""
+    """The names of the risks that refuse, with commas between them."""
 
 
 OPENED = "makes a.test/admin public"
@@ -190,7 +190,7 @@ ROWS = {
         f"volume update --node {OTHER.id} shop_data",
         ("POST", "/api/volumes/shop_data/fail-over", TO_OTHER),
         prepare=lose_home,
-        accept="home-may-still-write",
+        accept="home-may-still-write,volume-starts-empty",
     ),
     "empty start": Row(
         "shop_data would start empty",
@@ -278,7 +278,7 @@ async def in_script(world, row, monkeypatch):
     before = desired(world.manager)
     if row.accept:
         refusal = await run(world, row, code=1)
-        assert row.text in refusal and f"`--accept {row.accept}`" in refusal
+        assert row.text in refusal and f"`{accept_flags(row.accept.split(','))}`" in refusal
         assert desired(world.manager) == before
     return await run(world, row, *(["--accept", row.accept] if row.accept else []))
 

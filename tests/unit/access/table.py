@@ -239,7 +239,7 @@ VERBS = (
     Verb("- - - + + - -", "image.push"),
     Verb("- - - + + - -", "image.archive"),
     Verb("- - - + + - -", "image.save"),
-    Verb("- - - + + - -", "image.rm"),
+    Verb("- - - + + - -", "image.rm", {"references": ["unused:1"]}),
     Verb("- - - + + - -", "image.prune"),
     Verb("- + - - + - -", "image.build", {"context": "-", "tags": ["shop-web"]}),
     Verb("- - - - + - -", "image.build", {"context": "-", "tags": ["shop-web"], "privileged": True}),

@@ -16,7 +16,7 @@ DROPPED = {
     specs.Resources: "generic",
     specs.NetworkAttachmentSpec: "addresses mac_address link_local",
     specs.NetworkSpec: "ipam",
-    specs.VolumeSpec: "copies every before after failover backup",
+    specs.VolumeSpec: "copies every before after failover backup ended",
 }
 
 

@@ -259,8 +259,11 @@ async def test_only_an_administrator_can_set_a_backups_destination_and_secret():
             await deploy(ann)
         await deploy(ROOT)
         await deploy(ann, every=3600.0)
+        await c.deploy(ann, "shop", service(), volumes=(of("shop", "data", VolumeSpec),))  # it keeps them
         with pytest.raises(PermissionDenied, match="backup"):
-            await c.deploy(ann, "shop", service(), volumes=(of("shop", "data", VolumeSpec),))
+            await c.deploy(
+                ann, "shop", service(), volumes=(of("shop", "data", VolumeSpec, ended=("backup",)),)
+            )
         program = b"RESTIC_PASSWORD_COMMAND=true"
         for change in ({"to": "/etc"}, {"data": program}, {"data": b"export " + program}):
             with pytest.raises(PermissionDenied, match="backup"):

@@ -25,7 +25,7 @@ FIELDS = {
             "files",
             "bundles",
         ),
-        *("build_node", "protection_digest", "steps", "keeps_secrets", "skipped_steps"),
+        *("build_node", "protection_digest", "steps", "keeps_secrets", "skipped_steps", "accepted_risks"),
     ),
     RevisionScope: ("services", "excused", "changed", "created", "rescaled", "guard", "working_routes"),
     RevisionProgress: (
