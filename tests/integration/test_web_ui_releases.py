@@ -82,7 +82,7 @@ def test_a_dropped_folder_is_deployed_and_edited_beside_other_releases(swarm, pa
     expect(page.get_by_role("button", name="Overwrite revision 5")).to_be_visible()
     check(page, "outdated-edit")
     write(project, {"api": service()})
-    run(swarm, "stack", "deploy", "shop")
+    run(swarm, "stack", "deploy", "-c", "compose.yml", "shop")
     press(page, "Overwrite revision 5")
     expect(page.get_by_role("alert")).to_contain_text("revision 6")
     assert len(history(swarm)) == 6
