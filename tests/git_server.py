@@ -14,6 +14,8 @@ from pathlib import Path
 from urllib.parse import urlsplit
 
 _ENVIRONMENT = {"PATH": os.environ["PATH"], "GIT_CONFIG_NOSYSTEM": "1", "GIT_CONFIG_GLOBAL": os.devnull}
+POINTER = f"version https://git-lfs.github.com/spec/v1\noid sha256:{'0' * 64}\nsize 5\n"
+"""What a checkout without Git LFS has in place of a large file."""
 
 
 class Repository:

@@ -6,9 +6,9 @@ from deployer.deployment import Deployment
 from deployer.loading import load
 from pyswarm.client import Client
 from pyswarm.errors import Invalid
+from tests.git_server import POINTER
 from tests.unit.stack_releases import running, service, write
 
-POINTER = f"version https://git-lfs.github.com/spec/v1\noid sha256:{'0' * 64}\nsize 5\n"
 FILES = {
     ".gitmodules": '[submodule "theme"]\n\tpath = lib/theme\n[submodule "full"]\n\tpath = full\n',
     "full/file": "fetched",

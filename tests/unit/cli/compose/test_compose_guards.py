@@ -7,8 +7,8 @@ import pytest
 
 from pyswarm.data.contents import declared_place
 from pyswarm.rules.tasks import running
+from tests.git_server import POINTER
 from tests.unit.cli.compose.shop_project import tasks
-from tests.unit.deployer.test_unfetched import POINTER
 from tests.unit.service_data import POSTGRES_16
 from tests.unit.timing import DEADLINE
 
