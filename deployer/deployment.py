@@ -398,9 +398,8 @@ class Deployment:
             )
 
     def _report_risks(self, risks: Iterable[Reason]) -> None:
-        self._report(
-            risk for risk in risks if risk.code not in LEFT_DATA
-        )  # that is reported after the rollout
+        """Report the risks, except data that is left behind: `wait` reports that after the rollout."""
+        self._report(risk for risk in risks if risk.code not in LEFT_DATA)
 
     def warn(self, text: str) -> None:
         self.on_event(Notice(text))
