@@ -13,7 +13,6 @@ from functools import partial
 from pathlib import Path
 
 from manager.allocator import check_network
-from manager.auth import reserved_secrets
 from manager.changes.factory import ObjectFactory
 from manager.control.authorization import Authorizer
 from manager.control.manager_info import ManagerInfo
@@ -29,6 +28,7 @@ from manager.leader import api
 from manager.leader.parts import LeaderParts, all_reconcilers
 from manager.leader.workers import workers
 from manager.leader_proxy import LeaderProxy
+from manager.migrations import migrate
 from manager.notifications.watcher import report_manager_return
 from manager.orchestrator import Meter
 from manager.planner import Transaction
@@ -155,6 +155,7 @@ async def lead(context: LeaderContext, leadership: Leadership) -> bool:
     }
     writers = {name: partial(write, records) for name, write in context.writers.items()}
     try:
+        await migrate(store, leadership.fence, context.sealer)
         async with asyncio.TaskGroup() as group:
             group.create_task(controller.run())
             await controller.loaded.wait()
@@ -163,7 +164,6 @@ async def lead(context: LeaderContext, leadership: Leadership) -> bool:
             controller.observe(garbage.observe)
             if not context.is_upgrading:
                 await controller.submit(lambda tx: report_manager_return(tx, context.info.node_id))
-            await controller.submit(lambda tx: reserved_secrets.record_all(tx, context.sealer.open))
             predecessor_id = await controller.submit(lambda tx: _announce(tx, context.info.node_id))
             for name, worker in workers(parts, writers, predecessor_id).items():
                 group.create_task(worker(), name=name)

@@ -62,35 +62,32 @@ def mounted_by(view: View, task: TaskSpec) -> list[str]:
 def record_changed(tx: Transaction, unseal: Unseal) -> None:
     """Record the reservations that follow from an administrator's transaction."""
     if any(isinstance(changed.after, Cluster) for changed in tx.changes):
-        record_all(tx, unseal)
-    elif secrets := [changed.after for changed in tx.changes if isinstance(changed.after, Secret)]:
-        _record(tx, secrets, unseal)
+        secrets = list(tx.view.secrets())
+    else:
+        secrets = [changed.after for changed in tx.changes if isinstance(changed.after, Secret)]
+    if secrets:
+        for secret in newly_reserved(tx.view, secrets, unseal):
+            tx.put(secret)
 
 
-def record_all(tx: Transaction, unseal: Unseal) -> None:
-    """Record all reservations, including those of the secrets that releases before 0.6.0 have left behind."""
-    _record(tx, list(tx.view.all(Secret)), unseal)
-
-
-def _record(tx: Transaction, secrets: Iterable[Secret], unseal: Unseal) -> None:
+def newly_reserved(view: View, secrets: Iterable[Secret], unseal: Unseal) -> list[Secret]:
     """Reserve the secrets that a setting names, that were created for one, or that repeat the backups' password."""
-    named, others = of_settings(tx.view.settings), list[Secret]()
+    named, reserved, others = of_settings(view.settings), list[Secret](), list[Secret]()
     for secret in (secret for secret in secrets if not secret.reserved_for):
         if secret.spec.name in named:
-            tx.put(replace(secret, reserved_for=named[secret.spec.name]))
+            reserved.append(replace(secret, reserved_for=named[secret.spec.name]))
         elif secret.operator or has_stack_label(secret.spec.labels):
             continue  # reserving it would confirm an operator's guess of the password
         elif DNS_SECRET_LABEL in secret.spec.labels:
-            tx.put(replace(secret, reserved_for=_DNS))
+            reserved.append(replace(secret, reserved_for=_DNS))
         elif _GENERATED_NAME.fullmatch(secret.spec.name) and _passwords([secret], unseal):
-            tx.put(replace(secret, reserved_for=_BACKUP))
+            reserved.append(replace(secret, reserved_for=_BACKUP))
         else:
             others.append(secret)
-    of_backups = (secret for secret in tx.view.all(Secret) if secret.reserved_for == _BACKUP)
+    of_backups = [secret for secret in (*view.secrets(), *reserved) if secret.reserved_for == _BACKUP]
     if others and (passwords := _passwords(of_backups, unseal)):
-        for secret in others:
-            if passwords & _passwords([secret], unseal):
-                tx.put(replace(secret, reserved_for=_BACKUP))
+        reserved += [replace(s, reserved_for=_BACKUP) for s in others if passwords & _passwords([s], unseal)]
+    return reserved
 
 
 def _passwords(secrets: Iterable[Secret], unseal: Unseal) -> set[bytes]:

@@ -217,6 +217,8 @@ class Cluster(Message):
     """Whether the `pyswarm restore` that created this cluster has yet to load its images and volumes."""
     unrestored_services: tuple[str, ...] = ()
     """The ids of the services whose tasks wait for `pyswarm restore`: at first all, then those that it has left out."""
+    migrations: int = 0
+    """How many of `manager.migrations.MIGRATIONS` the store has been through."""
 
     @property
     def series(self) -> str:

@@ -3120,7 +3120,7 @@ class ImageVerification(_message.Message):
     def __init__(self, snapshot: _Optional[str] = ..., outcome: _Optional[_Union[Verification, _Mapping]] = ...) -> None: ...
 
 class Cluster(_message.Message):
-    __slots__ = ("id", "meta", "spec", "root_ca", "schema_version", "unlock_key", "users", "ui_link", "contexts", "encryption", "backup_series", "new_backup_repository", "image_backups", "state_verification", "image_verifications", "dns_stop", "restoring", "unrestored_services")
+    __slots__ = ("id", "meta", "spec", "root_ca", "schema_version", "unlock_key", "users", "ui_link", "contexts", "encryption", "backup_series", "new_backup_repository", "image_backups", "state_verification", "image_verifications", "dns_stop", "restoring", "unrestored_services", "migrations")
     ID_FIELD_NUMBER: _ClassVar[int]
     META_FIELD_NUMBER: _ClassVar[int]
     SPEC_FIELD_NUMBER: _ClassVar[int]
@@ -3139,6 +3139,7 @@ class Cluster(_message.Message):
     DNS_STOP_FIELD_NUMBER: _ClassVar[int]
     RESTORING_FIELD_NUMBER: _ClassVar[int]
     UNRESTORED_SERVICES_FIELD_NUMBER: _ClassVar[int]
+    MIGRATIONS_FIELD_NUMBER: _ClassVar[int]
     id: str
     meta: Meta
     spec: ClusterSpec
@@ -3157,7 +3158,8 @@ class Cluster(_message.Message):
     dns_stop: Reason
     restoring: bool
     unrestored_services: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., spec: _Optional[_Union[ClusterSpec, _Mapping]] = ..., root_ca: _Optional[_Union[RootCA, _Mapping]] = ..., schema_version: _Optional[int] = ..., unlock_key: _Optional[bytes] = ..., users: _Optional[_Iterable[_Union[User, _Mapping]]] = ..., ui_link: _Optional[_Union[UiLink, _Mapping]] = ..., contexts: _Optional[_Iterable[_Union[IssuedContext, _Mapping]]] = ..., encryption: _Optional[_Union[EncryptionState, _Mapping]] = ..., backup_series: _Optional[str] = ..., new_backup_repository: _Optional[bool] = ..., image_backups: _Optional[_Iterable[_Union[ImageBackup, _Mapping]]] = ..., state_verification: _Optional[_Union[Verification, _Mapping]] = ..., image_verifications: _Optional[_Iterable[_Union[ImageVerification, _Mapping]]] = ..., dns_stop: _Optional[_Union[Reason, _Mapping]] = ..., restoring: _Optional[bool] = ..., unrestored_services: _Optional[_Iterable[str]] = ...) -> None: ...
+    migrations: int
+    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., spec: _Optional[_Union[ClusterSpec, _Mapping]] = ..., root_ca: _Optional[_Union[RootCA, _Mapping]] = ..., schema_version: _Optional[int] = ..., unlock_key: _Optional[bytes] = ..., users: _Optional[_Iterable[_Union[User, _Mapping]]] = ..., ui_link: _Optional[_Union[UiLink, _Mapping]] = ..., contexts: _Optional[_Iterable[_Union[IssuedContext, _Mapping]]] = ..., encryption: _Optional[_Union[EncryptionState, _Mapping]] = ..., backup_series: _Optional[str] = ..., new_backup_repository: _Optional[bool] = ..., image_backups: _Optional[_Iterable[_Union[ImageBackup, _Mapping]]] = ..., state_verification: _Optional[_Union[Verification, _Mapping]] = ..., image_verifications: _Optional[_Iterable[_Union[ImageVerification, _Mapping]]] = ..., dns_stop: _Optional[_Union[Reason, _Mapping]] = ..., restoring: _Optional[bool] = ..., unrestored_services: _Optional[_Iterable[str]] = ..., migrations: _Optional[int] = ...) -> None: ...
 
 class CertificateSource(_message.Message):
     __slots__ = ("kind", "directory", "secrets")

@@ -16,7 +16,7 @@ from manager.git.builds import confined
 from pyswarm.api import Empty, RemoveRequest, SpecBox, UpdateRequest
 from pyswarm.api.node_commands import BuildImage, BuildInSandbox
 from pyswarm.errors import Conflict, InUse, PermissionDenied
-from pyswarm.objects import GitSettings, GitSource, Grant, Secret, Service, Task
+from pyswarm.objects import GitSettings, GitSource, Grant, Service, Task
 from pyswarm.specs import (
     STACK_LABEL,
     AcmeSettings,
@@ -130,31 +130,6 @@ async def test_another_secret_with_the_backups_password_is_reserved(order):
             await step()
         with pytest.raises(PermissionDenied, match="secret key"):
             await c.create(await c.user("ann", OPERATOR), service=MOUNTING)
-
-
-async def test_the_secrets_that_an_earlier_release_has_left_are_reserved():
-    def secret(name, password, operator="", labels=()):
-        data = f"RESTIC_PASSWORD={password}".encode()
-        return Secret(id=name, spec=SecretSpec(name=name, data=data, labels=dict(labels)), operator=operator)
-
-    left = [
-        secret("cluster-backups", "one"),
-        secret("cluster-backups-2", "two"),
-        secret("backup-0123456789ab", "three"),
-        secret("copy", "one"),
-        secret("dns-provider", "", labels={"pyswarm.dns-provider": "true"}),
-    ]
-    unrelated = [
-        secret("own-restic", "four"),
-        secret("cluster-backups-3", ""),
-        secret("guess", "one", operator="ann"),
-        secret("shop_guess", "one", labels={STACK_LABEL: "shop"}),
-    ]
-    async with cluster() as c:
-        await c.leader.put(*left, *unrelated)
-        await c.leader.controller.submit(lambda tx: reserved_secrets.record_all(tx, bytes))
-        stored = c.leader.controller.state.view.all(Secret)
-        assert {s.id for s in stored if s.reserved_for} == {s.id for s in left}
 
 
 async def test_a_service_with_a_reserved_secret_is_privileged():
