@@ -7,32 +7,22 @@ A peer either reports a feature, in its node's description or in a response:
 or shows that it lacks one by refusing the request:
 
     except Feature.PORT_FORWARD.refusal: ...
-
-A feature's fallback can be removed, together with its entry, once `OLDEST_PEER` has reached the feature's release."""
+"""
 
 from __future__ import annotations
 
-import re
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Generic, TypeVar
 
 from pyswarm.errors import Invalid, PyswarmError, UnknownRequest
+from pyswarm.protocol import release_numbers
 
 if TYPE_CHECKING:
     from pyswarm.api import DeployResponse, SessionMessage
     from pyswarm.objects import Node, Service
 
-OLDEST_PEER = "0.1.0"
-"""The oldest release that can share a cluster with this one, because `pyswarm upgrade` starts from it."""
-
 Report = TypeVar("Report")
-
-
-def release_numbers(version: str) -> tuple[int, ...]:
-    """Return the leading numbers of a version: (0, 3, 0) for `0.3.0rc1`."""
-    found = re.match(r"\d+(\.\d+)*", version)
-    return tuple(map(int, found[0].split("."))) if found else ()
 
 
 @dataclass(frozen=True, slots=True)

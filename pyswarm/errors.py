@@ -177,7 +177,7 @@ class Cloned(PermissionDenied):
 
 
 class NotAdmitted(PermissionDenied):
-    """The calling node has a valid certificate, but the cluster cannot take it as a new member."""
+    """The two sides cannot work together, for example because their releases are too far apart."""
 
 
 class Taken(Conflict):

@@ -24,8 +24,9 @@ from compose.attributes import NATURAL, Attribute, Part
 from compose.units import format_duration
 from pyswarm import public, stack_kinds, workloads
 from pyswarm.client import Client
-from pyswarm.compatibility import Feature, Introduced, release_numbers
+from pyswarm.compatibility import Feature, Introduced
 from pyswarm.host.tested_versions import SYSTEMS, TESTED
+from pyswarm.protocol import release_numbers
 from pyswarm.validation.label_registry import LABELS, NAMES, Setter
 
 PAGES = Path(__file__).parents[1] / "docs"

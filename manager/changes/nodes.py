@@ -13,6 +13,7 @@ from manager.keys import trust
 from manager.planner import Transaction
 from manager.raft.addresses import check_promotion, voters
 from manager.state import View
+from pyswarm import protocol
 from pyswarm.api import HeldVolumesResponse
 from pyswarm.errors import Conflict, Invalid, NotFound
 from pyswarm.node_addresses import MAX_EXTERNAL
@@ -29,6 +30,7 @@ def update_node(tx: Transaction, node: Node, spec: NodeSpec) -> Node:
     if node.spec.role == "manager" and spec.role != "manager":
         check_quorum_without(tx.view, node)
     if node.spec.role != "manager" and spec.role == "manager":
+        protocol.check(f"node {query.display_name(node)}", node.description.engine_version)
         check_promotion(query.display_name(node), node, tx.view.nodes())
         admission.check_promotion(tx.view, node)
     changed = replace(node, spec=spec)

@@ -82,10 +82,11 @@ def update_description(tx: Transaction, description: NodeDescription, peer: Peer
         tx.put(changed)
 
 
-def mark_refused(tx: Transaction, node_id: str, hostname: str, finding: Finding) -> None:
-    """Record why the node was refused. A node that has never registered also gets its host name."""
+def mark_refused(tx: Transaction, node_id: str, reported: NodeDescription, finding: Finding) -> None:
+    """Record why the node was refused, and its version. A node that has never registered also gets its host name."""
     if node := tx.view.get(Node, node_id):
-        description = replace(node.description, hostname=node.description.hostname or hostname)
+        hostname = node.description.hostname or reported.hostname
+        description = replace(node.description, hostname=hostname, engine_version=reported.engine_version)
         if (changed := claims.with_finding(replace(node, description=description), finding)) != node:
             tx.put(changed)
 

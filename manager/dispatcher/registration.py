@@ -8,11 +8,13 @@ import re
 from dataclasses import replace
 from typing import get_args
 
+from pyswarm import __version__, protocol
 from pyswarm.api import SessionRequest
 from pyswarm.data_path import MAX_NODE_NUMBER, TUNNEL_RANGE
 from pyswarm.errors import Invalid
 from pyswarm.objects import (
     DatabaseFiles,
+    Finding,
     MountContent,
     PathReport,
     PathState,
@@ -20,6 +22,7 @@ from pyswarm.objects import (
     Reason,
     TaskStatus,
 )
+from pyswarm.objects.nodes import RELEASE_CHECK
 from pyswarm.printable import plain
 from pyswarm.status import reasons
 from pyswarm.status.codes import Code
@@ -92,6 +95,18 @@ def check(request: SessionRequest) -> None:
         problems.append(f"description: the node's description has more than {MAX_BYTES} bytes")
     if problems:
         raise Invalid("invalid node registration: " + "; ".join(problems))
+
+
+def release_finding(node_id: str, version: str) -> Finding | None:
+    """Return why a node whose agent runs `version` is refused, or None."""
+    text = protocol.mismatch("this node", version)
+    if text is None:
+        return None
+    remedy = (
+        f"The node is refused, so `pyswarm upgrade` cannot reach it. Install that release or {__version__} on the "
+        f"machine itself, which keeps its containers and data, or run `pyswarm node rm --force {node_id}`."
+    )
+    return Finding(check=RELEASE_CHECK, text=text, remedy=remedy, severe=True)
 
 
 def check_paths(report: PathReport) -> None:

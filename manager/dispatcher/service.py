@@ -74,12 +74,14 @@ from pyswarm.api import (
 from pyswarm.api.dispatcher import ManagerHosts
 from pyswarm.clock import Clock, IdSource, in_step
 from pyswarm.compatibility import Feature, supports
-from pyswarm.errors import Invalid, NotFound, PermissionDenied, Taken, Unavailable
+from pyswarm.errors import Invalid, NotAdmitted, NotFound, PermissionDenied, Taken, Unavailable
 from pyswarm.objects import (
     Assignments,
     Cluster,
     ContainerStats,
+    Finding,
     Node,
+    NodeDescription,
     NodeState,
     PathReport,
     ProxyReport,
@@ -218,9 +220,13 @@ class Dispatcher:
     async def session(self, request: SessionRequest, peer: Peer) -> AsyncIterator[SessionMessage]:
         """Register the node's agent and start a session for it. Yields a first message with the session's details, then
         another whenever the node's record or the list of managers changes. Raises Invalid if the node's description of
-        itself is invalid, and Taken if its address or tunnel key is another node's."""
+        itself is invalid, NotAdmitted if its release is too far from this one, and Taken if its address or tunnel key
+        is another node's."""
         registration.check(request)
         await self.clones.admit(peer.node_id, request, peer.address)
+        if finding := registration.release_finding(peer.node_id, request.description.engine_version):
+            await self._record_refusal(peer.node_id, request.description, finding)
+            raise NotAdmitted(f"{finding.text}. {finding.remedy}")
         session = Session(self._ids.new_id(), peer.node_id, self._clock.monotonic(), boot_id=request.boot_id)
         previous, deadline = self._sessions.get(peer.node_id), self._unregistered.get(peer.node_id)
         self._drop(peer.node_id)
@@ -233,7 +239,8 @@ class Dispatcher:
             except claims.Refusal as refusal:
                 if self._sessions.get(peer.node_id) is session:
                     self._resume_waiting(peer.node_id, previous, deadline)
-                raise await self._refused(peer.node_id, request.description.hostname, refusal) from None
+                await self._record_refusal(peer.node_id, request.description, refusal.finding)
+                raise Taken(str(refusal)) from None
             except PermissionDenied:
                 if self._sessions.get(peer.node_id) is session:
                     self._drop(peer.node_id)
@@ -254,13 +261,12 @@ class Dispatcher:
         elif deadline is not None:
             self._unregistered[node_id] = deadline
 
-    async def _refused(self, node_id: str, hostname: str, refusal: claims.Refusal) -> Taken:
-        """Store the refusal for `why` and `doctor`, and return the error for the agent."""
+    async def _record_refusal(self, node_id: str, reported: NodeDescription, finding: Finding) -> None:
+        """Store why the node is refused, for `node ls`, `status` and `doctor`."""
         node = self._controller.state.view.node(node_id)
-        if node is not None and refusal.finding not in node.description.findings:
-            log.warning("node %s: %s", node_id, refusal.finding.text)
-            await self._controller.submit(lambda tx: mark_refused(tx, node_id, hostname, refusal.finding))
-        return Taken(str(refusal))
+        if node is not None and finding not in node.description.findings:
+            log.warning("node %s: %s", node_id, finding.text)
+            await self._controller.submit(lambda tx: mark_refused(tx, node_id, reported, finding))
 
     def _expects(self, node_id: str) -> bool:
         """Return whether the node has a session, or still has time to register, as after a change of leader."""
@@ -610,7 +616,8 @@ class Dispatcher:
             try:
                 await self._controller.submit(lambda tx: update_description(tx, description, peer))
             except claims.Refusal as refusal:
-                raise await self._refused(peer.node_id, description.hostname, refusal) from None
+                await self._record_refusal(peer.node_id, description, refusal.finding)
+                raise Taken(str(refusal)) from None
         if (paths := request.paths) is not None:
             await self._controller.read(lambda view: self._record_paths(view, paths, peer))
         if request.stats:

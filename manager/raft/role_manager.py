@@ -26,6 +26,7 @@ from manager.raft.roles import (
     with_health,
 )
 from manager.raft.versions import check_group
+from pyswarm import previous_release
 from pyswarm.api import JoinRaftRequest, JoinRaftResponse, RaftMember
 from pyswarm.clock import Clock
 from pyswarm.concurrency import within
@@ -116,6 +117,8 @@ class RoleManager:
             raise Invalid(
                 f"{request.peer_url!r} is not an address for etcd: it must have the form https://host:port"
             )
+        if peer.protocol is None:
+            previous_release.check_joining_manager(peer.node_id, await self._nodes())
         self._admit(peer.node_id, request.schema_version)
         joiner = Joiner(
             peer.node_id, request.peer_url, request.member_id, request.join_addr, request.api_addr

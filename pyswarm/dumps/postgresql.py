@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import re
 
-from pyswarm.compatibility import release_numbers
 from pyswarm.dumps.loading import Edit, Load
 from pyswarm.dumps.scripts import ERROR_LIMIT, Tools
 from pyswarm.errors import Invalid
+from pyswarm.protocol import release_numbers
 
 _LOGIN = r"""
 unset PGHOST PGHOSTADDR PGSERVICE PGSSLMODE PGOPTIONS

@@ -18,7 +18,9 @@ CLONE_CHECK = "clone"
 """The check of the finding that a second machine uses the node's identity."""
 ADDRESS_CHECK, KEY_CHECK = "address-conflict", "key-conflict"
 """The checks of the findings that the node's address or tunnel key belongs to another node."""
-LEADER_CHECKS = (CLONE_CHECK, ADDRESS_CHECK, KEY_CHECK)
+RELEASE_CHECK = "release"
+"""The check of the finding that the node's release is too far from the leader's."""
+LEADER_CHECKS = (CLONE_CHECK, ADDRESS_CHECK, KEY_CHECK, RELEASE_CHECK)
 """The checks of the findings that the leader adds to a node's description."""
 
 

@@ -31,7 +31,9 @@ import grpc
 import grpc.aio
 from google.protobuf.message import DecodeError
 
+from pyswarm import protocol
 from pyswarm.api.methods import (
+    SESSION,
     AnyMethod,
     Duplex,
     RequestT,
@@ -57,6 +59,7 @@ from pyswarm.errors import (
     Untrusted,
 )
 from pyswarm.message import Message
+from pyswarm.previous_release import ServerCheck
 from pyswarm.transport import error_metadata, request_budget, wire
 from pyswarm.transport.congestion import BULK_SOCKETS
 from pyswarm.transport.error_metadata import CLASS_KEY
@@ -186,6 +189,8 @@ class Peer:
     """The IP address that the connection came from."""
     limited_until: int = field(default=0, compare=False)
     """The Unix time at which the caller's context expires, if it has less than the default lifetime; otherwise 0."""
+    protocol: int | None = field(default=protocol.PROTOCOL, compare=False)
+    """The protocol number that the caller has stated. A forwarded call states the original caller's."""
 
 
 def author_peer(name: str, author_id: str) -> Peer:
@@ -276,7 +281,11 @@ def _caller_metadata(peer: Peer) -> tuple[tuple[str, str], ...]:
     by = ((BY_KEY, quote(peer.by)),) if peer.by else ()
     source = ((FROM_KEY, peer.address),) if peer.address else ()
     until = ((UNTIL_KEY, str(peer.limited_until)),) if peer.limited_until else ()
-    return (on_behalf_of(peer), *by, *source, *until)
+    return (on_behalf_of(peer), *by, *source, *until, *_stating(peer.protocol))
+
+
+def _stating(number: int | None) -> tuple[tuple[str, str], ...]:
+    return () if number is None else ((protocol.METADATA_KEY, str(number)),)
 
 
 Identify = Callable[[grpc.aio.ServicerContext[Any, Any]], Peer]
@@ -318,9 +327,17 @@ def _truncated(text: str) -> str:
     return f"{text[:MAX_TEXT]} ... (and {len(text) - MAX_TEXT} characters more)"
 
 
-def _check(method: AnyMethod, peer: Peer) -> None:
+def _admit(method: AnyMethod, context: grpc.aio.ServicerContext[Any, Any], identify: Identify) -> Peer:
+    """Return the caller. Raises PermissionDenied if its role or its release may not call the method."""
+    stated = _metadata(context).get(protocol.METADATA_KEY, "")
+    number = int(stated) if stated.isdecimal() and len(stated) < 10 else None
+    peer = replace(identify(context), protocol=number)
     if peer.role not in method.roles:
         raise PermissionDenied(f"{method.full_name} is not allowed for the role {peer.role!r}")
+    # The dispatcher refuses a session itself, because it also records the reason on the node.
+    if number is not None and method is not SESSION:
+        protocol.check("this machine", protocol.release_of(number))
+    return peer
 
 
 def _unary(
@@ -328,8 +345,8 @@ def _unary(
 ) -> grpc.RpcMethodHandler[Any, Any]:
     async def handle(request: Any, context: grpc.aio.ServicerContext[Any, Any]) -> Any:
         try:
-            peer = identify(context)
-            _check(method, peer)
+            peer = _admit(method, context, identify)
+            context.set_trailing_metadata(_stating(protocol.PROTOCOL))
             return await call(await decode_request(method.request, request), peer)
         except (asyncio.CancelledError, grpc.aio.AbortError):
             raise
@@ -346,8 +363,7 @@ def _stream(
 
     async def handle(request: Any, context: grpc.aio.ServicerContext[Any, Any]) -> AsyncIterator[Any]:
         try:
-            peer = identify(context)
-            _check(method, peer)
+            peer = _admit(method, context, identify)
             decoded = request if method.client_stream else await decode_request(method.request, request)
             async with contextlib.aclosing(
                 cast("AsyncGenerator[Any, None]", call(decoded, peer))
@@ -520,6 +536,7 @@ class Stub:
         self._origin = origin
         self._started_work: StartedWork | None = None
         self._calls: dict[str, Any] = {}
+        self._server_check = None if forwards else ServerCheck()
 
     def speaking_for(self, origin: Peer) -> Stub:
         """Return a stub on the same connection that calls on behalf of `origin`. A manager accepts such calls from its
@@ -535,9 +552,9 @@ class Stub:
         other._started_work = started_work
         return other
 
-    def _call_metadata(self, origin: Peer | None) -> tuple[tuple[str, str], ...] | None:
+    def _call_metadata(self, origin: Peer | None) -> tuple[tuple[str, str], ...]:
         caller = origin or self._origin
-        return (*self._metadata, *(_caller_metadata(caller) if caller is not None else ())) or None
+        return (*self._metadata, *(_caller_metadata(caller) if caller else _stating(protocol.PROTOCOL)))
 
     def _call(self, name: AnyMethod) -> Any:
         method = resolve(name)
@@ -570,9 +587,14 @@ class Stub:
 
         async def call() -> ResponseT:
             with _translate_errors():
-                return await self._call(name)(
+                pending = self._call(name)(
                     request, timeout=timeout or self._timeout, wait_for_ready=wait, metadata=metadata
                 )
+                response = await pending
+                if self._server_check and self._server_check.is_due(name, request):
+                    trailers = dict(tuple(await pending.trailing_metadata()))
+                    await self._server_check.run(response, trailers, self.unary)
+                return response
 
         if self._started_work is None:
             return await call()

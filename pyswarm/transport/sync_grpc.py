@@ -17,8 +17,10 @@ from urllib.parse import unquote
 
 from google.protobuf.message import DecodeError
 
+from pyswarm import protocol
 from pyswarm.api.methods import Duplex, Method, RequestT, ResponseT, ServerStream, Unary, resolve
 from pyswarm.errors import DEADLINE_EXCEEDED, Disconnected, Unreachable, of_status
+from pyswarm.previous_release import ServerCheck
 from pyswarm.transport import error_metadata, wire
 
 T = TypeVar("T")
@@ -49,6 +51,9 @@ class LocalStub:
         self._path = path
         self._timeout = timeout
         self._idle: list[_Connection] = []
+        self._trailers: dict[str, str] = {}
+        """Those of the last call that has succeeded."""
+        self._server_check = ServerCheck()
 
     async def unary(
         self, name: Unary[RequestT, ResponseT], request: RequestT, *, timeout: float | None = None
@@ -56,6 +61,8 @@ class LocalStub:
         answers = [*self._call(name, [request], timeout or self._timeout)]
         if len(answers) != 1:
             raise NotUnderstood(f"the manager sent {len(answers)} responses to one request")
+        if self._server_check.is_due(name, request):
+            await self._server_check.run(answers[0], self._trailers, self.unary)
         return answers[0]
 
     async def stream(
@@ -105,6 +112,7 @@ class LocalStub:
             try:
                 for answer in connection.call(method.path, data, timeout):
                     yield wire.from_bytes(method.response, answer)
+                self._trailers = connection.trailers
             finally:
                 # Only a connection over SSH costs enough to be worth keeping.
                 if connection.finished and callable(self._path):
@@ -140,6 +148,7 @@ class _Connection:
         """Bytes of all requests so far."""
         self.finished = False
         """Whether the server has ended the last call."""
+        self.trailers: dict[str, str] = {}
 
     def close(self) -> None:
         self._file.close()
@@ -169,7 +178,8 @@ class _Connection:
                 if flags & _END_HEADERS:
                     if stream_ended:
                         self.finished = True
-                        return _check(_fields(block))
+                        self.trailers = _fields(block)
+                        return _check(self.trailers)
                     block = b""
             elif kind in (_SETTINGS, _PING) and not flags & _ACK:
                 self._socket.sendall(_frame(kind, _ACK, 0, data if kind == _PING else b""))
@@ -192,6 +202,7 @@ def _request(stream: int, path: str, data: bytes) -> bytes:
     # Indexes into HPACK's static table: POST, http, and the names :path, :authority and content-type.
     headers = b"\x83\x86" + b"\x04" + _text(path) + b"\x01" + _text("localhost")
     headers += b"\x0f\x10" + _text("application/grpc") + b"\x00" + _text("te") + _text("trailers")
+    headers += b"\x00" + _text(protocol.METADATA_KEY) + _text(str(protocol.PROTOCOL))
     chunks = [data[start : start + _FRAME] for start in range(0, len(data), _FRAME)]
     return b"".join(
         (

@@ -13,7 +13,7 @@ from pathlib import Path
 
 from cli.machine.lab import Machine
 from pyswarm import __version__
-from pyswarm.compatibility import release_numbers
+from pyswarm.protocol import release_numbers
 
 ROOT = Path(__file__).parents[2]
 RELEASED_CODE = {

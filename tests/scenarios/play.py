@@ -28,7 +28,7 @@ import docker
 import yaml
 from docker.errors import APIError
 
-from pyswarm.compatibility import release_numbers
+from pyswarm.protocol import release_numbers
 from tests.e2e.cluster import busybox_context, until
 
 HERE = Path(__file__).parent

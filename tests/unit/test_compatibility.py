@@ -4,7 +4,7 @@ import pytest
 
 from pyswarm import __version__
 from pyswarm.api import DeployResponse, RevisionContent, SessionMessage
-from pyswarm.compatibility import OLDEST_PEER, Feature, Introduced, Reported, supports
+from pyswarm.compatibility import Feature, Introduced, Reported, supports
 from pyswarm.objects import Node, NodeDescription, Service, StackRevision
 from pyswarm.specs import Autoscale, ServiceSpec
 
@@ -125,4 +125,3 @@ def test_a_response_shows_its_senders_feature(name):
 
 def test_this_release_has_every_feature_and_every_fallback_is_still_needed():
     assert [name for name, feature in FEATURES.items() if not feature.is_in(__version__)] == []
-    assert [name for name, feature in FEATURES.items() if feature.is_in(OLDEST_PEER)] == []

@@ -11,13 +11,12 @@ from pathlib import Path
 
 from pyswarm.client import Client
 from pyswarm.clock import Clock, SystemClock
-from pyswarm.compatibility import Feature
 from pyswarm.errors import Unavailable
 from pyswarm.host.spooling import spool_directory
 from pyswarm.objects import Node
 from pyswarm.operations.events import NodeUpgraded, OnUpgradeEvent, UpgradePlanned, ignore
 from pyswarm.operations.upgrades import packages
-from pyswarm.operations.upgrades.rolling import Upgrade, check_keeps_encryption, check_keeps_routes
+from pyswarm.operations.upgrades.rolling import Upgrade
 from pyswarm.risks.encryption import plain_text_warnings
 from pyswarm.self_update.installing import RECONNECT_TIMEOUT
 
@@ -48,11 +47,6 @@ async def upgrade_cluster(
     upgraded: list[NodeUpgraded] = []
     with tempfile.TemporaryDirectory(dir=spool_directory()) as scratch:
         chosen = await asyncio.to_thread(packages.resolve, sources, Path(scratch))
-        can_encrypt = Feature.PEER_TABLE.is_in(chosen.version)
-        if not can_encrypt:
-            check_keeps_encryption((await client.info()).cluster, await client.nodes(), chosen.version)
-        if not Feature.WILDCARD_PATHS.is_in(chosen.version):
-            check_keeps_routes(await client.services(), chosen.version)
         run = Upgrade(
             client, chosen, clock or SystemClock(), timeout=timeout, scratch=Path(scratch), on_event=on_event
         )
@@ -66,7 +60,6 @@ async def upgrade_cluster(
         finally:
             await run.clean_up()
     warnings: list[str] = []
-    if can_encrypt:
-        with suppress(Unavailable):  # the upgrade itself has succeeded
-            warnings += plain_text_warnings((await client.info()).cluster, await client.nodes())
+    with suppress(Unavailable):  # the upgrade itself has succeeded
+        warnings += plain_text_warnings((await client.info()).cluster, await client.nodes())
     return UpgradeResult(chosen.version, planned, upgraded, warnings)

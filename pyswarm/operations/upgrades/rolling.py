@@ -11,18 +11,19 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from pyswarm import __version__
 from pyswarm.api.node_commands import ConfirmUpgrade, DescribeProgram, TakePackage
 from pyswarm.api.node_commands import Upgrade as Install
 from pyswarm.clock import Clock
-from pyswarm.compatibility import Feature, release_numbers
+from pyswarm.compatibility import Feature
 from pyswarm.concurrency import run_concurrently
 from pyswarm.errors import Conflict, Invalid, Locked, PermissionDenied, PyswarmError, Unavailable
-from pyswarm.objects import Cluster, Node, NodeState, Service, TaskState
+from pyswarm.objects import Node, NodeState, TaskState
 from pyswarm.operations.events import NodeUpgraded, NodeUpgrading, OnUpgradeEvent, UpgradeStage
 from pyswarm.operations.upgrades import fetching, legacy_upgrade, wheels
 from pyswarm.operations.upgrades.packages import Packages, read_chunks
+from pyswarm.protocol import mismatch, release_numbers
 from pyswarm.remote.node_client import ask
-from pyswarm.risks.encryption import encrypting_nodes, mode_of
 from pyswarm.self_update import packing
 
 if TYPE_CHECKING:
@@ -97,23 +98,21 @@ def downgrade_warning(nodes: Iterable[Node], version: str) -> str:
     )
 
 
-def check_keeps_routes(services: Iterable[Service], old_version: str) -> None:
-    """Raise Conflict if a domain has a wildcard path, whose requests `old_version` would give to a shorter path."""
-    if addresses := [
-        route.address for service in services for route in service.routes if route.has_wildcard_path
-    ]:
-        raise Conflict(f"{old_version} cannot match {', '.join(addresses)}: first remove the final `*`")
+def check_releases(nodes: Iterable[Node], version: str) -> None:
+    """Raise Conflict if `version` could not work beside one of the nodes, or with this program. Does no I/O.
 
-
-def check_keeps_encryption(cluster: Cluster | None, nodes: Iterable[Node], old_version: str) -> None:
-    """Raise Conflict if the cluster encrypts paths, which `old_version` cannot do."""
-    if cluster and (names := [node.hostname_or_id for node in encrypting_nodes(cluster, nodes)]):
-        fix = (
-            "remove these nodes, which plain VXLAN cannot reach"
-            if cluster.encryption.policy.send == mode_of(cluster.spec) == "off"
-            else "run `pyswarm swarm update --data-path-encryption off`"
-        )
-        raise Conflict(f"{old_version} cannot encrypt the traffic of {', '.join(names)}: first {fix}")
+    A node that is down counts too: it would be refused on its return."""
+    problems: list[str] = []
+    for node in nodes:
+        name = node.hostname_or_id
+        if text := mismatch(f"node {name}", node.description.engine_version, "the new", version):
+            if node.status.state == NodeState.DOWN:
+                text += f" on that machine, or remove the node with `pyswarm node rm {name}`"
+            problems.append(text)
+    if not problems and (text := mismatch("this command", __version__, "the new", version)):
+        problems.append(text)
+    if problems:
+        raise Conflict("\n  ".join((f"cannot install {version}; nothing was changed:", *problems)))
 
 
 class Upgrade:
@@ -152,6 +151,7 @@ class Upgrade:
         Nothing is installed yet. If any nodes cannot install the packages, raises Invalid with each node's reason.
         """
         named = {(await self._client.get(Node, name)).id for name in only}
+        check_releases(await self._client.nodes(), self._packages.version)
         nodes, phases = await self._survey_nodes(named)
         current = [node for node in nodes if node.description.engine_version == self._packages.version]
         unconfirmed = [node for node in current if phases.get(node.id) == "trying"]

@@ -31,7 +31,6 @@ from pyswarm.objects import (
     TaskState,
     TaskStatus,
 )
-from pyswarm.operations.upgrades.rolling import check_keeps_routes
 from pyswarm.rules import route_ports
 from pyswarm.rules.up_to_date import same_work
 from pyswarm.specs import ClusterSpec, EndpointSpec, PortConfig, ProxySettings, Route, SecretSpec, ServiceSpec
@@ -249,12 +248,6 @@ async def test_a_wildcard_path_is_refused_while_any_node_would_not_match_it():
     async with cluster(of_previous_release(rounds.node("a"), "0.5.0")) as c:
         with pytest.raises(Conflict, match=r"node host-a runs pyswarm 0\.5\.0.*pyswarm upgrade"):
             await c.create(ROOT, service=routed(service(), "a.test/admin*"))
-
-
-def test_a_wildcard_path_blocks_a_downgrade():
-    check_keeps_routes([Service(id="s", spec=routed(service(), "*.a.test/a"))], "0.5.0")
-    with pytest.raises(Conflict, match="cannot match"):
-        check_keeps_routes([Service(id="s", spec=routed(service(), "a.test/a*"))], "0.5.0")
 
 
 def test_an_older_agent_gets_no_routes_while_there_is_a_wildcard_path():

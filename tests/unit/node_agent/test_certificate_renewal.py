@@ -181,10 +181,10 @@ async def test_a_forwarded_renewal_keeps_the_callers_identity(ca: Ca) -> None:
         liar = channel(f"ipv4:127.0.0.1:{port}", tls=ca.tls(ca.pair("worker")))
         own = Stub(liar)
         own._metadata = ((FORWARDED_KEY, "1"), (FOR_KEY, "manager m2 c1"))  # pyright: ignore[reportPrivateUsage]
-        answer = await own.unary("CA.Renew", request)
+        answer = await own.unary(methods.RENEW, request)
         assert answer.node_id == "n1"
         own._metadata = ((FORWARDED_KEY, "1"), (FOR_KEY, "root m2 c1"))  # pyright: ignore[reportPrivateUsage]
-        assert (await own.unary("CA.Renew", request)).node_id == "n1"
+        assert (await own.unary(methods.RENEW, request)).node_id == "n1"
         forger = connect(f"127.0.0.1:{port}")
         forger._metadata = ((FORWARDED_KEY, "1"), (FOR_KEY, "root m2 c1"))  # pyright: ignore[reportPrivateUsage]
         with pytest.raises(PermissionDenied, match="cannot be forwarded"):

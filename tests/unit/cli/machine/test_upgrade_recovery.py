@@ -27,7 +27,7 @@ from pyswarm.self_update import installing
 
 
 class UnconfirmedManager:
-    """The API of a manager that runs 2.0 unconfirmed, and whose agent reconnects after the first request."""
+    """The API of a manager that runs 0.10.0 unconfirmed, and whose agent reconnects after the first request."""
 
     def __init__(self, outcome: str) -> None:
         self.phase, self.outcome, self.locked = "trying", outcome, False
@@ -36,7 +36,7 @@ class UnconfirmedManager:
     async def nodes(self) -> list[Node]:
         node = Node(
             id="m1",
-            description=NodeDescription(engine_version="1.0" if self.phase == "installing" else "2.0"),
+            description=NodeDescription(engine_version="0.9.0" if self.phase == "installing" else "0.10.0"),
             status=NodeStatus(state=next(self.states, NodeState.READY)),
             manager_status=ManagerStatus(reachability="reachable"),
         )
@@ -60,7 +60,7 @@ class UnconfirmedManager:
 
 
 async def repeat_upgrade(manager: UnconfirmedManager, *, locked: bool = False) -> None:
-    run = Upgrade(manager, Packages("2.0", ()), SystemClock(), timeout=30, scratch=Path(), on_event=ignore)
+    run = Upgrade(manager, Packages("0.10.0", ()), SystemClock(), timeout=30, scratch=Path(), on_event=ignore)
     (step,) = await run.plan((), reinstall=False)
     manager.locked = locked
     await run.upgrade_node(step)
@@ -77,13 +77,13 @@ def test_a_repeated_upgrade_confirms_the_node(locked: bool) -> None:
 async def test_a_repeated_upgrade_includes_a_node_whose_installer_died(phase, count, monkeypatch) -> None:
     manager = UnconfirmedManager("done")
     manager.phase = phase
-    run = Upgrade(manager, Packages("2.0", ()), SystemClock(), timeout=30, scratch=Path(), on_event=ignore)
+    run = Upgrade(manager, Packages("0.10.0", ()), SystemClock(), timeout=30, scratch=Path(), on_event=ignore)
     monkeypatch.setattr(run, "_step", AsyncMock(side_effect=lambda node: Step(node, ())))
     assert len(await run.plan((), reinstall=False)) == count
 
 
 class InstallingManager(UnconfirmedManager):
-    """A manager that still runs 1.0, and restarts locked at the third request."""
+    """A manager that still runs 0.9.0, and restarts locked at the third request."""
 
     def __init__(self) -> None:
         super().__init__("done")

@@ -38,7 +38,6 @@ from pyswarm.objects import (
     NodeStatus,
     PeerPath,
 )
-from pyswarm.operations.upgrades.rolling import check_keeps_encryption
 from pyswarm.risks.encryption import plain_text_warnings
 from pyswarm.specs import ENCRYPTION_MODES, NetworkSpec, NodeSpec
 from pyswarm.status.codes import Code
@@ -249,11 +248,8 @@ async def test_a_switch_needs_both_directions_skips_down_nodes_and_outlives_the_
             return replace(view.encryption, serial=0), view.cluster.schema_version
 
         assert await follow() == (settled("auto"), 2)
-        with pytest.raises(Conflict, match="--data-path-encryption off"):
-            check_keeps_encryption(view.cluster, view.nodes(), "0.3.0")
         await set_mode(leader, "off", at_once=False)
         assert await follow() == (settled("off"), 1)
-        check_keeps_encryption(view.cluster, view.nodes(), "0.3.0")
         switch.cancel()
 
 
@@ -277,8 +273,6 @@ async def test_an_old_node_cannot_become_a_manager_once_a_switch_has_begun(switc
         )
         with pytest.raises(Conflict, match="m is too old"):
             await roles.join(JoinRaftRequest(peer_url="https://127.0.0.1:2380"), peer("m"))
-        with pytest.raises(Conflict, match="--data-path-encryption off"):
-            check_keeps_encryption(view.cluster, view.nodes(), "0.3.0")
 
 
 @pytest.mark.parametrize(("mode", "address"), [("auto", "10.0.0.{}"), ("off", "203.0.113.{}")])

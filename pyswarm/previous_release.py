@@ -1,0 +1,57 @@
+"""Everything that this release must ask about a 0.9.0 peer. The next release deletes this module and its callers.
+
+0.9.0 states no protocol number, and neither do the releases before it. Only their versions tell them apart."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable, Iterable, Mapping
+
+from pyswarm import protocol
+from pyswarm.api import Empty, InfoResponse
+from pyswarm.api.methods import INFO, RequestT, ResponseT, Unary
+from pyswarm.errors import NotAdmitted, PyswarmError, Unavailable
+from pyswarm.objects import Node
+
+
+def check_joining_manager(node_id: str, nodes: Iterable[Node]) -> None:
+    """Check a manager that asks for a Raft membership without stating its protocol.
+
+    Raises Unavailable until its agent has reported a version, and then NotAdmitted if that is too old."""
+    node = next((node for node in nodes if node.id == node_id), None)
+    if node is None:
+        return  # it is refused as a stranger
+    if not node.description.engine_version:
+        raise Unavailable("waiting for this node's agent to register")
+    protocol.check(f"node {node.hostname_or_id}", node.description.engine_version)
+
+
+class ServerCheck:
+    """Refuses, for one client, a server that states no protocol and is too old. Any other server checks the client."""
+
+    def __init__(self) -> None:
+        self._is_done = False
+
+    def is_due(self, method: Unary[RequestT, ResponseT], request: RequestT) -> bool:
+        """Return whether to check after this call. A write that has been made must not be reported as refused."""
+        return not self._is_done and method.service == "Control" and method.may_repeat(request)
+
+    async def run(
+        self,
+        response: object,
+        trailers: Mapping[str, str],
+        call: Callable[[Unary[Empty, InfoResponse], Empty], Awaitable[InfoResponse]],
+    ) -> None:
+        """Raise NotAdmitted if the server that has sent `response` is too old. `call` asks for its version."""
+        if protocol.METADATA_KEY in trailers:
+            self._is_done = True
+            return
+        if isinstance(response, InfoResponse):
+            protocol.check("the cluster", response.version, "this client's")
+        else:
+            try:
+                await call(INFO, Empty())  # whose response is checked in turn
+            except NotAdmitted:
+                raise
+            except PyswarmError:
+                pass  # a server that does not tell may be 0.9.0
+        self._is_done = True
