@@ -18,7 +18,7 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
-from node_agent import address_change, shutdown
+from node_agent import address_change, migrations, shutdown
 from node_agent.bundles.cache import BundleCache
 from node_agent.certificate_renewal import Identity, reconnect_on_trust_change
 from node_agent.cluster_settings import ClusterSettings
@@ -127,6 +127,7 @@ class Agent:
         )
         for directory in (self._paths.state, self._paths.run):
             directory.mkdir(mode=0o700, parents=True, exist_ok=True)
+        migrations.migrate(self._paths.state)  # the constructors below already read files
         self._connection = ManagerConnection(self._clock)
 
         # The machine.

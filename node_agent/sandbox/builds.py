@@ -309,9 +309,6 @@ def _clean(directory: Path) -> None:
 
 def clean_sandboxes(paths: Paths) -> None:
     """Delete the sandboxes of the builds that the previous agent did not finish. Blocking."""
-    # In 0.6.0, a stack's previews shared a copy of production's sandbox, which may hold production's secrets.
-    for directory in paths.state.glob("sandboxes/previews*"):
-        remove_tree(directory)
     for directory in paths.state.glob("sandboxes/*"):
         _remove_if_interrupted(directory)
 

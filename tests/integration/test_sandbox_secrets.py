@@ -4,10 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from node_agent.sandbox.builds import clean_sandboxes
 from node_agent.sandbox.limits import Limits
 from pyswarm.api.node_commands import BuildInSandbox, build_secret
-from pyswarm.rules.previews import sandbox_of
 from tests.integration.image_lab import *  # noqa: F403  fixtures
 from tests.integration.sandbox_builds import MEMORY, build_in_sandbox
 
@@ -30,14 +28,3 @@ async def test_neither_layers_nor_cache_mounts_cross_over_even_if_an_old_leader_
         assert build.exception() is None, output
         root = await images.for_tasks.mount(await images.for_tasks.ensure(owner, "never", ""))
         assert (root / "words").read_text() == f"{owner} {owner}\n"
-
-
-def test_a_starting_agent_deletes_old_copies_of_productions_sandbox(lab):
-    sandboxes, kept = (
-        lab.paths.state / "sandboxes",
-        {sandbox_of("shop"), sandbox_of("shop--a", is_preview=True)},
-    )
-    for name in (*kept, "previews" + "0" * 24):
-        (sandboxes / name / "store").mkdir(parents=True)
-    clean_sandboxes(lab.paths)
-    assert {path.name for path in sandboxes.iterdir()} == kept

@@ -16,8 +16,6 @@ from pyswarm.concurrency import within
 from pyswarm.errors import Invalid
 
 _COMMAND_TIMEOUT = 5.0
-_OLD_STEP_INDEX = "steps.*"
-"""The index of the build cache of releases up to 0.7.0. Their cache mounts are among the temporary files."""
 
 
 async def remove_leftovers(library: Library) -> bool:
@@ -37,7 +35,7 @@ async def remove_leftovers(library: Library) -> bool:
 
 async def _remove_files(library: Library) -> bool:
     buildah = library.buildah
-    paths = await asyncio.to_thread(lambda: {*buildah.tmp.glob("*"), *buildah.conf.glob(_OLD_STEP_INDEX)})
+    paths = await asyncio.to_thread(lambda: set(buildah.tmp.glob("*")))
     # A running command, such as a push, may own some of these files.
     if paths and not await within(_COMMAND_TIMEOUT, buildah.commands.idle.wait()):
         return False

@@ -117,8 +117,7 @@ def _damaged_layers(root: Path, records: Mapping[str, Record], clock: Clock, *, 
         unmarked = not (directory / syncing.MARKER).exists()
         required, optional = idle and unmarked, (idle or unmarked) and clock.monotonic() < deadline
         if record.get("diff-digest") and (required or optional):
-            read_content = required and syncing.is_recent(directory)
-            if not verifying.is_intact(Layer.from_record(root, record), read_content=read_content):
+            if not verifying.is_intact(Layer.from_record(root, record), read_content=required):
                 damaged.add(id)
             elif required:
                 syncing.sync_layer(root, id)

@@ -15,14 +15,11 @@ from pathlib import Path
 
 from node_agent.images.store.image_store import complete_layers
 from node_agent.storage import mounts
-from pyswarm.clock import SystemClock
 from pyswarm.concurrency import run_concurrently, within
 from pyswarm.host import durable
 
 MARKER = "pyswarm-synced"
 """A marker file in a layer's directory, next to its content. buildah removes it with the layer."""
-_WRITTEN_BACK = 24 * 3600.0
-"""The age in seconds at which a layer without a marker, stored by an earlier release, counts as synced."""
 _PAUSE = 0.5
 """Seconds between two checks for new layers while buildah runs."""
 MANY_FILES = 2_000
@@ -44,7 +41,7 @@ class StoreSync:
             for layer_id in complete_layers(self._root):
                 layer = self._root / "overlay" / layer_id
                 with suppress(FileNotFoundError):  # removed meanwhile
-                    if not (layer / MARKER).exists() and is_recent(layer):
+                    if not (layer / MARKER).exists():
                         sync_layer(self._root, layer_id)
 
     @asynccontextmanager
@@ -81,11 +78,6 @@ class StoreSync:
         self._synced = versions
 
 
-def is_recent(layer: Path) -> bool:
-    """Return whether the layer in this directory is so new that the kernel may not have written it back."""
-    return layer.stat().st_mtime > SystemClock().now() - _WRITTEN_BACK
-
-
 def _list_few_files(layer: Path) -> list[Path] | None:
     """Return the paths in a layer, or None if it has many files."""
     files = list(islice(durable.tree(layer / "diff"), MANY_FILES))
@@ -95,12 +87,11 @@ def _list_few_files(layer: Path) -> list[Path] | None:
 def sync_layer(root: Path, layer_id: str) -> None:
     """Sync a layer and mark it as synced. A lost marker only causes a check at the next boot."""
     layer = root / "overlay" / layer_id
-    if is_recent(layer):
-        tar_split = root / "overlay-layers" / f"{layer_id}.tar-split.gz"
-        if (files := _list_few_files(layer)) is not None:
-            durable.sync_all((layer / "link", layer / "lower", tar_split, *files))
-        else:
-            mounts.sync_filesystem(layer)
+    tar_split = root / "overlay-layers" / f"{layer_id}.tar-split.gz"
+    if (files := _list_few_files(layer)) is not None:
+        durable.sync_all((layer / "link", layer / "lower", tar_split, *files))
+    else:
+        mounts.sync_filesystem(layer)
     (layer / MARKER).touch()
 
 
