@@ -456,9 +456,10 @@ class Conmon:
         # An exiting process keeps its cgroup busy for a moment after it is no longer listed.
         left = not await _eventually(lambda: cgroups.remove(self.layout, container.record.cgroup))
         if (code and "does not exist" not in output) or left:
+            symptom = "processes are left in its cgroup" if left else f"the OCI runtime ended with {code}"
             raise Unavailable(
                 f"the container of task {container.task_id} cannot be removed: "
-                f"{conmon.runtime_error_message(output) or 'processes are left in its cgroup'}"
+                f"{conmon.runtime_error_message(output) or symptom}"
             )
 
     def _remove_files(self, task_id: str) -> None:

@@ -86,7 +86,8 @@ async def test_a_device_by_its_name(
         "deviceNodes": [{"path": "/dev/acme0", "hostPath": "/dev/zero"}],
         "mounts": [{"hostPath": str(tmp_path / "said"), "containerPath": "/etc/acme"}],
         "hooks": [
-            {"hookName": name, "path": "/bin/touch", "args": ["touch", f"{tmp_path}/{name}"]}
+            # Like a vendor's, each hook reads its input. Otherwise crun may die of SIGPIPE (crun's issue 1551).
+            {"hookName": name, "path": "/bin/sh", "args": ["sh", "-c", f"cat > {tmp_path}/{name}"]}
             for name in HOOKS
         ],
     }
@@ -101,7 +102,7 @@ async def test_a_device_by_its_name(
     assert (await ended(runtime, task_id)).code == 0
     assert await printed(paths, task_id) == "7 hello 00 00 00\n"
     await runtime.delete(task_id)
-    assert [name for name in HOOKS if not (tmp_path / name).exists()] == []
+    assert [json.loads((tmp_path / name).read_text())["id"] for name in HOOKS] == [task_id] * len(HOOKS)
 
 
 # ----------------------------------------------------------------------------------------------- exits
