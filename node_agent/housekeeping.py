@@ -76,7 +76,9 @@ class Housekeeping:
                 await asyncio.sleep(TRASH_PERIOD)
 
     async def record_log_owner(self, task: Task, spawn: Spawn) -> None:
-        """Have the log of a task kept that an agent before 0.9.0 has started."""
+        """Have a removed task's log kept even if its directory names no owner, as after a full disk or a power cut.
+
+        This cannot be repaired when the agent starts: after a reboot, only the managers know the task's service."""
         del spawn
         await in_thread(self.storage.kept_logs.record_owner, task)
 

@@ -24,7 +24,7 @@ def hexadecimal(new_id: str) -> str:
 
 
 def container_id(task: Task) -> str:
-    """Return the id of a task's container. A task of 0.4.0 has no hexadecimal id, so its container keeps the task's."""
+    """Return the id of a task's container. If the task's id is not hexadecimal, the container has that id."""
     return _extended(task.layer_owner) if HAS_DOCKER_ID.holds(task) else task.layer_owner
 
 

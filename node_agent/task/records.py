@@ -22,18 +22,14 @@ from node_agent.interfaces import Paths
 from node_agent.task.lifecycle import started_before
 from node_agent.threads import in_thread
 from pyswarm.concurrency import Background
-from pyswarm.data_path import needs_tunnel
 from pyswarm.host import durable
 from pyswarm.host.descriptors import closing_fd
 from pyswarm.host.limits import lacking
 from pyswarm.objects import Assignments, Task, TaskState, TaskStatus, terminal
 from pyswarm.transport import wire
 
-_ENCRYPTED_MARK = b"\0"
-"""Precedes an assignment with encrypted paths. No protobuf message starts like this, so an agent before 0.4.0 ignores
-the file, instead of sending plain text to the nodes in it."""
-_WILDCARD_MARK = b"\1"
-"""Likewise hides an assignment with wildcard paths from an agent before 0.6.0, which would not restrict them."""
+_ASSIGNMENT_MARKS = b"\0\1"
+"""The bytes that 0.9.0 may put before an assignment, also after a rollback. No protobuf message starts with one."""
 
 _log = logging.getLogger(__name__)
 _T = TypeVar("_T")
@@ -234,14 +230,8 @@ class Records:
     def save_assignment(self, assignment: Assignments) -> None:
         """Save the secrets, configs, volumes, network tables and ports that the managers have assigned to this node.
         They are written to a tmpfs. Tasks are saved separately."""
-        table, data = assignment.peers, wire.to_bytes(assignment)
-        if table is not None and any(needs_tunnel(table.policy.send, peer) for peer in table.peers):
-            data = _ENCRYPTED_MARK + data
-        services = assignment.proxy.services if assignment.proxy else ()
-        if any(route.has_wildcard_path for service in services for route in service.routes):
-            data = _WILDCARD_MARK + data
-        self._write_best_effort(f"{self._directory}/assignment", data)
+        self._write_best_effort(f"{self._directory}/assignment", wire.to_bytes(assignment))
 
     def load_assignment(self) -> Assignments | None:
         """Return the assignment that `save_assignment` stored."""
-        return _read(self._directory / "assignment", Assignments, _WILDCARD_MARK + _ENCRYPTED_MARK)
+        return _read(self._directory / "assignment", Assignments, _ASSIGNMENT_MARKS)

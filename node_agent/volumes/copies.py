@@ -46,7 +46,9 @@ class Writer:
 
 
 def stored_data(directory: Path) -> StoredData | None:
-    """Describe the data in a volume's directory, or return None if there is none."""
+    """Describe the data in a volume's directory, or return None if there is none.
+
+    Data that has replaced `_data` without a new mark has no generation: the mark names the inode that it describes."""
     data = directory / "_data"
     # An empty directory with nothing beside it was made by hand or by a bind mount, in place of a lost volume.
     if not data.exists() or (list(directory.iterdir()) == [data] and is_empty(data)):
@@ -55,7 +57,7 @@ def stored_data(directory: Path) -> StoredData | None:
     generation = from_json(mark or None)
     if generation is None and (directory / GENERATION).exists():
         return StoredData()  # with a damaged mark, nothing shows that it may be overwritten
-    # Releases before 0.7.0 swap the data and leave the mark. In a copy of the whole directory, both inodes differ.
+    # In a copy of the whole directory, both inodes differ, and the mark still holds.
     if mark.get("directory_inode") == directory.stat().st_ino and mark.get("inode") != data.stat().st_ino:
         generation = None
     return StoredData(generation=generation, replica_time=json_records.read(directory / COPIED, float))

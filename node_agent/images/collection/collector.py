@@ -289,7 +289,7 @@ class Collector:
             image, repository = self._store.find(reference), parse(reference).repository
             if image is None or self._ownership.has_owner(image.id):
                 continue
-            # Before 0.4.0 owners were not recorded, so only its name shows that a user built or tagged an image.
+            # A name that was never pulled shows that a user built or tagged the image, even if no record does.
             if all(parse(name).repository in sources for name in image.names):
                 used = max(time, builds.get(image.id, 0.0), self._holders.released.get(image.id, 0.0))
                 pulled[image.id] = repository, used

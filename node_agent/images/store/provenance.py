@@ -1,7 +1,6 @@
 """Records whether each of an image's digests comes from a registry, or was built or loaded in the cluster.
 
-The record travels with the image, as one more document after its manifests in transfers, backups and archives. Releases
-before 0.8.0 ignore that document, and send none."""
+The record travels with the image, as one more document after its manifests in transfers, backups and archives."""
 
 from __future__ import annotations
 
@@ -44,7 +43,7 @@ class Provenance:
         return image.id in self._loaded
 
     def repositories(self, image: StoredImage) -> Repositories:
-        """Return the image's record, completed from the node's pulls, which earlier releases have listed too."""
+        """Return the image's record, completed from the node's pulls. A pull for a task writes no record."""
         pulled: dict[str, list[str]] = {}
         for reference in self._list_pulls():
             if (digest := reference.partition("@")[2]) in image.digests:
@@ -53,9 +52,11 @@ class Provenance:
         return {**pulled, **self._records.get(image.id, {})}
 
     def is_from_registry(self, image: StoredImage, digest: str, manifest: bytes) -> bool:
-        """Return whether the image's manifest with this digest is a registry's."""
+        """Return whether the image's manifest with this digest is a registry's.
+
+        Without a record, the manifest decides. Such an image can arrive at any time, in a backup or from a node."""
         repositories = self.repositories(image).get(digest)
-        if repositories is None:  # an earlier release stored or sent the image, so its rule still applies
+        if repositories is None:
             return looks_published(manifest)
         return bool(repositories)
 

@@ -293,7 +293,7 @@ def _forwarding(groups: _Groups) -> tuple[dict[str, tuple[str, ...]], dict[str, 
 
 
 def _serves(host_ip: str) -> bool:
-    """Return whether a port can be published on this address. Earlier releases stored any text."""
+    """Return whether a port can be published on this address. A stored spec may have any text there."""
     return not host_ip or is_ip(host_ip)
 
 

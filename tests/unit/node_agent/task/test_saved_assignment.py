@@ -1,37 +1,18 @@
-"""After a downgrade, an agent must not use saved tables whose protections it cannot keep."""
+"""The assignment that an agent saves for its successor."""
 
 from __future__ import annotations
 
 import pytest
-from google.protobuf.message import DecodeError
 
 from node_agent.interfaces import Paths
 from node_agent.task.records import Records
-from pyswarm.objects import Assignments, EncryptionPolicy, PeerEntry, PeerTable, ProxyService, ProxyTable
-from pyswarm.specs import Route
-from pyswarm.transport import wire
+from pyswarm.objects import Assignments, PeerEntry, PeerTable
 
 
-def test_older_agents_can_read_the_assignment_only_if_no_path_is_encrypted(tmp_path):
-    records = Records(Paths(run=tmp_path, state=tmp_path))
-
-    def saved(*, private):
-        peers = (PeerEntry(node_id="a", private=private),)
-        assignment = Assignments(peers=PeerTable(policy=EncryptionPolicy(send="auto"), peers=peers))
-        records.save_assignment(assignment)
-        assert records.load_assignment() == assignment
-        return (tmp_path / "agent" / "assignment").read_bytes()
-
-    assert wire.from_bytes(Assignments, saved(private=True)).peers
-    with pytest.raises(DecodeError):
-        wire.from_bytes(Assignments, saved(private=False))
-
-
-def test_older_agents_cannot_read_an_assignment_with_a_wildcard_path(tmp_path):
-    records = Records(Paths(run=tmp_path, state=tmp_path))
-    service = ProxyService(service_id="s", name="web", routes=(Route(host="a.test", path="/admin*"),))
-    assignment = Assignments(proxy=ProxyTable(services=(service,)))
+@pytest.mark.parametrize("marks", [b"", b"\0", b"\1", b"\1\0"])
+def test_an_assignment_is_read_with_the_marks_of_0_9_0(tmp_path, marks):
+    records, file = Records(Paths(run=tmp_path, state=tmp_path)), tmp_path / "agent" / "assignment"
+    assignment = Assignments(peers=PeerTable(peers=(PeerEntry(node_id="a"),)))
     records.save_assignment(assignment)
+    file.write_bytes(marks + file.read_bytes())
     assert records.load_assignment() == assignment
-    with pytest.raises(DecodeError):
-        wire.from_bytes(Assignments, (tmp_path / "agent" / "assignment").read_bytes().removeprefix(b"\0"))
