@@ -21,7 +21,7 @@ from pyswarm.concurrency import readable, within
 from pyswarm.host import json_records
 
 _POLL = 0.1
-"""Seconds between checks of `_is_needed`. An older agent takes longer from its lock to binding the port."""
+"""Seconds between checks of `_is_needed`."""
 
 
 async def serve(handover: Handover) -> None:
@@ -50,8 +50,7 @@ def _report_ready() -> None:
 
 
 def _is_needed(paths: Paths, handover: Handover) -> bool:
-    has_tasks = any(namespaces.is_mounted(paths.netns(client.task_id)) for client in handover.clients)
-    return has_tasks and not dns_handover.has_unannounced_agent(paths.run.parent)
+    return any(namespaces.is_mounted(paths.netns(client.task_id)) for client in handover.clients)
 
 
 def main() -> None:

@@ -24,7 +24,6 @@ from node_agent.interfaces import Paths
 from node_agent.network import dns
 from node_agent.socket_paths import short_address
 from pyswarm.concurrency import unbroken
-from pyswarm.host import supervisor
 from pyswarm.host.descriptors import closing_fd
 
 _log = logging.getLogger(__name__)
@@ -251,17 +250,8 @@ def inherited_socket(descriptor: int) -> socket.socket:
 
 
 def announce_agent(node_run: Path) -> None:
-    """Record that this process will ask a stand-in for its sockets. Call this before taking the agent's lock."""
+    """Record that this process will ask a stand-in for its sockets. Call this before taking the agent's lock.
+
+    Only 0.9.0's stand-in reads the record. Without it, that one closes the sockets as soon as the lock is taken."""
     with suppress(OSError):  # the agent must start on a full tmpfs
         (node_run / _ANNOUNCEMENT).write_text(str(os.getpid()))
-
-
-def has_unannounced_agent(node_run: Path) -> bool:
-    """Return whether an agent runs that binds the resolver's port itself, as those before 0.8.0 do."""
-    agent = supervisor.holder(node_run / "agent.lock")
-    if not agent:
-        return False
-    try:
-        return (node_run / _ANNOUNCEMENT).read_text() != str(agent)
-    except FileNotFoundError:
-        return True

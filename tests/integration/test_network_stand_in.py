@@ -7,10 +7,8 @@ import socket
 import dnslib
 import pytest
 
-from node_agent.network import dns, dns_handover
+from node_agent.network import dns
 from node_agent.task.records import Records
-from pyswarm.host import supervisor
-from pyswarm.host.descriptors import closing_fd
 from pyswarm.objects import Assignments
 from tests.integration.network_lab import Lab, Machine, Net, by_id, lab_fixture, tables, task, until
 from tests.integration.upstream_dns import Upstream
@@ -49,14 +47,6 @@ def _assert_resolves(machine: Machine, name: str, address: str) -> None:
         assert str(_ask(machine, name, tcp=tcp).a.rdata) == address
 
 
-def _is_port_free(machine: Machine) -> bool:
-    try:
-        machine.in_task("client", dns.open_sockets).close()
-    except OSError:
-        return False
-    return True
-
-
 async def test_names_resolve_after_a_crash_a_restart_and_a_stop(lab: Lab) -> None:
     machine, net = await _attach_client(lab)
     machine.kill()
@@ -76,17 +66,6 @@ async def test_no_name_is_forwarded_while_a_table_is_missing(lab: Lab) -> None:
     Records(machine.paths).save_assignment(Assignments())
     machine.kill()
     assert _ask(machine, "web").header.rcode == dns.SERVFAIL
-
-
-async def test_the_stand_in_frees_the_port_for_an_older_agent(lab: Lab) -> None:
-    machine, _ = await _attach_client(lab)
-    node_run = machine.paths.run.parent
-    dns_handover.announce_agent(node_run)
-    with closing_fd(supervisor.hold(node_run / "agent.lock")):
-        machine.kill()
-        _assert_resolves(machine, "web", WEB)
-        (node_run / "dns-handover.pid").write_text("1")
-        until(lambda: _is_port_free(machine))
 
 
 @pytest.mark.parametrize("has_crashed", [False, True])
