@@ -66,8 +66,7 @@ def _trusted_config(file: IO[bytes], layers: list[str]) -> IO[bytes]:
 
     buildah does not read a layer whose digest it knows, so a false digest would bring in another image's files.
 
-    The image may be copied to a node of 0.7.0, which takes any image as build cache whose history matches the steps.
-    The marker prevents that match, so that an administrator's build there cannot reuse the untrusted image.
+    The marker shows where the image was built. It is part of the image's id, so a change would restart its services.
     """
     given = json.loads(file.read(_MAX_CONFIG_SIZE))
     config = {key: value for key, value in given.items() if key.casefold() != "history"}  # Go ignores case

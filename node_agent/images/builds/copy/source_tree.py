@@ -114,7 +114,7 @@ class SourceTree:
             if not _WILDCARD.search(source) and file_type(locate(self.root, source)) is None:
                 raise self._not_found(source)
             source, include = _split_pivot(source)
-        # BuildKit always requires a pattern's directory, but releases up to 0.7.0 built `COPY file missing/* /`.
+        # BuildKit always requires a pattern's directory, but `COPY file missing/* /` has always built here.
         is_only_source = len(step.sources) + len(step.inline_files) == 1
         for name in self._glob(clean_path(source), require_directory=is_only_source):
             yield Match(name, str(self.get(name)), include, step.exclude)

@@ -37,7 +37,7 @@ _BUILDAH_FIELDS = (
     *("bind-propagation", "shared", "rshared", "private", "rprivate", "slave", "rslave"),
     *("tmpfs-size", "tmpfs-mode", "tmpcopyup"),
 )
-"""BuildKit refuses these. They only cause a warning, because releases up to 0.7.0 accepted them."""
+"""BuildKit refuses these. They only cause a warning, so that Dockerfiles which have built here still do."""
 _SHARING: Sequence[Literal["shared", "private", "locked"]] = ("shared", "private", "locked")
 
 

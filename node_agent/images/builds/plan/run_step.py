@@ -26,7 +26,7 @@ def plan_run(instruction: Instruction, scope: Scope) -> Run:
     mounts = plan_mounts(flags.unexpanded("mount"), scope)
     network = parse_choice("--network", flags.value("network") or "default", _NETWORKS)
     if network == "host" and scope.outline.request.network not in ("", "default", "host"):
-        # BuildKit demands an entitlement. This only warns, because releases up to 0.7.0 allowed it on Debian 13.
+        # BuildKit demands an entitlement. This only warns, so that Dockerfiles which have built here still do.
         scope.outline.warnings.append(
             "RUN --network=host gives a step the node's network instead of the build's: remove the flag to isolate it"
         )
