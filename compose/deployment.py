@@ -8,8 +8,7 @@ from typing import TYPE_CHECKING, Protocol
 
 from compose.convert import StackSpecs, convert_stack
 from compose.project import Project
-from pyswarm.api import KEPT_SECRET, DeployRequest, DeployResponse
-from pyswarm.compatibility import Feature, supports
+from pyswarm.api import DeployRequest, DeployResponse
 from pyswarm.errors import Invalid, PyswarmError
 from pyswarm.images.references import tagged
 from pyswarm.objects import Config, Network, Secret, Service, Volume
@@ -79,11 +78,6 @@ async def check(managers: Managers, request: DeployRequest, volumes: Sequence[st
         answer = await managers.deploy(trial)
     except Invalid as error:
         raise Invalid("\n".join((str(error), *problems))) from None
-    if not supports(answer, Feature.RELEASE_OPTIONS) and _needs_revisions(request):
-        problems.append(
-            "--atomic, x-pyswarm.pre_deploy and secret placeholders from an exported stack need pyswarm "
-            f"{Feature.RELEASE_OPTIONS.release} on the managers: run `pyswarm upgrade` first"
-        )
     if problems:
         raise Invalid(f"stack {request.stack}: " + "\n".join(problems))
     return answer
@@ -112,17 +106,6 @@ def _with_deployed_digests(spec: ServiceSpec, deployed: ServiceSpec) -> ServiceS
     return with_container(
         spec, image=pinned(new.image, old.image), mounts=tuple(mounts), pre_start=tuple(hooks)
     )
-
-
-def _needs_revisions(request: DeployRequest) -> bool:
-    """Return whether the deploy uses a feature that older managers would silently ignore. These features are:
-
-    - `--atomic`;
-    - `pre_deploy` commands;
-    - keeping a secret's stored value, which the request asks for by sending a placeholder as the value.
-    """
-    kept = any(each.data.startswith(KEPT_SECRET) for each in request.secrets)
-    return kept or request.release.atomic or any(each.pre_deploy for each in request.services)
 
 
 @dataclass(frozen=True, slots=True)

@@ -59,15 +59,6 @@ def plan_inputs(
     return desired, state, True, versions
 
 
-def restored(running: RevisionContent, target: RevisionContent) -> RevisionContent:
-    """Return the stack's content after a rollback to the revision `target`.
-
-    Existing volumes keep their current specs.
-    """
-    volumes = {spec.name: spec for spec in (*target.volumes, *running.volumes)}
-    return replace(target, volumes=tuple(volumes[name] for name in sorted(volumes)))
-
-
 def _own(stack: str, obj: Secret | Config) -> bool:
     return stack_of(obj) == stack
 

@@ -61,7 +61,6 @@ from pyswarm.stack_kinds import (
     classify_stack,
 )
 from pyswarm.stack_names import stack_filter
-from pyswarm.status import released
 from pyswarm.status.codes import Code
 from pyswarm.status.notes import select_new
 from pyswarm.status.risks import LEFT_DATA
@@ -382,7 +381,8 @@ class Deployment:
         )
         self.on_event(Accepted(self.stack.name, response.actions))
         self._report(response.image_warnings)
-        self._report(map(released.deploy_warning, response.other_warnings))
+        for text in response.other_warnings:
+            self.warn(text)
         if not self.options.wait:  # otherwise `wait` reports what is still left after the rollout
             self._report(response.left_data)
         for text in replaced:
@@ -444,7 +444,7 @@ class Deployment:
             run_concurrently(*([reader.volumes()] if has_ended else [])),  # no rollout will change them
             reporting_left_data(reader, self.warn, response.left_data, stack=self.stack.name),
         ):
-            await self._rollout.wait(self.request, response)
+            await self._rollout.wait(response)
             changed = [
                 a.name for a in response.actions if a.kind == "service" and a.action in ("create", "update")
             ]

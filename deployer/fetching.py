@@ -14,7 +14,6 @@ from deployer import variables
 from deployer.inputs import StackInputs
 from deployer.loading import Loader, Stack
 from deployer.previews import inputs as previews
-from pyswarm.compatibility import Feature
 from pyswarm.concurrency import run_concurrently
 from pyswarm.errors import Invalid, PermissionDenied
 from pyswarm.sops.keyring import Keyring
@@ -96,8 +95,6 @@ async def _fetch_keys(client: Client, stack: str | None, keyring: Keyring) -> bo
             await keyring.add_stack_key(await client.stack_key(stack), partial(client.data_key, stack))
             if owner_of(stack) != stack:  # production's ciphertext must not become a preview's password
                 keyring.has_stack_key |= bool(await client.stack_key(owner_of(stack)))
-        except Feature.DATA_KEYS.refusal:
-            pass
         except PermissionDenied:
             keyring.is_denied = True
     return (keyring.key_count, keyring.is_denied) != before

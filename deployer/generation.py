@@ -13,7 +13,6 @@ from deployer import variables
 from deployer.events import Notice
 from deployer.loading import Stack
 from pyswarm.api import VariableRecipe
-from pyswarm.compatibility import Feature
 from pyswarm.errors import Invalid, PermissionDenied
 from pyswarm.generated_values import (
     ALPHABETS,
@@ -120,7 +119,7 @@ async def hide_in_plan(client: Client, stack: Stack, plan: StackPlan) -> StackPl
         return plan
     loaded: Mapping[str, str] = stack.project.recipe_values if stack.project else {}
     stored: Mapping[str, str] = {}
-    with suppress(Feature.STORED_VARIABLES.refusal, PermissionDenied):
+    with suppress(PermissionDenied):
         stored = await client.generated_variables(stack.name)
 
     def hide_field(field: FieldChange) -> FieldChange:

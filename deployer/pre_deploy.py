@@ -61,8 +61,6 @@ def missed_lines(stored: list[str], shown: int, last: str) -> list[str]:
 async def _stored_output(client: Client, revision: StackRevision, service: str) -> str:
     try:
         log = await client.release_log(revision.stack, revision.number)
-    except (
-        PyswarmError
-    ):  # the last lines will do, whether the log is unreadable or Feature.RELEASE_LOGS missing
+    except PyswarmError:  # the last lines will do
         return revision.output
     return "".join(s.text for s in log.sections if (s.phase, s.service) == ("pre_deploy", service))

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING
 
 from deployer import events
 from deployer.pre_deploy import follow_commands
-from pyswarm.api import DeployRequest, DeployResponse
+from pyswarm.api import DeployResponse
 from pyswarm.clock import SystemClock
 from pyswarm.concurrency import run_concurrently
 from pyswarm.diagnosis.convergence.causes import Cause, recorded_cause, reported_as
@@ -23,8 +23,6 @@ from pyswarm.objects import StackRevision
 from pyswarm.remote import releases
 from pyswarm.remote.wait import (
     NotConverged,
-    Wait,
-    converged,
     kill_warnings,
     lagging_lines,
     port_advice,
@@ -65,12 +63,9 @@ class Rollout:
                         events.Notice(f"{node.description.hostname} accepts no new tasks: {problem}")
                     )
 
-    async def wait(self, request: DeployRequest, response: DeployResponse) -> None:
-        if response.stack_revision is not None:
+    async def wait(self, response: DeployResponse) -> None:
+        if response.stack_revision is not None:  # a deploy without services has no revision
             await self.follow(response.stack_revision, response)
-        elif ids := await self._service_ids(request.stack, [spec.name for spec in request.services]):
-            wait = Wait(services=ids, timeout=self.timeout)  # the managers lack Feature.REVISIONS
-            await converged(self.client, wait, SystemClock(), _ProgressEvents(self.on_event))
 
     async def follow(self, revision: StackRevision, response: DeployResponse | None = None) -> None:
         """Wait for the revision's outcome, and for its automatic rollback. If `pre_deploy` commands hold back the

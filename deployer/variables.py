@@ -18,7 +18,6 @@ from compose.read import decode
 from deployer.loading import Stack
 from pyswarm import sops
 from pyswarm.api import GitInputs, SourceFile, StackSources
-from pyswarm.compatibility import Feature
 from pyswarm.errors import PermissionDenied
 from pyswarm.stack_names import shared_name
 
@@ -30,7 +29,7 @@ async def stored(client: Client, stack: str) -> Mapping[str, str]:
     """Return the stack's stored variables. A viewer's plan does without them."""
     try:
         return await client.variables(stack, reveal=True)
-    except (Feature.STORED_VARIABLES.refusal, PermissionDenied):
+    except PermissionDenied:
         return {}
 
 
@@ -60,10 +59,7 @@ async def refusal(client: Client, stack: Stack, *, from_git: bool) -> str:
 
 async def deployed_sources(client: Client, stack: str) -> tuple[int, StackSources]:
     """Return the number and sources of the last revision that was deployed from files. They may be 0 and empty."""
-    try:
-        history = await client.revisions(stack)
-    except Feature.REVISIONS.refusal:
-        return 0, StackSources()
+    history = await client.revisions(stack)
     revision = next((r for r in reversed(history) if r.applied_at and r.has_sources), None)
     if revision is None:
         return 0, StackSources()

@@ -6,7 +6,6 @@ use it as `async with Client.local(socket) as client`."""
 from __future__ import annotations
 
 import os
-from collections import Counter
 from collections.abc import AsyncGenerator, AsyncIterator, Callable, Iterable, Mapping, Sequence
 from contextlib import aclosing, asynccontextmanager, suppress
 from copy import copy
@@ -20,7 +19,6 @@ from pyswarm.api import (
     EventMessage,
     methods,
 )
-from pyswarm.compatibility import Feature, manager_without, supports
 from pyswarm.container_ids import task_reference
 from pyswarm.errors import Conflict, Invalid, PermissionDenied, PyswarmError, Unavailable, Unconfirmed
 from pyswarm.objects import (
@@ -56,8 +54,7 @@ from pyswarm.specs import (
     VolumeSpec,
     with_replicas,
 )
-from pyswarm.stack_names import IN_ANY_STACK, stack_of
-from pyswarm.volume_owners import as_reported
+from pyswarm.stack_names import IN_ANY_STACK
 
 if TYPE_CHECKING:
     from pyswarm.consent import AnswerT, Consent, WriteT
@@ -123,7 +120,7 @@ def unbox(answer: api.ObjectBox) -> Object:
     for name in _KIND.values():
         obj = getattr(answer, name)
         if obj is not None:
-            return as_reported(obj) if isinstance(obj, Volume) else cast("Object", obj)
+            return cast("Object", obj)
     raise Unavailable(
         "the manager sent an empty response: check that its version and this client's are at most one release apart"
     )
@@ -253,9 +250,7 @@ class Client:
     async def check_risks(self, writes: Sequence[api.Write]) -> tuple[Reason, ...]:
         """Return the risks that these writes have together, without making them."""
         request = api.CheckRisksRequest(writes=tuple(map(api.WriteBox.of, writes)))
-        with suppress(
-            PermissionDenied, Feature.RISK_CHECKS.refusal
-        ):  # the write itself reports a missing role
+        with suppress(PermissionDenied):  # the write itself reports a missing role
             return (await self._stub.unary(methods.CHECK_RISKS, request, timeout=120)).risks
         return ()
 
@@ -308,15 +303,13 @@ class Client:
         self, filters: Sequence[tuple[str, str]] = ()
     ) -> tuple[Sequence[Service], Mapping[str, ServiceCounts]]:
         """Return the services, and their task counts by service id."""
-        from pyswarm.rules.replica_counts import ServiceCounts, counts_of  # it imports all status texts
+        from pyswarm.rules.replica_counts import ServiceCounts  # it imports all status texts
 
         pages = [await self.page("service", filters, counted=True)]
         while pages[-1].next:
             pages.append(await self.page("service", filters, pages[-1].next, counted=True))
         found = [each for page in pages for each in page.services]
         counts = [each for page in pages for each in page.counts]
-        if len(counts) != len(found):  # the leader runs an older version
-            return found, counts_of(found, await self.tasks())
         return found, {
             each.id: ServiceCounts(count.running, count.desired, count.completed)
             for each, count in zip(found, counts, strict=True)
@@ -340,7 +333,7 @@ class Client:
         return (await self.list("network", filters)).networks
 
     async def volumes(self, filters: Sequence[tuple[str, str]] = ()) -> tuple[Volume, ...]:
-        return tuple(map(as_reported, (await self.list("volume", filters)).volumes))
+        return (await self.list("volume", filters)).volumes
 
     async def secrets(self, filters: Sequence[tuple[str, str]] = ()) -> tuple[Secret, ...]:
         return (await self.list("secret", filters)).secrets
@@ -423,12 +416,7 @@ class Client:
     async def pause_schedule(self, job: Service) -> Service:
         """Start no scheduled run of the job until `resume_schedule`. An active run continues.
 
-        Raises Invalid if the service has no schedule, or if a manager is too old to respect the pause."""
-        if outdated := manager_without(await self.nodes(), Feature.PAUSED_SCHEDULES):
-            raise Invalid(
-                f"service {job.spec.name} cannot be paused, because manager {outdated.hostname_or_id} is older "
-                f"than {Feature.PAUSED_SCHEDULES.release}: run `pyswarm upgrade`"
-            )
+        Raises Invalid if the service has no schedule."""
         request = api.UpdateRequest(kind="service", id=job.id, schedule_paused=True)
         return cast("Service", unbox(await self._send_write(methods.UPDATE, request)))
 
@@ -588,18 +576,6 @@ class Client:
             refuse_placeholders(
                 request.services, request.secrets, request.configs, request.volumes, request.networks
             )
-        has_pre_start = any(spec.task.container.pre_start for spec in request.services)
-        if has_pre_start and (outdated := manager_without(await self.nodes(), Feature.PRE_START)):
-            raise Conflict(
-                f"manager {outdated.hostname_or_id} would ignore pre_start, because it is older than "
-                f"{Feature.PRE_START.release}: run `pyswarm upgrade`"
-            )
-        has_dumps = any(spec.dump for spec in request.services)
-        if has_dumps and (outdated := manager_without(await self.nodes(), Feature.DATABASE_DUMPS)):
-            raise Conflict(
-                f"manager {outdated.hostname_or_id} would make no dumps, because it is older than "
-                f"{Feature.DATABASE_DUMPS.release}: run `pyswarm upgrade`"
-            )
         return await self._send_write(methods.DEPLOY, request, timeout=300)
 
     async def remove_stack(self, stack: str, *, only_preview: bool = False) -> api.DeployResponse:
@@ -608,10 +584,7 @@ class Client:
 
     async def previews(self) -> tuple[StackPreviews, ...]:
         """Return the previews, and the settings for them, of each stack that has either."""
-        try:
-            return (await self._stub.unary(methods.PREVIEWS, api.Empty())).stacks
-        except Feature.PREVIEW_METHODS.refusal:
-            return ()
+        return (await self._stub.unary(methods.PREVIEWS, api.Empty())).stacks
 
     async def open_preview(self, request: api.PreviewRequest) -> Preview:
         return await self._stub.unary(methods.OPEN_PREVIEW, request)
@@ -624,8 +597,7 @@ class Client:
         key, value = IN_ANY_STACK
         request = api.ListRequest(kind="service", filters=(api.Filter(key=key, value=value),), by_stack=True)
         answer = await self._stub.unary(methods.LIST, request)
-        counted = Counter(stack_of(each) for each in answer.services)  # from an older manager
-        return {**counted, **{each.name: each.services for each in answer.stacks}}
+        return {stack.name: stack.services for stack in answer.stacks}
 
     async def revisions(self, stack: str = "") -> tuple[StackRevision, ...]:
         """Return a stack's revisions, oldest first. Without a stack name, return the newest revision of every stack."""
@@ -646,18 +618,12 @@ class Client:
 
     async def deploy_start(self, stack: str) -> DeployStart | None:
         """Return the `Release.start` of a deploy that begins now."""
-        try:
-            return (await self._stub.unary(methods.REVISIONS, api.RevisionsRequest(stack=stack))).start
-        except Feature.REVISIONS.refusal:
-            return None
+        return (await self._stub.unary(methods.REVISIONS, api.RevisionsRequest(stack=stack))).start
 
     async def stack_notes(self, stack: str) -> api.StackNotes:
-        """Return the stack's lasting notes. Managers before 0.8.0 keep none."""
+        """Return the stack's lasting notes."""
         request = api.RevisionsRequest(stack=stack, only_notes=True)
-        try:
-            return (await self._stub.unary(methods.REVISIONS, request)).notes or api.StackNotes()
-        except Feature.REVISIONS.refusal:
-            return api.StackNotes()
+        return (await self._stub.unary(methods.REVISIONS, request)).notes or api.StackNotes()
 
     async def abandon_deploy(self, stack: str) -> None:
         """Report that a deploy failed without a revision, so that a rollback does not undo the release before it."""
@@ -687,17 +653,6 @@ class Client:
             keep_secrets=keep_secrets,
             skipped_steps=tuple(skipped_steps),
         )
-        if skipped_steps:  # an older leader would ignore them, and run the steps
-            planned = await self._send_write(
-                methods.ROLLBACK_STACK, replace(request, dry_run=True), timeout=300
-            )
-            if not supports(planned, Feature.SKIPPED_STEPS):
-                raise Invalid(
-                    f"skipping a step needs pyswarm {Feature.SKIPPED_STEPS.release} on the managers: "
-                    "run `pyswarm upgrade` first"
-                )
-            if dry_run:
-                return planned
         return await self._send_write(methods.ROLLBACK_STACK, request, timeout=300)
 
     async def builds(self) -> tuple[api.RunningBuild, ...]:
@@ -731,13 +686,7 @@ class Client:
     async def generate_variables(self, stack: str, recipes: Sequence[api.VariableRecipe]) -> tuple[str, ...]:
         """Store a random value for each variable that has none, and return the names of those variables."""
         request = api.GenerateVariablesRequest(stack=stack, recipes=tuple(recipes))
-        try:
-            return (await self._stub.unary(methods.GENERATE_VARIABLES, request)).generated
-        except Feature.GENERATED_VALUES.refusal:
-            raise Invalid(
-                f"generating {', '.join(recipe.name for recipe in recipes)} needs pyswarm "
-                f"{Feature.GENERATED_VALUES.release} on the managers: run `pyswarm upgrade`, or set a value yourself"
-            ) from None
+        return (await self._stub.unary(methods.GENERATE_VARIABLES, request)).generated
 
     async def variable_operators(self, stack: str) -> Mapping[str, str]:
         """Return the variables that other operators have set or removed, each with that operator's name."""
@@ -754,9 +703,7 @@ class Client:
     ) -> tuple[str, ...]:
         """Return warnings about the volumes that may need a password which `change_variables` would replace."""
         request = _build_variable_change(stack, values, unset)
-        with suppress(Feature.DATA_CHECKS.refusal):
-            return (await self._stub.unary(methods.CHECK_VARIABLES, request)).warnings
-        return ()
+        return (await self._stub.unary(methods.CHECK_VARIABLES, request)).warnings
 
     async def check_restore(
         self, volumes: Sequence[Volume], source: str, written_at: float | None = None
@@ -764,9 +711,7 @@ class Client:
         """Return warnings about the passwords and migrations that differ for data from the volume `source`."""
         names = tuple(volume.spec.name for volume in volumes)
         request = api.CheckRestoreRequest(volumes=names, source=source, written_at=written_at)
-        with suppress(Feature.DATA_CHECKS.refusal):
-            return (await self._stub.unary(methods.CHECK_RESTORE, request)).warnings
-        return ()
+        return (await self._stub.unary(methods.CHECK_RESTORE, request)).warnings
 
     async def git_sources(self) -> tuple[GitSource, ...]:
         """Return the stacks' connections to git repositories."""
@@ -1023,8 +968,7 @@ class Client:
         return whole_lines(unpacked(self.log_batches(request)))
 
     def log_batches(self, request: api.LogsRequest) -> AsyncIterator[api.LogMessage]:
-        """Stream logs with many lines per message (`LogMessage.lines`), which is faster than one line per message.
-        Managers of older versions ignore this and send single lines."""
+        """Stream logs with many lines per message (`LogMessage.lines`), which is faster than one line per message."""
         return self._stub.stream(methods.LOGS, replace(request, batches=True))
 
     def exec(self, inputs: AsyncIterator[api.ExecInputMessage]) -> AsyncGenerator[api.ExecOutputMessage]:
@@ -1038,46 +982,32 @@ class Client:
         return self._stub.duplex(methods.COMMAND, inputs)
 
 
-QUIET = 1.0
-"""Seconds without an event after which a client assumes that the manager has sent all past events."""
-
-
-REPLAY = 10.0
-"""A timeout in seconds for a client that has asked the manager to send a `replayed` event after the past events. If no
-event arrives for this long, the client assumes that it has all past events, because managers of older versions never
-send `replayed`. A client that has not asked for that event uses the timeout `QUIET` instead."""
-
-
 async def ending(
     events: AsyncIterator[api.EventMessage],
     end: float,
     now: Callable[[], float],
     *,
     past: bool,
-    marked: bool = False,
     on_replayed: Callable[[], object] | None = None,
 ) -> AsyncGenerator[api.EventMessage]:
     """Yield from `events` until the Unix time `end`, or indefinitely if `end` is 0.
 
-    Set `past` if the stream begins with a replay of past events. The whole replay is yielded, even if `end` has already
-    passed.
-
-    Set `marked` if the manager was asked to end the replay with a `replayed` event. `on_replayed` is called when that
-    event arrives. Without `marked`, the replay counts as finished after `QUIET` seconds without an event.
+    Set `past` if the stream begins with a replay of past events, which a `replayed` event ends. The whole replay is
+    yielded, even if `end` has already passed. `on_replayed` is called when that event arrives.
     """
     import asyncio
 
-    idle_timeout = 0.0 if not past else REPLAY if marked else QUIET
+    is_replaying = past
     async with aclosing(cast("AsyncGenerator[EventMessage]", events)) as stream:
         while True:
-            left = max(end - now(), idle_timeout) if end else None
+            left = max(end - now(), 0.0) if end and not is_replaying else None
             try:
                 async with asyncio.timeout(left):
                     event = await anext(stream)
             except (TimeoutError, StopAsyncIteration):
                 return
             if event.action == "replayed":
-                idle_timeout = 0.0
+                is_replaying = False
                 if on_replayed is not None:
                     on_replayed()
             elif event.action != "replaying":

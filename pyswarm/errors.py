@@ -118,7 +118,7 @@ class Locked(Conflict):
         cluster_id: str = "",
     ) -> None:
         self.cluster_id = cluster_id
-        """The locked manager's cluster. Managers before 0.4.0 do not report it."""
+        """The locked manager's cluster."""
         super().__init__(text)
 
 
@@ -218,8 +218,7 @@ def reworded(error: PyswarmError, text: str) -> PyswarmError:
 
 
 _CLASSES = (Invalid, NotFound, Conflict, Locked, Unavailable, PermissionDenied, Removed, Fatal)
-"""The error classes that every release of pyswarm knows. Older releases treat any other class name as a plain
-`PyswarmError`."""
+"""The general error classes. A process that does not know an error's kind falls back on its class."""
 _NODE_REFUSALS = (Cloned, Contested, NotAdmitted, Taken)
 _KINDS = (
     NoSuchObject,
@@ -235,26 +234,19 @@ _KINDS = (
     UnknownRequest,
     *_NODE_REFUSALS,
 )
-"""The error subclasses that were added after those in `_CLASSES`. When such an error is sent to another process, its
-class name goes into a separate field, which older releases ignore."""
+"""The specific error classes. Their names travel in a field of their own, so that a release can add one."""
 _BY_NAME: Mapping[str, type[PyswarmError]] = {cls.__name__: cls for cls in (*_CLASSES, *_KINDS)} | {
     "MissingProgram": Fatal
 }
 
 
 def class_name(error: BaseException) -> str:
-    """Return the class name to use when sending `error` to another process.
-
-    That process may run another pyswarm release, so this is the error's most specific class that every release knows.
-    """
+    """Return the name of the error's most specific class in `_CLASSES`, for sending it to another process."""
     return next((cls for cls in type(error).__mro__ if cls in _CLASSES), PyswarmError).__name__
 
 
 def kind_name(error: BaseException) -> str:
-    """Return the name of the error's class if older pyswarm releases do not know that class, and otherwise "".
-
-    `_KINDS` lists these classes. When an error is sent to another process, this name is sent in addition to
-    `class_name(error)`, which every release understands."""
+    """Return the name of the error's class in `_KINDS`, or "". It is sent in addition to `class_name(error)`."""
     return next((cls.__name__ for cls in _KINDS if isinstance(error, cls)), "")
 
 

@@ -66,9 +66,3 @@ def claimed_owner(spec: VolumeSpec) -> VolumeOwner | None:
     if not (service and replica and path):
         return None
     return VolumeOwner(service=service, replica=replica, path=path, renewed=renewal_count(spec.labels))
-
-
-def as_reported(volume: Volume) -> Volume:
-    """Return a volume that a client has received, with its owner. A manager of 0.5.0 sends only the labels."""
-    owner = None if volume.owner else claimed_owner(volume.spec)
-    return replace(volume, owner=owner) if owner else volume

@@ -24,9 +24,7 @@ from compose.attributes import NATURAL, Attribute, Part
 from compose.units import format_duration
 from pyswarm import public, stack_kinds, workloads
 from pyswarm.client import Client
-from pyswarm.compatibility import Feature, Introduced
 from pyswarm.host.tested_versions import SYSTEMS, TESTED
-from pyswarm.protocol import release_numbers
 from pyswarm.validation.label_registry import LABELS, NAMES, Setter
 
 PAGES = Path(__file__).parents[1] / "docs"
@@ -233,23 +231,6 @@ def tested_versions() -> str:
     return table(("Program", *SYSTEMS), ((program, *versions) for program, versions in TESTED.items()))
 
 
-# ------------------------------------------------------------------------------------- older releases
-
-
-def older_nodes() -> str:
-    """Return a table of what happens without each `Feature`, with the newest release first."""
-    features = [(name, value) for name, value in vars(Feature).items() if isinstance(value, Introduced)]
-    features.sort(key=lambda pair: release_numbers(pair[1].release), reverse=True)
-    rows = ((feature.release, f"{_feature_title(name)}: {feature.without}") for name, feature in features)
-    return table(("Before", "What the node lacks, and the result"), rows)
-
-
-def _feature_title(name: str) -> str:
-    """Return `DNS records` for `DNS_RECORDS`."""
-    first, *others = (word if word in ("DNS", "UI") else word.lower() for word in name.split("_"))
-    return " ".join([first[0].upper() + first[1:], *others])
-
-
 # ---------------------------------------------------------------------------------------------- pages
 
 
@@ -272,7 +253,6 @@ UPDATERS: Mapping[str, Callable[[str], str]] = {
     ),
     "contributing/testing.md": _between_marks(tested_versions),
     "reference/labels.md": _between_marks(label_reference),
-    "reference/older-releases.md": _between_marks(older_nodes),
     "reference/cli.md": _between_marks(command_reference),
     "reference/x-pyswarm.md": _between_marks(extension_reference),
     "reference/python-api.md": _between_marks(python_reference),

@@ -211,7 +211,6 @@ async def _session(call: Call) -> web.StreamResponse:
     return json_response(
         {
             "user": identity,
-            "person": identity,  # the field's name in 0.2.0
             "cluster": {
                 "id": info.cluster.id if info.cluster else "",
                 "name": info.cluster.spec.name if info.cluster else "",

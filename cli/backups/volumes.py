@@ -36,9 +36,7 @@ async def groups(client: Client) -> Sequence[Sequence[Volume]]:
     from manager.orchestrator.volumes import groups as volume_groups
 
     view = await cluster_view(client)
-    # A leader before 0.8.0 records no groups.
-    recorded = view.with_only(volume_groups.with_memberships(view, volume) for volume in view.volumes())
-    return list(volume_groups.groups(recorded, lambda volume: bool(volume.node_id)))
+    return list(volume_groups.groups(view, lambda volume: bool(volume.node_id)))
 
 
 async def cluster_view(client: Client) -> View:
@@ -76,9 +74,8 @@ async def save(client: Client, writer: Writer, on_event: OnEvent) -> Sequence[st
             on_event(Notice(text, "note"))
         if with_repository:
             await back_up_volume(client, with_repository[0], on_event)
-        while pending:  # an agent before 0.3.0 sends one volume per request
-            written = await _write_archives(client, writer, pending)
-            pending = [volume for volume in pending if volume.spec.name not in written]
+        if pending:
+            await _write_archives(client, writer, pending)
         saved += map(display_name, group)
     if left_out := await per_node_volumes(client):
         text = f"These per-node volumes are not in the backup, because each node has its own data: {left_out}"
@@ -88,28 +85,22 @@ async def save(client: Client, writer: Writer, on_event: OnEvent) -> Sequence[st
     return saved
 
 
-async def _write_archives(client: Client, writer: Writer, volumes: Sequence[Volume]) -> Sequence[str]:
-    """Request a tar archive of each of `volumes` from the node that stores them, and write the archives into the
-    backup.
-
-    Returns the names of the volumes that were written. This may not be all of them: an agent older than 0.3.0 sends
-    only the first volume of a request.
-    """
+async def _write_archives(client: Client, writer: Writer, volumes: Sequence[Volume]) -> None:
+    """Write a tar archive of each volume into the backup. The volumes' node makes all of them from one snapshot."""
     hooks = {
         volume.spec.name: {"before": volume.spec.before, "after": volume.spec.after} for volume in volumes
     }
-    written = [volumes[0].spec.name]
-    request = SaveVolume(name=written[0], still=hooks.pop(written[0]), others=hooks)
-    writer.begin_volume(written[0])
+    current = volumes[0].spec.name
+    request = SaveVolume(name=current, still=hooks.pop(current), others=hooks)
+    writer.begin_volume(current)
     async with aclosing(node_client.named_pieces(client, request, node=volumes[0].node_id)) as archives:
         async for name, piece in archives:
-            if name not in ("", written[-1]):
+            if name not in ("", current):
                 writer.end()
                 writer.begin_volume(name)
-                written.append(name)
+                current = name
             writer.write(piece)
     writer.end()
-    return written
 
 
 async def per_node_volumes(client: Client) -> str:

@@ -125,11 +125,7 @@ def _mode(options: Options) -> Callable[[Options], None]:
     if for_destination and mode is not _turn_on:
         raise click.UsageError("--secret, --secret-file, --every and --keep need --to")
     for_file = options.encrypt or options.passphrase_file or options.images or options.volumes
-    if for_file and mode not in (
-        _save_file,
-        _show_list,
-        _repair,
-    ):  # earlier releases ignore them for the last two
+    if for_file and mode is not _save_file:
         raise click.UsageError("--encrypt, --passphrase-file, --images and --volumes need FILE")
     if options.format and mode is not _show_status:
         raise click.UsageError("--format needs --status")

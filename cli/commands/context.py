@@ -142,7 +142,7 @@ async def export(client: Client, name: str, file: str, user: str, lifetime: floa
     response = await client.issue_client(name, pki.create_request(key, name).decode(), user, lifetime)
     issued = context_expiry.of_certificate(name, response.cert)
     if issued and (lifetime or pki.identity(response.cert).is_short_lived):
-        # The caller's own context, an external CA or an older manager may have decided the lifetime.
+        # The caller's own context or an external CA may have decided the lifetime.
         click.echo(f"The context {context_expiry.state(issued, current_app().now())}", err=True)
     addresses = list(response.managers)
     with suppress(PermissionDenied):

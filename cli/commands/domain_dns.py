@@ -16,9 +16,7 @@ from cli.output.wrap import paragraph
 from cli.parsing.parameters import DURATION
 from pyswarm.api import DnsResponse, SetUpDnsRequest
 from pyswarm.backups.rehearsal import is_rehearsal
-from pyswarm.compatibility import Feature
 from pyswarm.diagnosis import dns as described
-from pyswarm.errors import Conflict
 from pyswarm.rules.dns_providers import new_risk
 from pyswarm.specs import DnsSettings
 from pyswarm.status.codes import Code
@@ -92,10 +90,7 @@ async def dns(
         raise click.UsageError("--off takes no other options")
     if take_over and sets_up:
         raise click.UsageError("use --take-over on its own, after changing the settings")
-    try:
-        state = await client.dns()
-    except Feature.DNS_STATUS.refusal:
-        raise Conflict("the managers are too old for `domain dns`: run `pyswarm upgrade` first") from None
+    state = await client.dns()
     if off:
         await client.set_up_dns(SetUpDnsRequest())
         click.echo("No DNS provider is connected. Existing records stay, and no longer follow the nodes.")

@@ -122,7 +122,7 @@ async def events(client: Client, filters: tuple[str, ...], format: str, since: s
     if not first and (since or 0 < last < now):
         first = now - HISTORY_SECONDS
     stream = resuming.events(client, values.filters(filters), since=first, until=last)
-    async with aclosing(ending(stream, last, app.now, past=bool(first), marked=True)) as bounded:
+    async with aclosing(ending(stream, last, app.now, past=bool(first))) as bounded:
         async for event in bounded:
             if first <= event.time <= (last or event.time):
                 click.echo(executed(template, struct(event)) if template else line(event))

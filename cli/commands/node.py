@@ -23,7 +23,6 @@ from cli.app import (
     warn,
 )
 from cli.commands import node_settings
-from cli.commands.leader_version import require_new_leader
 from cli.commands.service import show_tasks
 from cli.completers import complete
 from cli.consent import risk_options, skips_question
@@ -178,8 +177,6 @@ async def update(
     found = await client.get(Node, name)
     if wait and (availability or found.spec.availability) != "drain":
         raise Invalid("--wait waits for a drain: use it with `--availability drain`")
-    if external_addr:
-        await require_new_leader(client, "--external-addr")
     missing = [key for key in label_rm if key not in found.spec.labels]
     if missing:
         raise Invalid(f"key {missing[0]} doesn't exist in node's labels")

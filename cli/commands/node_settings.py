@@ -193,7 +193,7 @@ async def text(client: Client, node: Node) -> str:
         return ""
     try:
         present = await _settings(client, node, {})
-    except PyswarmError:  # the node runs an older version
+    except PyswarmError:
         return ""
     shown = {_TITLES[name]: present[name] for name in _TITLES if present.get(name)}
     lines = (

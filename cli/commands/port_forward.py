@@ -20,10 +20,9 @@ from cli.lazy import GoCommand
 from cli.project import TASK, name_argument
 from pyswarm import hostport
 from pyswarm.api.node_commands import ForwardPort
-from pyswarm.compatibility import Feature
 from pyswarm.concurrency import Background, first_result
 from pyswarm.errors import Conflict, Invalid, PermissionDenied, PyswarmError
-from pyswarm.objects import Node, Task
+from pyswarm.objects import Task
 from pyswarm.remote import node_client
 from pyswarm.remote.terminal_session import running_task
 
@@ -93,20 +92,13 @@ def _listen_error(error: OSError, address: str, local: int, port: int) -> Confli
 
 
 async def _check_access(client: Client, task: Task) -> None:
-    """Fail now, instead of at the first connection, if the user's role or the node's version is insufficient."""
-    release = Feature.PORT_FORWARD.release
+    """Fail now, instead of at the first connection, if the user's role is insufficient."""
     try:
         await node_client.ask(client, ForwardPort(task=task.id), node=task.node_id)
     except PermissionDenied:
         raise PermissionDenied(
             f"you may not forward ports to {task.name}: this requires the operator role for its stack, or the admin "
-            f"role if the container has privileges on its node or the managers are older than {release}"
-        ) from None
-    except Feature.PORT_FORWARD.refusal:
-        node = await client.get(Node, task.node_id)
-        raise Conflict(
-            f"port-forward needs pyswarm {release} or newer on node {node.description.hostname}, where {task.name} "
-            "runs: see `pyswarm upgrade`"
+            "role if the container has privileges on its node"
         ) from None
 
 

@@ -31,7 +31,6 @@ from cli.parsing.parameters import DURATION
 from cli.project import SERVICE, NameArgument, name_argument
 from engine_api import structs
 from pyswarm.client import update_request
-from pyswarm.compatibility import Feature, supports
 from pyswarm.docker import human
 from pyswarm.docker.gotemplate import Struct
 from pyswarm.errors import Invalid
@@ -363,8 +362,6 @@ def _with_count(spec: ServiceSpec, count: int) -> ServiceSpec:
 async def _scale_one(client: Client, found: Service, count: int) -> Service:
     scaled = await client.update(found, _with_count(found.spec, count), resolve_image="never")
     assert isinstance(scaled, Service), "an update returns the kind that it was given"
-    if not supports(scaled, Feature.MANUAL_SCALING):
-        raise Invalid("the managers are too old to scale an autoscaled service: run `pyswarm upgrade` first")
     return scaled
 
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from contextlib import suppress
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
@@ -27,7 +26,6 @@ from cli.output.table import Layout, formatted, row, with_more_columns
 from cli.parsing.parameters import DURATION
 from cli.project import DeletedStackArgument, stack_argument
 from pyswarm.api import RemoveStackRequest
-from pyswarm.compatibility import Feature
 from pyswarm.docker import human
 from pyswarm.docker.names import did_you_mean
 from pyswarm.errors import NotFound
@@ -195,9 +193,8 @@ async def remove(client: Client, names: tuple[str, ...], detach: bool, timeout: 
             warn("It is a preview, so its volumes and variables are deleted too")
             continue
         await show_kept_volumes(client, name)
-        with suppress(Feature.STORED_VARIABLES.refusal):
-            if await client.variables(name):
-                warn(f"note: its variables are kept: remove them with `pyswarm stack env unset --all {name}`")
+        if await client.variables(name):
+            warn(f"note: its variables are kept: remove them with `pyswarm stack env unset --all {name}`")
     if not detach:
         async with reporting_kills(client, removed):
             for name in removed:

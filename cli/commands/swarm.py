@@ -9,7 +9,6 @@ from typing import TYPE_CHECKING, Any
 import click
 
 from cli.app import connected, show_warning, warn
-from cli.commands.leader_version import require_new_leader
 from cli.consent import risk_options
 from cli.lazy import Entry, LazyGroup
 from cli.output.autolock import UNLOCK_HINT
@@ -165,8 +164,7 @@ async def update(
     spec = replace(cluster.spec, **changes)
     if pools_change := changes.keys() & {"default_address_pool", "subnet_size"}:
         check_pool_flags(spec.default_address_pool, spec.subnet_size)
-    if mode := changes.get("data_path_encryption"):
-        await require_new_leader(client, "--data-path-encryption")
+    mode = changes.get("data_path_encryption")
     await client.update(cluster, spec)
     click.echo(f"Switching data path encryption to {mode}." if mode else "Swarm updated.")
     if pools_change:
@@ -185,17 +183,16 @@ async def update(
 
 async def _show_ui_domain(client: Client) -> None:
     from cli.output.domains import show_addresses
-    from pyswarm.errors import Conflict
     from pyswarm.specs import Route, ServiceSpec
     from pyswarm.validation.constraints import node_matches
     from pyswarm.validation.domains import UI_SERVICE_NAME
 
-    if not (host := (await client.cluster()).spec.ui_domain):
-        raise Conflict("the managers are too old for --ui-domain: run `pyswarm upgrade` first")
-    await show_addresses(client, [ServiceSpec(name=UI_SERVICE_NAME, domains=(Route(host=host),))], wait=True)
+    spec = (await client.cluster()).spec
+    route = Route(host=spec.ui_domain or "")
+    await show_addresses(client, [ServiceSpec(name=UI_SERVICE_NAME, domains=(route,))], wait=True)
     if not await client.users():
         click.echo("Create a user to sign in with: `pyswarm user create NAME --role viewer`")
-    selector = (await client.cluster()).spec.ingress_node_selector
+    selector = spec.ingress_node_selector
     if any(node.role == "worker" and node_matches(selector, node) for node in await client.nodes()):
         show_warning(UI_ON_WORKERS)
 

@@ -332,7 +332,7 @@ async def events(scope: Scope, as_json: bool, since: str, until: str, names: tup
     known = {each.id: each for each in scope.tasks} if not since else {}
     first, last = moment(since, scope.clock.now()), moment(until, scope.clock.now())
     stream = resuming.events(scope.client, [("type", "task"), ("type", "service")], since=first, until=last)
-    async with aclosing(ending(stream, last, scope.clock.now, past=bool(first), marked=True)) as bounded:
+    async with aclosing(ending(stream, last, scope.clock.now, past=bool(first))) as bounded:
         async for event in bounded:
             if event.time < first:
                 continue

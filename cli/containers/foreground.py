@@ -4,19 +4,16 @@ from __future__ import annotations
 
 import sys
 from collections.abc import AsyncGenerator, Sequence
-from contextlib import aclosing, asynccontextmanager, suppress
+from contextlib import asynccontextmanager, suppress
 from signal import SIGHUP, SIGQUIT, SIGUSR1, SIGUSR2, Signals
-
-import click
 
 from cli.exec_streams import attach
 from cli.signals import INTERRUPTS, handling
 from engine_api.containers import lifecycle
 from engine_api.containers.attach import wait_for_start
-from engine_api.containers.logs_stats import followed
 from engine_api.containers.view import Container, exit_code
-from engine_api.containers.watch import started, wait_for_exit
-from pyswarm.api import ExecStart, LogsRequest
+from engine_api.containers.watch import wait_for_exit
+from pyswarm.api import ExecStart
 from pyswarm.client import Client
 from pyswarm.concurrency import Background, run_concurrently
 from pyswarm.errors import Conflict, Invalid, NotFound
@@ -37,19 +34,13 @@ async def run_attached(
     """Start the container unless it runs, and return its exit code, or 0 if the user detaches. Raises NotStarted."""
     forwarded = _FORWARDED if sig_proxy else ()
     one_off = service.spec.standalone == "remove" and not container.running
-    # On an older node, a container with a restart policy does not wait for a client, so only its log has all output.
-    from_log = not (container.running or stdin or container.spec.restart.condition == "none")
 
     async def start() -> None:
         if not container.running:
-            await lifecycle.start_stopped(client, container, service, attaching=not from_log)
+            await lifecycle.start_stopped(client, container, service, attaching=True)
 
     async def stream() -> None:
-        if from_log:
-            task = await started(client, service, container.task)
-            async with _forwarding(client, task, forwarded):
-                await _follow_log(client, task)
-        elif task := container.task if container.running else await wait_for_start(client, container):
+        if task := container.task if container.running else await wait_for_start(client, container):
             tty = task.spec.container.tty
             request = ExecStart(
                 task=task.id, attach=True, stdin=stdin, tty=tty, hang_up=one_off and tty and stdin
@@ -92,11 +83,3 @@ async def _forwarding(client: Client, task: Task, signals: Sequence[Signals]) ->
             yield
     finally:
         await sending.end()
-
-
-async def _follow_log(client: Client, task: Task) -> None:
-    container = Container(task=task)
-    request = LogsRequest(tasks=(task.id,), follow=container.running)
-    async with aclosing(followed(client, container, request)) as messages:
-        async for message in messages:
-            click.echo(message.data, nl=False, err=message.stream == "stderr")

@@ -32,7 +32,7 @@ SECONDS = 4.0
 CONNECT_SECONDS = 15.0
 """How long a new node's tunnels get to connect before they are reported."""
 PEER_TABLE_SECONDS = 3.0
-"""How long a new node gets to learn of its peers. A leader before 0.4.0 never lists them."""
+"""How long a new node gets to learn of its peers."""
 HIGH_LATENCY = 0.1
 """The round-trip time in seconds above which a path is reported."""
 _VXLAN_OVERHEAD = 50
@@ -92,7 +92,7 @@ def plain_peers(nodes: Mapping[int, Node], number: int, mode: EncryptionMode) ->
 async def probe_paths(client: Client, nodes: Sequence[Node], mode: EncryptionMode) -> ProbeResults:
     """Test the connection between every pair of nodes that uses plain VXLAN.
 
-    Nodes are left out if they are not ready, or if their pyswarm version is too old to run the test.
+    Nodes are left out if they are not ready, or do not answer.
     """
     ready = {number: node for number, node in enumerate(nodes, 1) if node.status.state == NodeState.READY}
     ready = {number: node for number, node in ready.items() if node.data_path_addr}

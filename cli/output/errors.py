@@ -35,9 +35,6 @@ def _wrapped(line: str) -> str:
 
 def error_text(error: PyswarmError) -> str:
     """Return an error's message, without the prefix."""
-    from pyswarm.status import released
-
-    error = released.typed_error(error)
     if isinstance(error, NoSuchObject):
         return f"No such {error.kind}: {error.name}{error.hint}"
     if isinstance(error, Unconfirmed) and error.names:

@@ -89,6 +89,6 @@ async def _addresses(client: Client, stack: str) -> Sequence[Address]:
 
 async def _domains(client: Client, stack: str, wait: bool) -> Sequence[Domain]:
     seconds = domains.WAIT if wait else 0.0
-    with suppress(PyswarmError):  # the managers may predate domains
+    with suppress(PyswarmError):  # the deploy has succeeded, even if its domains cannot be read
         return await domains.wait_until_settled(client, lambda domain: domain.stack == stack, seconds)
     return ()

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import os
 import shlex
-from contextlib import suppress
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -15,7 +14,6 @@ from cli.lazy import GoCommand
 from cli.project import stack_argument
 from cli.releases.history import REVISION, history_of
 from pyswarm.api import KEPT_SECRET, StackSources
-from pyswarm.compatibility import Feature
 from pyswarm.errors import Invalid, PermissionDenied
 from pyswarm.objects import StackRevision
 from pyswarm.rules.revisions import current
@@ -142,9 +140,7 @@ async def _command(client: Client, stack: str, sources: StackSources) -> str:
         arguments += [argument for each in given for argument in (flag, each)]
     if sources.compose_files and Path(sources.compose_files[0]).parent != Path(sources.directory):
         arguments += ["--project-directory", sources.directory]
-    target = [stack]
-    with suppress(Feature.PREVIEW_METHODS.refusal):
-        previews = (preview for record in await client.previews() for preview in record.previews)
-        target = next((["--preview", p.name, p.of] for p in previews if p.stack == stack), target)
+    previews = (preview for record in await client.previews() for preview in record.previews)
+    target = next((["--preview", p.name, p.of] for p in previews if p.stack == stack), [stack])
     command = shlex.join([*arguments, *target])
     return f"(. ./{VARIABLES_FILE} && {command})" if sources.variables else command

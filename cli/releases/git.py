@@ -47,7 +47,6 @@ from pyswarm.diagnosis.repositories import (
 from pyswarm.docker import human
 from pyswarm.docker.gotemplate import Row
 from pyswarm.errors import Conflict, Invalid, NotFound, PyswarmError
-from pyswarm.images.build_lines import EventReader
 from pyswarm.objects import GitSettings, GitSource, Reason, StackRevision
 from pyswarm.remote import releases
 from pyswarm.remote.resuming import MAX_OUTAGE, RetryWindow
@@ -255,16 +254,13 @@ async def _show_builds(client: Client, name: str) -> None:
         return []
 
     while True:
-        build = next((each for each in await running() if each.step), None)
+        build = next((each for each in await running() if each.current), None)
         if build is None:
             continue
-        older_leader, shown = EventReader(), None
+        shown = None
         async with build_activity(f"Building {build.image}", current_app().clock) as show:
             while build is not None:
-                if build.current is None:
-                    for event in older_leader.read_older_line(build.step):
-                        show(event)
-                elif build.current != shown:
+                if build.current not in (None, shown):
                     shown = build.current
                     show(BuildEvent(kind="started", step=shown))
                 show(BuildEvent(kind="output", text=build.last_line))

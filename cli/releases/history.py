@@ -16,11 +16,10 @@ from cli.output.table import Layout, formatted, is_fitted, row
 from cli.parsing.parameters import DURATION
 from cli.project import stack_argument
 from pyswarm.api import DeployResponse, RevisionContent
-from pyswarm.compatibility import Feature, supports
 from pyswarm.diagnosis.failed_releases import failure_text
 from pyswarm.docker import human
 from pyswarm.docker.gotemplate import Row
-from pyswarm.errors import Invalid, NoSuchObject, NotFound
+from pyswarm.errors import NoSuchObject, NotFound
 from pyswarm.objects import StackRevision
 from pyswarm.printable import escaped
 from pyswarm.remote.volume_warnings import reporting_left_data
@@ -175,7 +174,6 @@ async def rollback(client: Client, name: str, number: int | None, dry_run: bool,
     """
     from cli.output.deploy import deploy_display
     from cli.output.outcome import show_outcome
-    from compose.revisions import restored
     from deployer.rollout import Rollout
 
     revisions = await history_of(client, name)
@@ -183,15 +181,12 @@ async def rollback(client: Client, name: str, number: int | None, dry_run: bool,
     planned = await client.rollback_stack(
         name, number or 0, dry_run=True, keep_secrets=keep_secrets, skipped_steps=skipped
     )
-    if keep_secrets and not supports(planned, Feature.KEEP_SECRETS):
-        release = Feature.KEEP_SECRETS.release
-        raise Invalid(f"--keep-secrets needs pyswarm {release} on the managers: run `pyswarm upgrade` first")
+    assert planned.restored is not None, "a rollback's dry run returns the resulting stack"
     target = _revision_of(planned).restores
     warn(f"Rolling {name} back to revision {target} on {current_app().cluster_description}")
     if dry_run or not options["quiet"]:
         running = (await client.revision(name)).content
-        wanted = planned.restored or restored(running, (await client.revision(name, target)).content)
-        _show_changes(revisions, running, wanted, ("running", f"revision {target}"))
+        _show_changes(revisions, running, planned.restored, ("running", f"revision {target}"))
     if dry_run:
         for text in planned.warnings:
             show_warning(text)

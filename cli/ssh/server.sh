@@ -275,7 +275,6 @@ provision() {
     open_firewall
     grant_access "$login"
     [ -z "$title" ] || step "$title"
-    # This is not a flag, which the `join` of an older installation would refuse.
     PYSWARM_NO_PATHS=1 relay_warnings "$program" "$@" < <(printf '%s\n' "$input")
 }
 

@@ -15,7 +15,6 @@ from deployer.binds.declared import Bind, below
 from deployer.binds.deployed import Deployed, Sends
 from deployer.binds.nodes import Presence
 from pyswarm.changed_files import STATIC_SUFFIXES
-from pyswarm.compatibility import Feature
 from pyswarm.errors import Invalid
 from pyswarm.validation.mount_options import FILE_SUFFIXES
 
@@ -54,8 +53,6 @@ class Facts:
     deployed: Deployed
     on_nodes: Mapping[str, Sequence[Presence]]
     """The nodes that have a bind's source, by that absolute path."""
-    old_nodes: Sequence[str] = ()
-    """The names of the nodes whose version cannot receive a project's files."""
     is_local: bool = True
     prefers_nodes: bool = False
     """Whether any path that a node has stays a bind, as in Docker's form of the command."""
@@ -90,12 +87,6 @@ def _on_node(bind: Bind, facts: Facts, parents: Mapping[str, Decision]) -> OnNod
                 f"{bind.path} is not a path on the nodes: write an absolute path in place of `mode: node`"
             )
         return OnNode(bind.source, "you chose so")
-    if facts.old_nodes and not converted:
-        release = Feature.PROJECT_FILES.release
-        why = f"sending it needs pyswarm {release} on {', '.join(facts.old_nodes)} (`pyswarm upgrade`)"
-        if bind.mode or not facts.is_local:
-            raise Invalid(f"{bind.path}: {why}")
-        return OnNode(bind.source, why)
     if bind.mode or converted:
         return None
     for path, parent in parents.items():

@@ -11,7 +11,6 @@ from compose.convert import StackSpecs
 from deployer.binds.placement import NodeSurvey, PathPlacement, node_binds
 from deployer.events import Listener, Notice
 from pyswarm.api.node_commands import PathStatus, ProbePaths
-from pyswarm.compatibility import Feature, supports
 from pyswarm.errors import PermissionDenied, PyswarmError
 from pyswarm.host.path_status import path_status
 from pyswarm.objects import Node, NodeState
@@ -68,12 +67,9 @@ async def place(
     if not paths or project is None:
         return specs
     nodes = await client.nodes()
-    upgraded = all(
-        supports(node, Feature.BIND_PROBES) for node in nodes if node.status.state == NodeState.READY
-    )
     cluster = NodeSurvey(
         nodes=nodes,
-        answers=await _ask(client, nodes, paths, on_event) if upgraded else {},
+        answers=await _ask(client, nodes, paths, on_event),
         homes={volume.spec.name: volume.node_id for volume in await client.volumes() if volume.node_id},
         running=running,
     )
@@ -116,7 +112,7 @@ async def _ask(
 
     async with asyncio.TaskGroup() as group:
         for node in nodes:
-            if node.id not in failures and supports(node, Feature.BIND_PROBES):
+            if node.id not in failures:
                 group.create_task(ask(node))
     for node in nodes:
         if node.id in failures and not denied:

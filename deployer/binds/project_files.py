@@ -24,10 +24,8 @@ from deployer.notes import lasting_notice
 from deployer.unfetched import Unfetched
 from pyswarm import sops
 from pyswarm.api import KEPT_SECRET
-from pyswarm.compatibility import Feature, supports
 from pyswarm.docker import human
 from pyswarm.host import listed_files
-from pyswarm.objects import NodeState
 from pyswarm.sops.keyring import MAX_BYTES
 from pyswarm.specs import ServiceSpec
 from pyswarm.status.note_codes import NoteCode
@@ -176,15 +174,11 @@ async def _gather(
     undecided = [
         b.source for b in binds if reader.is_local and not b.mode and not deployed.is_converted(b.path)
     ]
-    ready = (node for node in await client.nodes() if node.status.state == NodeState.READY)
     return Facts(
         binds=binds,
         contents=await asyncio.to_thread(lambda: {bind.path: read(bind) for bind in binds}),
         deployed=deployed,
         on_nodes=await nodes.probe(client, undecided, on_event),
-        old_nodes=sorted(
-            node.description.hostname for node in ready if not supports(node, Feature.PROJECT_FILES)
-        ),
         is_local=reader.is_local,
     )
 

@@ -10,7 +10,6 @@ from contextlib import suppress
 from typing import TYPE_CHECKING
 
 from pyswarm.api.node_commands import ReplacedBinds
-from pyswarm.compatibility import Feature
 from pyswarm.data.mounts import file_binds
 from pyswarm.errors import PyswarmError
 from pyswarm.objects import Task
@@ -34,7 +33,7 @@ async def replaced_bind_warnings(client: Client, deployed: Sequence[ServiceSpec]
     semaphore = asyncio.Semaphore(AT_ONCE)
 
     async def ask(task: Task) -> None:
-        with suppress(Feature.REPLACED_BINDS.refusal, PyswarmError):
+        with suppress(PyswarmError):
             async with semaphore:
                 paths = await node_client.ask(client, ReplacedBinds(task=task.id), node=task.node_id)
             replaced[task.service_name].update(paths)

@@ -13,7 +13,7 @@ def describe(bind: Bind, decision: Decision, facts: Facts, sent: str) -> str:
     match decision:
         case OnNode(source, why):
             mode = "copy" if bind.writable else "files"
-            convertible = not (bind.mode or facts.old_nodes or facts.contents[bind.path].kind == "special")
+            convertible = not (bind.mode or facts.contents[bind.path].kind == "special")
             hint = f" (`--bind {bind.path}={mode}` converts it)" if convertible else ""
             return f"stays a bind mount of {source}, because {why}{hint}"
         case Shipped():

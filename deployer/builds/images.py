@@ -27,12 +27,10 @@ from deployer.events import (
 from deployer.notes import lasting_notice
 from pyswarm.api import BuildEvent
 from pyswarm.clock import RandomIds
-from pyswarm.compatibility import Feature, Reported, supports
 from pyswarm.concurrency import Background
 from pyswarm.errors import Outage, PyswarmError, reworded
 from pyswarm.images.build_lines import BuildText
 from pyswarm.images.references import tagged
-from pyswarm.objects import Node
 from pyswarm.specs import ServiceSpec, with_images
 from pyswarm.status.note_codes import NoteCode
 from pyswarm.transport.meter import TransferMeter
@@ -61,12 +59,8 @@ async def build_images(
     if not builds:
         return {}
     auths = credentials.registry_auths(lambda text: on_event(Notice(text))) if logins is None else logins
-    for_deploy = for_deploy and all(
-        supports(manager, Feature.RELEASE_IMAGES) for manager in await client.managers()
-    )
-    batch = await _new_batch(client, builds)
-    has_secret_files = any(build.secret_digests for build in builds)
-    sends_secret_digests = has_secret_files and await _all_support(client, Feature.SECRET_DIGESTS)
+    # A batch matters only if several builds bypass the cache.
+    batch = RandomIds().new_id() if sum(build.no_cache for build in builds) > 1 else ""
     digests: dict[str, str] = {}
     image_ids: dict[str, str] = {}
     prefetches = Background()
@@ -101,7 +95,7 @@ async def build_images(
             for_deploy=for_deploy,
             pinned_images=dict(image_ids),
             batch=batch,
-            secret_digests=build.secret_digests if sends_secret_digests else (),
+            secret_digests=build.secret_digests,
         )
         meter = TransferMeter(lambda amount: on_event(Uploading(amount, build.image)))
         try:
@@ -112,9 +106,8 @@ async def build_images(
         except PyswarmError as error:
             output = "".join(f"\n  {line}" for line in tail.lines())
             raise reworded(error, f"services.{build.service}.build: {error}{output}") from None
-        digests.update(built.get("digests", {}))
-        # A node that would refuse `pinned_images` returns no digests.
-        image_ids.update((name, built["id"]) for name in built.get("digests", {}))
+        digests.update(built["digests"])
+        image_ids.update((name, built["id"]) for name in built["digests"])
         on_event(BuildFinished(build.image))
 
     try:
@@ -122,17 +115,6 @@ async def build_images(
     finally:
         await prefetches.end()  # the nodes go on
     return digests
-
-
-async def _new_batch(client: Client, builds: Sequence[Build]) -> str:
-    """Return a value for `BuildImage.batch`, which matters only if several builds bypass the cache."""
-    if sum(build.no_cache for build in builds) < 2:
-        return ""
-    return RandomIds().new_id() if await _all_support(client, Feature.BUILD_BATCHES) else ""
-
-
-async def _all_support(client: Client, feature: Reported[Node]) -> bool:
-    return all(supports(node, feature) for node in await client.nodes())
 
 
 def log_lines(event: Event) -> bytes:

@@ -13,7 +13,6 @@ from compose.builds import Build, in_order
 from deployer.builds.submit import needs_local_paths
 from deployer.events import Listener, Notice
 from deployer.notes import lasting_notice
-from pyswarm.compatibility import Feature
 from pyswarm.objects import Node, NodeState
 from pyswarm.rules.revisions import current
 from pyswarm.status.note_codes import NoteCode
@@ -92,8 +91,5 @@ def _obstacle(node: Node | None, builds: Sequence[Build]) -> str:
 
 
 async def _recorded_node(client: Client, stack: str) -> str:
-    try:
-        revision = current(await client.revisions(stack))
-    except Feature.REVISIONS.refusal:
-        return ""
+    revision = current(await client.revisions(stack))
     return revision.build_node if revision else ""

@@ -7,7 +7,6 @@ from collections.abc import Collection, Sequence
 from typing import TYPE_CHECKING
 
 from pyswarm.api.node_commands import PrefetchLayers
-from pyswarm.compatibility import Feature, supports
 from pyswarm.concurrency import both
 from pyswarm.images.references import tagged
 from pyswarm.objects import Node, TaskState
@@ -52,7 +51,7 @@ class Prefetch:
             )
             current = {task.node_id for task in tasks if task.desired_state == TaskState.RUNNING}
             chosen.update(likely_nodes(spec, nodes, current))
-        chosen &= {node.id for node in nodes if supports(node, Feature.LAYER_PREFETCH)} - {self._build_node}
+        chosen &= {node.id for node in nodes} - {self._build_node}
         return sorted(chosen)[:MAX_NODES]
 
 

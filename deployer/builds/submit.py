@@ -16,7 +16,6 @@ from typing import IO, TYPE_CHECKING
 from deployer.builds.context_sync import LocalContext
 from pyswarm.api import BuildEvent
 from pyswarm.api.node_commands import BuildImage, Built, build_secret
-from pyswarm.compatibility import Feature
 from pyswarm.errors import Invalid
 from pyswarm.images.dockerfiles import PACKED
 from pyswarm.images.dockerignore import dockerfile_text, require_directories
@@ -132,8 +131,7 @@ async def _build_from_mirror(
 ) -> Built | None:
     """Build an image from the node's copy of the build context (its mirror), sending only the files that changed.
 
-    Returns None if the context must be sent as an archive instead: it contains devices or named pipes, it has too many
-    files, or the node keeps no mirrors.
+    Returns None if the context must be sent as an archive instead: it has devices, named pipes or too many files.
     """
     context_dir = Path(request.context)
     require_directories(context_dir, extra_contexts)
@@ -145,19 +143,14 @@ async def _build_from_mirror(
     if not text or not context.can_be_mirrored:
         return None
     question = replace(request, context="-", dockerfile=name, dockerfile_inline=text, mirror=context.name)
-    try:
-        return await node_client.converse(
-            client,
-            question,
-            lambda receive: meter.count(context.dialogue(receive)),
-            node=node,
-            on_build=on_build,
-            on_layers=on_layers,
-        )
-    except Feature.BUILD_MIRRORS.refusal:
-        if context.accepted:
-            raise
-        return None
+    return await node_client.converse(
+        client,
+        question,
+        lambda receive: meter.count(context.dialogue(receive)),
+        node=node,
+        on_build=on_build,
+        on_layers=on_layers,
+    )
 
 
 def _remote(context: str) -> bool:

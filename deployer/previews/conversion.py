@@ -121,7 +121,7 @@ def with_own_domains(stack: Stack, preview: Preview) -> StackSpecs:
 
 
 def _own_route(route: Route, host: str, preview: Preview) -> Route:
-    """Return the route with the preview's host and `sign_in`. An older leader would not add `sign_in` itself."""
+    """Return the route with the preview's host and `sign_in`."""
     if preview.settings.sign_in:
         route = replace(route, basic_auth="", open_paths=()).with_sign_in(route.sign_in or (EVERYONE,))
     elif "sign_in" in preview.settings.ended:  # otherwise the route would keep the one that it got above

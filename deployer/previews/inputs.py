@@ -14,8 +14,6 @@ from deployer.inputs import StackInputs
 from deployer.loading import Stack
 from deployer.previews.conversion import NAME_VARIABLE, URL_VARIABLE, origin, side_host, with_own_domains
 from pyswarm.api import PreviewRequest
-from pyswarm.compatibility import Feature
-from pyswarm.errors import Invalid
 from pyswarm.objects import Preview, PreviewSettings
 from pyswarm.specs import ServiceSpec
 from pyswarm.stack_names import member_key, shared_name
@@ -30,7 +28,9 @@ _SERVICE_VARIABLE = re.compile(rf"((?:{_HOST_VARIABLE}|{URL_VARIABLE})_([A-Z0-9_
 
 
 async def fetch_inputs(client: Client, stack: str, name: str) -> StackInputs:
-    preview = await _look_up(client, PreviewRequest(stack=stack, name=name, settings=_UNKNOWN))
+    preview = await client.open_preview(
+        PreviewRequest(stack=stack, name=name, settings=_UNKNOWN, dry_run=True)
+    )
     shared = shared_name(stack)
     stored = {**await variables.stored(client, shared), **await variables.stored(client, preview.stack)}
     return StackInputs(stored=stored, key_owner=shared, preview=preview, has_provisional_hosts=True)
@@ -57,7 +57,7 @@ async def add_hosts(client: Client, inputs: StackInputs, stack: Stack) -> StackI
         return inputs
     if preview.settings == _UNKNOWN:
         request = PreviewRequest(stack=preview.of, name=preview.name, settings=stack.specs.previews)
-        preview = await _look_up(client, request)
+        preview = await client.open_preview(replace(request, dry_run=True))
         services = tuple(_move_routes(spec, preview.settings.domain) for spec in stack.specs.services)
         stack = replace(stack, specs=replace(stack.specs, services=services))
     routed = (spec for spec in with_own_domains(stack, preview).services if spec.domains)
@@ -91,13 +91,6 @@ async def add_notices(client: Client, inputs: StackInputs, stack: Stack) -> Stac
             f"x-pyswarm.previews differs from that of the deployed stack {preview.of}, which applies"
         )
     return replace(stack, notices=(*stack.notices, *map(Notice, hints)))
-
-
-async def _look_up(client: Client, request: PreviewRequest) -> Preview:
-    try:
-        return await client.open_preview(replace(request, dry_run=True))
-    except Feature.PREVIEW_METHODS.refusal:
-        raise Invalid("the managers are too old for previews: run `pyswarm upgrade` first") from None
 
 
 def _variables(preview: Preview, hosts: Mapping[str, str]) -> dict[str, str]:

@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass, field
 
 from deployer.projects import provider, steps
 from deployer.projects import specs as local
 from deployer.projects.actions import images, resources, starts, stops
-from deployer.projects.actions.deploy import Deployed, deploy
+from deployer.projects.actions.deploy import deploy
 from deployer.projects.events import Status
 from deployer.projects.scope import Scope
 from deployer.projects.steps import Step
@@ -22,7 +22,8 @@ class Outcome:
 
     hook_failures: list[str] = field(default_factory=list[str])
     provided: provider.Provided = field(default_factory=provider.Provided)
-    deployed: Deployed | None = None
+    recreated: Collection[str] = ()
+    """The names of the services whose containers a deploy has replaced."""
 
 
 async def apply(scope: Scope, plan: Sequence[Step]) -> Outcome:
@@ -38,7 +39,7 @@ async def apply(scope: Scope, plan: Sequence[Step]) -> Outcome:
         elif not scope.options.dry_run:
             await _run(scope, step, outcome)
         elif isinstance(step, steps.Deploy):
-            outcome.deployed = await deploy(scope, step, only_check=True)
+            outcome.recreated = await deploy(scope, step, only_check=True)
         else:
             for status in steps.describe(step):
                 scope.display.show(status)
@@ -73,9 +74,9 @@ async def _run(scope: Scope, step: steps.Action, outcome: Outcome) -> None:
             variables = await provider.run(scope.observed.loaded(), name, command, scope.display)
             outcome.provided.variables[name] = variables
         case steps.Deploy():
-            outcome.deployed = await deploy(scope, step, only_check=False)
+            outcome.recreated = await deploy(scope, step, only_check=False)
         case steps.Amend():
-            await scope.amend(step.service, step.change, force=step.force)
+            await scope.amend(step.service, step.change)
         case steps.Start():
             await starts.start(scope, step)
         case steps.Restart():

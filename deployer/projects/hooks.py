@@ -30,7 +30,7 @@ def hook_failures(services: Sequence[Service], tasks: Iterable[Task]) -> list[st
 def describe_failed_start(container: Container) -> str:
     """Return the error for a container that a `pre_start` or `post_start` hook has failed."""
     status = container.task.status
-    if not status.hooks:  # a node before 0.8.0, or a stack's task
+    if not status.hooks:  # a stack's task
         return f"container {container.name}: {status.err}"
     return _describe(container, status.hooks[-1])
 

@@ -71,8 +71,6 @@ class Deploy:
 class Amend:
     service: Service
     change: Callable[[ServiceSpec], ServiceSpec]
-    force: bool = False
-    """Replace the containers even if the spec stays the same."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -56,11 +56,10 @@ async def create_containers(scope: Scope, specs: StackSpecs, options: UpOptions)
     specs = with_flags(scope.observed, specs, options, scope.options)
     resources = await _read_resources(scope, specs, options)
     outcome = await apply(scope, plan_up(scope.observed, resources, specs, options, scope.options))
-    assert outcome.deployed is not None, "the plan of `up` ends with its deploy"
-    before, recreated = outcome.deployed.before, outcome.deployed.recreated
+    recreated = outcome.recreated
     if scope.options.dry_run:
         scope.observed = as_deployed(scope.observed, specs, recreated)
-    rest = plan_after_deploy(scope.observed, before, specs, options, recreated)
+    rest = plan_after_deploy(scope.observed, specs, options, recreated)
     await apply(scope, rest)
     if rest and not scope.options.dry_run:
         await scope.refresh()

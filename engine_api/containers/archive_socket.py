@@ -13,7 +13,7 @@ import asyncio
 import secrets
 import socket
 from collections.abc import AsyncGenerator, Awaitable
-from contextlib import asynccontextmanager, nullcontext, suppress
+from contextlib import asynccontextmanager, suppress
 from dataclasses import replace
 from pathlib import Path
 
@@ -32,20 +32,14 @@ BUFFER = 1 << 20
 """Socket buffer size in bytes, large enough that neither side waits for the other."""
 
 
-async def read(call: Call, response: web.StreamResponse, request: ReadFiles) -> bool:
+async def read(call: Call, response: web.StreamResponse, request: ReadFiles) -> None:
     """Respond with a tar archive of a container's files, which the node's agent writes to a dedicated Unix socket. A
-    failure before the first byte is reported as an HTTP error response.
-
-    Returns False, without responding, if the agent did not connect to the socket. Older agents do not, and can only
-    send the archive as gRPC messages."""
+    failure before the first byte is reported as an HTTP error response."""
     async with _agent_connection(call, request) as (connection, reply):
-        if connection is None:
-            return False
         await _forward_download(call, response, connection)
         await reply
     await response.prepare(call.request)
     await response.write_eof()
-    return True
 
 
 async def _forward_download(call: Call, response: web.StreamResponse, connection: socket.socket) -> None:
@@ -58,16 +52,12 @@ async def _forward_download(call: Call, response: web.StreamResponse, connection
         await response.write(data)
 
 
-async def write(call: Call, request: WriteFiles) -> bool:
-    """Unpack the request body into a container, passing it to the agent over a dedicated socket. Returns False, without
-    reading the body, if the agent did not connect (see `read`)."""
+async def write(call: Call, request: WriteFiles) -> None:
+    """Unpack the request body into a container, passing it to the agent over a dedicated socket."""
     async with _agent_connection(call, request) as (connection, reply):
-        if connection is None:
-            return False
         with raw_body.lend_socket(call.request) as chunked:
             async with run_concurrently(_feed(call, connection, chunked)):
                 await reply
-    return True
 
 
 async def _feed(call: Call, connection: socket.socket, chunked: tuple[bytes, int] | None) -> None:
@@ -93,14 +83,15 @@ async def _feed(call: Call, connection: socket.socket, chunked: tuple[bytes, int
 @asynccontextmanager
 async def _agent_connection(
     call: Call, request: ReadFiles | WriteFiles
-) -> AsyncGenerator[tuple[socket.socket | None, Awaitable[object]]]:
-    """Ask the agent to connect to a new Unix socket for an archive transfer. Yields the agent's connection (None if it
-    replied without connecting) and its pending reply."""
+) -> AsyncGenerator[tuple[socket.socket, Awaitable[object]]]:
+    """Ask the agent to connect to a new Unix socket for an archive transfer. Yields the connection and its reply."""
     async with _listening(call.backend.config.run) as (name, listening):
         command = node_client.ask(call.client, replace(request, socket=name))
         async with run_concurrently(command, _accept(listening)) as (reply, accepting):
             await until_first(reply, accepting)
-            with accepting.result() if accepting.done() else nullcontext() as connection:
+            if not accepting.done():
+                await reply  # raises the error that kept the agent from connecting
+            with await accepting as connection:
                 yield connection, reply
 
 

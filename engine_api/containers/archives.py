@@ -81,7 +81,8 @@ async def export(call: Call) -> web.StreamResponse:
 async def _read(
     call: Call, response: web.StreamResponse, request: ReadFiles, container: Container
 ) -> web.StreamResponse:
-    if _is_here(call, container) and await archive_socket.read(call, response, request):
+    if _is_here(call, container):
+        await archive_socket.read(call, response, request)
         return response
     return await sent(call, response, request, node=container.node)
 
@@ -102,13 +103,13 @@ async def put(call: Call) -> web.Response:
     """Extract an archive. As in dockerd, the files keep the archive's owners, unless `copyUIDGID` gives them to the
     container's user."""
     container = accessible_container(await find_current(call.client, call.part("id")))
-    any_kind = _is_here(call, container) and not call.flag(
-        "noOverwriteDirNonDir"
-    )  # agents on other nodes may be older
+    any_kind = not call.flag("noOverwriteDirNonDir")
     owner = await _user(call, container) if call.flag("copyUIDGID") else ""
     request = WriteFiles(**container.reference(), path=_path(call), keep=True, owner=owner, any_kind=any_kind)
     with _docker_not_found(call):
-        if not _is_here(call, container) or not await archive_socket.write(call, request):
+        if _is_here(call, container):
+            await archive_socket.write(call, request)
+        else:
             await node_client.ask(call.client, request, node=container.node, data=body(call))
     publish_container_event(call, container, "extract-to-dir")
     return done()

@@ -20,7 +20,7 @@ from pyswarm.api import ExecStart, LogsRequest
 from pyswarm.api.node_commands import Resize
 from pyswarm.client import Client
 from pyswarm.concurrency import run_concurrently, until_first
-from pyswarm.errors import Conflict, Invalid, NotFound, PyswarmError, Unavailable
+from pyswarm.errors import Conflict, NotFound, PyswarmError, Unavailable
 from pyswarm.objects import Task, TaskState, terminal
 from pyswarm.remote import node_client
 from pyswarm.remote.detach_keys import DETACH_KEYS, Keys
@@ -227,7 +227,7 @@ async def resize(call: Call) -> web.Response:
         container.id
     ):  # a waiting client's session remembers the size itself
         request = Resize(task=live(container).id, rows=size[0], cols=size[1])
-        with suppress(Invalid, NotFound):  # the agent is older, or the container has exited
+        with suppress(NotFound):  # the container has exited
             await node_client.ask(call.client, request, node=container.node)
     for session in call.request.app[KEY].sessions_of(container.id):
         await session.resize(*size)

@@ -132,8 +132,7 @@ async def create(call: Call) -> web.Response:
 
 async def _user_problem(client: Client, task: Task, user: str) -> str:
     """Ask the container's node whether the `user` of a `docker exec` is valid in the container. Returns the error text,
-    or "" if the user is valid. An older agent cannot answer this, so "" is returned, and an invalid user is only
-    reported when the exec starts."""
+    or "" if the user is valid or the node does not answer. An invalid user is then reported when the exec starts."""
     with suppress(PyswarmError):
         return await node_client.ask(client, CheckUser(task=task.id, user=user), node=task.node_id)
     return ""

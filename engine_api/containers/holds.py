@@ -9,18 +9,15 @@ from engine_api.containers.view import Container
 from engine_api.containers.watch import started, wait_for_exit
 from pyswarm.api.node_commands import StopLike
 from pyswarm.client import Client
-from pyswarm.compatibility import Feature
 from pyswarm.docker.container_state import is_lost
 from pyswarm.errors import Conflict
 from pyswarm.objects import Service, Task
 from pyswarm.remote import node_client
 from pyswarm.rules.tasks import last_made, live, slot_key
-from pyswarm.workloads import COMPOSE, STAYS_STOPPED, workload_of
+from pyswarm.workloads import STAYS_STOPPED
 
 
 def can_hold(task: Task) -> bool:
-    if workload_of(task) is COMPOSE and not task.replica_container:
-        return False  # it is from a manager up to 0.7.0, which may still lead and would refuse
     return STAYS_STOPPED.holds(task) and task.job_iteration is None and not task.layer
 
 
@@ -34,12 +31,7 @@ async def stop(client: Client, task: Task, grace: float | None, signal_name: str
         await node_client.ask(client, request, node=other.node_id)
     if not running and not any(map(live, slot)):
         return False
-    try:
-        await client.hold_replica(task)
-    except Feature.HELD_REPLICAS.refusal as error:
-        raise Conflict(
-            f"container {task.name} would not stay stopped ({error}): upgrade the managers with `pyswarm upgrade`"
-        ) from None
+    await client.hold_replica(task)
     for other in running:
         await wait_for_exit(client, Container(task=other))
     return True

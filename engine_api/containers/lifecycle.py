@@ -52,12 +52,11 @@ from pyswarm.api.node_commands import (
     UpdateContainer,
 )
 from pyswarm.client import Client
-from pyswarm.compatibility import Feature, supports
 from pyswarm.concurrency import run_concurrently, until_first
 from pyswarm.docker.container_state import LIVE, began, is_lost
 from pyswarm.docker.labels import ANONYMOUS
 from pyswarm.docker.pruning import chosen
-from pyswarm.errors import Conflict, Invalid, NotFound, PyswarmError, Unavailable
+from pyswarm.errors import Conflict, Invalid, NotFound, PyswarmError
 from pyswarm.objects import Service, Task, TaskStatus
 from pyswarm.remote import node_client
 from pyswarm.remote.volume_deletion import remove_anonymous
@@ -110,11 +109,10 @@ async def start_stopped(client: Client, container: Container, service: Service, 
     With `attaching`, the process waits for a client to attach, so that the client misses no output."""
     _refuse_if_lost(container)
     service = await attachments.rejoin_removed(client, service)
-    first = attaching and await _can_wait_for_client(client, container)
 
     def starting(spec: ServiceSpec) -> ServiceSpec:
         spec = free_ports.avoid_taken_ports(spec)
-        inner = replace(spec.task.container, attach_first=first)
+        inner = replace(spec.task.container, attach_first=attaching)
         return replace(spec, stopped=False, task=replace(spec.task, container=inner))
 
     changed = await client.amend(service, starting, force=container.task is not None)
@@ -127,14 +125,6 @@ async def start_stopped(client: Client, container: Container, service: Service, 
             else:
                 await client.amend(changed, _stopped)
         raise
-
-
-async def _can_wait_for_client(client: Client, container: Container) -> bool:
-    if container.spec.restart.condition == "none":
-        return True
-    # An older agent would wait at every restart too, and fail it.
-    nodes = await client.nodes()
-    return any(node.id == container.node and supports(node, Feature.ATTACH_WITH_RESTARTS) for node in nodes)
 
 
 def _refuse_if_lost(container: Container) -> None:
@@ -303,19 +293,7 @@ async def restart(call: Call) -> web.Response:
         return done(204)
     task = live(container)
     question = Restart(task=task.id, timeout=_grace(call), signal=_stop_signal(call))
-    try:
-        await node_client.ask(call.client, question, node=task.node_id)
-    except Unavailable:
-        # Before 0.9.0, an agent could not restart a container that a previous agent started. The container's files are
-        # kept either way.
-        if container.service is None or container.auto_remove or container.is_legacy:
-            raise
-        await _stop(call.client, container, _grace(call), call.text("signal"))
-        container = await refreshed(call.client, container.service)
-        await start_container(
-            call, container, standalone_service(container, "the service starts its containers automatically")
-        )
-        return done(204)
+    await node_client.ask(call.client, question, node=task.node_id)
     await wait_until_recorded(call.client, task, lambda now: now.started_at != task.status.started_at)
     return done(204)
 

@@ -119,14 +119,7 @@ async def _cluster_events(call: Call, node: str, replayed: asyncio.Event) -> Asy
         )
         try:
             async with aclosing(
-                ending(
-                    source,
-                    until,
-                    call.backend.clock.now,
-                    past=bool(since),
-                    marked=True,
-                    on_replayed=replayed.set,
-                )
+                ending(source, until, call.backend.clock.now, past=bool(since), on_replayed=replayed.set)
             ) as changes:
                 async for event in changes:
                     retries.reset()

@@ -34,7 +34,6 @@ from pyswarm.images import references
 from pyswarm.images.references import familiar, parse
 from pyswarm.images.registries import domain, key
 from pyswarm.remote import node_client
-from pyswarm.status import released
 
 _BLOB = re.compile(r"Copying blob (?:sha256:)?([0-9a-f]{12})\S*\s*(.*)")
 _BYTES = re.compile(r"([\d.]+)\s?([KMGT]i?)?[bB] / ([\d.]+)\s?([KMGT]i?)?[bB]")
@@ -199,7 +198,7 @@ def _pull_error(reference: str, error: PyswarmError, *, anonymous: bool) -> Pysw
         return NotFound(
             f"pull access denied for {name}, repository does not exist or may require 'docker login': {error}"
         )
-    if isinstance(released.typed_error(error), ManifestUnknown):
+    if isinstance(error, ManifestUnknown):
         return NotFound(f"manifest for {familiar(reference)} not found: {error}")
     return error
 

@@ -17,7 +17,6 @@ from pyswarm.errors import (
     Unconfirmed,
     accept_flags,
 )
-from pyswarm.status import released
 
 HTTP_STATUS: Sequence[tuple[type[PyswarmError], int]] = (
     (Invalid, 400),
@@ -46,7 +45,6 @@ def http_status(error: PyswarmError) -> int:
 
 def docker_message(error: PyswarmError) -> str:
     """Return an error's message. A missing Swarm object is reported in the words that Docker's clients look for."""
-    error = released.typed_error(error)
     if isinstance(error, NoSuchObject) and error.kind in _SWARM_KINDS:
         return f"{error.kind} {error.name} not found{error.hint}"
     return str(error)

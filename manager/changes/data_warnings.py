@@ -41,7 +41,7 @@ def data_warnings(view: View, services: Iterable[Service]) -> Iterator[Reason]:
 
 def anonymous_volume_notes(view: View, services: Iterable[Service]) -> Iterator[Reason]:
     for service in services:
-        if note := anonymous_volume_warning(service.spec, view.tasks_of_service(service.id), view.nodes()):
+        if note := anonymous_volume_warning(service.spec, view.tasks_of_service(service.id)):
             yield note
 
 

@@ -169,7 +169,7 @@ class Endpoint:
         expected = self._known.cluster
         used = (*map(str, ssh_address.parse_list(self._host)), *self._known.logins.values())
         if not (actual and expected):
-            # Before 0.4.0, a locked manager reports no id. `unlock` must reach it, but not at a guessed address.
+            # Without both ids, only an address that the user gave or has logged in to is trusted, not a guessed one.
             if str(address) not in used:
                 raise Unavailable(
                     f"cannot tell whether {address} is in the cluster of context {self._context!r}"

@@ -4,9 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 
-from pyswarm.compatibility import Feature, manager_without
 from pyswarm.diagnosis.convergence.replacements import Replacement, ReplacementState
-from pyswarm.objects import DrainedState, DrainPhase, Node, NodeDrain
+from pyswarm.objects import DrainedState, DrainPhase, NodeDrain
 
 _PROBLEMS: Mapping[ReplacementState, str] = {
     ReplacementState.BLOCKED: "cannot start on another node",
@@ -26,13 +25,6 @@ _PHASES: Mapping[DrainPhase, str] = {
     "done": "Its drain could not move every replica.",
     "failed": "Its drain has failed.",
 }
-
-
-def current_drain(node: Node, nodes: Iterable[Node]) -> NodeDrain | None:
-    """Return the node's record of its drain, unless an older leader may have left that outdated."""
-    if node.drain is None or manager_without(nodes, Feature.DRAIN_OUTCOMES):
-        return None
-    return node.drain
 
 
 def list_replacements(drain: NodeDrain) -> list[Replacement]:
@@ -56,9 +48,8 @@ def describe_problems(replacements: Iterable[Replacement]) -> list[str]:
     return lines
 
 
-def describe_drain(node: Node, nodes: Iterable[Node]) -> list[str]:
-    """Return sentences on the node's drain, with its phase first; none if no replica is left to report."""
-    drain = current_drain(node, nodes)
+def describe_drain(drain: NodeDrain | None) -> list[str]:
+    """Return sentences on a node's drain, with its phase first; none if no replica is left to report."""
     if drain is None or not drain.replicas:
         return []
     failed_first = sorted(

@@ -656,7 +656,7 @@ def node(found: Node, cluster: Snapshot) -> Answer:
         todo.append(finding.remedy)
     if found.spec.availability != "active":
         sentences.append(f"It takes no new tasks: its availability is {found.spec.availability}.")
-        sentences += describe_drain(found, cluster.known.nodes.values())
+        sentences += describe_drain(found.drain)
         todo.append(f"To use it again, run `pyswarm node update --availability active {ref}`.")
     outages = cluster.paths.outages_of(found.id)
     unreachable = [each for each in dns.unreachable_addresses(cluster.dns) if each.node_id == found.id]

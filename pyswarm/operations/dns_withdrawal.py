@@ -18,7 +18,7 @@ that no longer answer."""
 async def wait_until_withdrawn(ask: Callable[[], Awaitable[Withdrawal]], on_event: OnDrainEvent) -> list[str]:
     """Poll `ask` until visitors no longer get the node's addresses. Returns a warning if they may still get them.
 
-    Managers that never answer, or are too old to know the request, keep no records that could be waited for."""
+    Managers that never answer keep no records that could be waited for."""
     try:
         state = await ask()
     except PyswarmError:

@@ -10,11 +10,11 @@ from typing import TYPE_CHECKING
 
 from pyswarm.api import HeldVolumesResponse, Withdrawal
 from pyswarm.clock import Clock, SystemClock
-from pyswarm.diagnosis.convergence.replacements import Replacement, ReplacementState, ReplacementWatch
+from pyswarm.diagnosis.convergence.replacements import Replacement, ReplacementState
 from pyswarm.diagnosis.dns import withdrawal
-from pyswarm.diagnosis.drains import current_drain, describe_problems, list_replacements
-from pyswarm.errors import Conflict, PermissionDenied, UnknownRequest
-from pyswarm.objects import Node, NodeState
+from pyswarm.diagnosis.drains import describe_problems, list_replacements
+from pyswarm.errors import Conflict, PermissionDenied
+from pyswarm.objects import Node, NodeDrain, NodeState
 from pyswarm.operations.dns_withdrawal import wait_until_withdrawn
 from pyswarm.operations.events import (
     ApplyingRoutes,
@@ -51,7 +51,7 @@ class Drain:
 @dataclass(frozen=True, slots=True)
 class _Outcome:
     replacements: Sequence[Replacement]
-    """The replacements, or at least those that do not serve."""
+    """The replacements that do not serve."""
     has_replacements: bool
     staying_volumes: Sequence[str]
     """An explanation if needed volumes stay."""
@@ -83,15 +83,14 @@ async def wait_until_drained(
     Raises Conflict if such a volume stays on the node, if a replacement fails, or if the drain is cancelled."""
     clock = clock or SystemClock()
     began_at = clock.now()
-    outcome = await _wait_until_replaced(client, node.id, on_event, clock)
+    outcome = await _wait_until_replaced(client, node.id, on_event)
     replacements, staying_volumes = outcome.replacements, outcome.staying_volumes
     warnings = describe_problems(replacements)
     warnings += await _list_kills(client, node.id, began_at)
     if any(replacement.state is ReplacementState.FAILED for replacement in replacements):
         advice = f"{node.hostname_or_id} stays drained, and `pyswarm why` has the details"
         raise Conflict("\n".join((*warnings, *staying_volumes, advice)))
-    # An older leader has no such checks (`Feature.DRAIN_CHECKS`), and a viewer may follow a drain without them.
-    with contextlib.suppress(UnknownRequest, PermissionDenied):
+    with contextlib.suppress(PermissionDenied):  # a viewer may follow a drain without these checks
         warnings += await _wait_for_images(client, node, on_event)
         if outcome.has_replacements:
             warnings += await _wait_for_routes(client, node.id, on_event, clock)
@@ -106,23 +105,16 @@ async def wait_until_drained(
     return warnings
 
 
-async def _wait_until_replaced(
-    client: Client, node_id: str, on_event: OnDrainEvent, clock: Clock
-) -> _Outcome:
+async def _wait_until_replaced(client: Client, node_id: str, on_event: OnDrainEvent) -> _Outcome:
     """Wait until nothing more leaves the node, and no replacement is starting."""
-    watch = ReplacementWatch(node_id)
     while True:
         # Tasks are read before volumes: a task's end can start the move of its volume, which must not be missed.
         tasks, node, services = await client.tasks(), await client.get(Node, node_id), await client.services()
-        nodes = await client.nodes()
-        held = held_volumes(node, nodes, await client.volumes(), services, tasks)
+        held = held_volumes(node, await client.nodes(), await client.volumes(), services, tasks)
         if not held.drained:
             raise Conflict(f"the drain was cancelled: {held.hostname} was set to {node.spec.availability}")
-        if drain := current_drain(node, nodes):
-            replacements, has_replacements = list_replacements(drain), drain.has_replacements
-        else:  # `Feature.DRAIN_OUTCOMES`
-            replacements = watch.assess(services, tasks, clock.now())
-            has_replacements = bool(replacements)
+        drain = node.drain or NodeDrain()
+        replacements = list_replacements(drain)
         starting = [
             replacement for replacement in replacements if replacement.state is ReplacementState.STARTING
         ]
@@ -136,7 +128,7 @@ async def _wait_until_replaced(
             on_event(StoppingTasks(remaining))
         else:
             explanation = [str(_explain_held_volumes(node, held))] if held.volumes else []
-            return _Outcome(replacements, has_replacements, explanation)
+            return _Outcome(replacements, drain.has_replacements, explanation)
         await asyncio.sleep(POLL_INTERVAL)
 
 

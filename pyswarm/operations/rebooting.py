@@ -8,8 +8,7 @@ from typing import TYPE_CHECKING
 
 from pyswarm.api import RebootNodesRequest
 from pyswarm.clock import Clock
-from pyswarm.compatibility import Feature, manager_without
-from pyswarm.errors import Conflict, PyswarmError, Unavailable
+from pyswarm.errors import PyswarmError, Unavailable
 from pyswarm.objects import Node
 from pyswarm.operations.events import ManagersAway, NodeRebooted, NodeRebooting, OnRebootEvent, ignore
 from pyswarm.rules.reboots import sort_for_reboot
@@ -28,11 +27,6 @@ class RebootFailed(PyswarmError):
 
 async def request_reboots(client: Client, nodes: Sequence[Node], *, cancel: bool = False) -> None:
     """Queue the nodes' reboots, or cancel them. Raises Conflict if one of the nodes must not reboot."""
-    if older := manager_without(await client.nodes(), Feature.REBOOTS):
-        raise Conflict(
-            f"manager {older.hostname_or_id} runs pyswarm {older.description.engine_version}, which cannot reboot "
-            "nodes: run `pyswarm upgrade` first"
-        )
     await client.reboot_nodes(RebootNodesRequest(node_ids=tuple(node.id for node in nodes), cancel=cancel))
 
 

@@ -21,7 +21,7 @@ _EXPLAINS_EXIT_CODE = (Code.EXITED, Code.OOM_KILLED, Code.NODE_OUT_OF_MEMORY)
 
 
 async def past_failures(client: Client, *, service: str = "", task: str = "") -> Sequence[Task]:
-    """Return failed tasks, newest first; none if the history cannot be read, as on managers before 0.4.0."""
+    """Return failed tasks, newest first; none if the history cannot be read."""
     try:
         return await client.failures(service=service, task=task)
     except PyswarmError:

@@ -10,14 +10,11 @@ from typing import Protocol
 from pyswarm.api.node_commands import (
     Answer,
     DescribeImage,
-    InspectImage,
     Located,
     LocateImages,
     NodeRequest,
-    ResolveImage,
 )
-from pyswarm.compatibility import Feature, supports
-from pyswarm.errors import NotFound, PyswarmError
+from pyswarm.errors import PyswarmError
 from pyswarm.objects import Node
 from pyswarm.specs import ServiceSpec
 
@@ -46,21 +43,8 @@ class ImageSources:
 
 async def locate(ask: Ask, node: Node, references: tuple[str, ...], seconds: float) -> Located | None:
     """Return which of the images a node has; None if it does not answer."""
-    if supports(node, Feature.RELEASE_IMAGES):
-        answer = await ask(node.id, LocateImages(references=references), seconds)
-        return None if isinstance(answer, PyswarmError) else answer
-    located = Located(present=[], local=[])
-    for image in references:
-        details = await ask(node.id, InspectImage(name=image), seconds)
-        if isinstance(details, NotFound):
-            continue
-        if isinstance(details, PyswarmError):
-            return None
-        located["present"].append(image)
-        build = await ask(node.id, ResolveImage(reference=image, built=True), seconds)
-        if not isinstance(build, PyswarmError):
-            located["local"].append(image)
-    return located
+    answer = await ask(node.id, LocateImages(references=references), seconds)
+    return None if isinstance(answer, PyswarmError) else answer
 
 
 async def find_sources(ask: Ask, ready: Sequence[Node], images: Mapping[str, ServiceSpec]) -> ImageSources:
@@ -78,7 +62,7 @@ async def find_sources(ask: Ask, ready: Sequence[Node], images: Mapping[str, Ser
         makers = [id for id in holders if image in answers[id]["local"]]
         if not holders:
             absent.append(image)
-        elif makers or not any(image in answers[id].get("pulled", (image,)) for id in holders):
+        elif makers or not any(image in answers[id]["pulled"] for id in holders):
             to_save[image] = list(dict.fromkeys([*makers, *holders]))
     slots = asyncio.Semaphore(MAX_CONCURRENT_LOOKUPS)
 

@@ -26,7 +26,7 @@ if TYPE_CHECKING:
 CHUNK = 256 * 1024
 """Bytes per message of an archive."""
 _OFFER_WAIT = 1.0
-"""Seconds for which a large upload waits to learn whether it may be compressed. Nodes before 0.7.0 do not say."""
+"""Seconds for which a large upload waits to learn whether it may be compressed."""
 
 ProgressCallback = Callable[[str], None]
 BuildCallback = Callable[[BuildEvent], Awaitable[None]]

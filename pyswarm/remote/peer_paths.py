@@ -3,10 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from contextlib import suppress
 from typing import TYPE_CHECKING
 
-from pyswarm.compatibility import Feature
 from pyswarm.diagnosis.peer_paths import PathMap
 from pyswarm.objects import Node
 
@@ -16,7 +14,4 @@ if TYPE_CHECKING:
 
 async def fetch_paths(client: Client, nodes: Sequence[Node]) -> PathMap:
     """Return the paths between the cluster's nodes."""
-    if len(nodes) > 1:
-        with suppress(Feature.PATH_REPORTS.refusal):
-            return PathMap.of_nodes(nodes, (await client.paths()).reports)
-    return PathMap.of_nodes(nodes, ())
+    return PathMap.of_nodes(nodes, (await client.paths()).reports if len(nodes) > 1 else ())

@@ -188,11 +188,7 @@ class _EventPosition:
         if event.action == "replaying":
             return True
         if event.action == "replayed":
-            if event.revision:
-                self._advance(event.revision, event.time)
-            elif not self.after:  # managers before 0.5.0 send no revision
-                self.after = 1
-                self.since = self._earliest = SystemClock().now()
+            self._advance(event.revision, event.time)
             return True
         if event.revision < self._revision or (not self._revision and event.time < self._earliest):
             return False

@@ -96,7 +96,7 @@ async def fetch_dns(client: Client, info: InfoResponse) -> DnsResponse | None:
 
 
 async def _optional(fetch: Callable[[], Awaitable[Sequence[T]]]) -> Sequence[T]:
-    """Return details that a snapshot can do without: the managers may lack Feature.REVISIONS, or the user a role."""
+    """Return details that a snapshot can do without, such as those for which the user lacks a role."""
     with suppress(PyswarmError):
         return await fetch()
     return ()

@@ -86,7 +86,6 @@ class NodePrune:
 
     node: Node
     delete: frozenset[str]
-    keep: frozenset[str]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -137,8 +136,7 @@ async def plan_prune(client: Client, chosen: Chosen, *, named: bool, on: str = "
             and chosen.takes(row["Labels"], 0)
         }
         names = frozenset(row["Name"] for row in listed)
-        delete = names & (to_delete | unknown)
-        plans.append(NodePrune(node=node, delete=delete, keep=names - delete))
+        plans.append(NodePrune(node=node, delete=names & (to_delete | unknown)))
     return PrunePlan(records=records, nodes=plans)
 
 
@@ -158,8 +156,7 @@ async def carry_out(
     reclaimed = 0
     for each in plan.nodes:
         if only := sorted(each.delete.difference(needed)):
-            # Agents of 0.2.0 ignore `only`, and delete everything that is not in `keep`.
-            request = PruneVolumes(all=True, keep=tuple(sorted(each.keep.union(needed))), only=tuple(only))
+            request = PruneVolumes(all=True, only=tuple(only))
             try:
                 done = await node_client.ask(client, request, node=each.node.id)
             except PermissionDenied:

@@ -26,7 +26,7 @@ async def anonymous_volume_warnings(client: Client, names: Sequence[str]) -> lis
         for service in await client.services([("name", name) for name in names]):
             own = [task for task in tasks if task.service_id == service.id]
             if service.spec.name in names and anonymous_paths(service.spec, own):
-                warnings.append(anonymous_volume_warning(service.spec, own, await client.nodes()))
+                warnings.append(anonymous_volume_warning(service.spec, own))
     except PyswarmError:
         return []
     return list(filter(None, warnings))

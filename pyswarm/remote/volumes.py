@@ -68,7 +68,7 @@ async def copies_of(client: Client, names: Collection[str] = (), *, must_answer:
         async with semaphore:
             try:
                 rows = await node_client.ask(client, VolumeCopies(names=tuple(sorted(names))), node=node.id)
-            except PyswarmError:  # the node runs an older version, or has just gone down
+            except PyswarmError:  # the node has just gone down
                 if node.id == must_answer:
                     raise
                 return ()

@@ -10,7 +10,6 @@ import re
 from collections.abc import Callable, Collection, Iterable, Sequence
 
 from pyswarm.changed_files import UNTIL_CHANGED_LABEL, holds_changed_file
-from pyswarm.compatibility import Feature, supports
 from pyswarm.data.contents import place_of
 from pyswarm.data.mounts import is_system_path, written_sources
 from pyswarm.docker.labels import KEPT_OF
@@ -31,7 +30,6 @@ from pyswarm.status.codes import Code
 from pyswarm.status.note_codes import NoteCode
 from pyswarm.status.notes import lasting_note
 from pyswarm.status.reasons import reason
-from pyswarm.validation.constraints import meets_placement
 from pyswarm.volume_titles import bound_path
 from pyswarm.workloads import STAYS_WITH_NODE_PATHS, SWARM, keeps_anonymous_volumes, workload_of
 
@@ -79,16 +77,13 @@ def anonymous_paths(spec: ServiceSpec, tasks: Iterable[Task]) -> list[str]:
     return writable_paths(declared, spec.task.container.mounts)
 
 
-def anonymous_volume_warning(
-    spec: ServiceSpec, tasks: Iterable[Task], nodes: Iterable[Node]
-) -> Reason | None:
+def anonymous_volume_warning(spec: ServiceSpec, tasks: Iterable[Task]) -> Reason | None:
     """Return the lasting note about the service's anonymous volumes, unless it has none or has opted out."""
     discarded = DISCARD_LABEL in spec.task.container.labels
     paths = "" if discarded else ", ".join(anonymous_paths(spec, filter(wanted, tasks)))
     if not paths:
         return None
-    eligible = (node for node in nodes if meets_placement(spec.task.placement, node))
-    if keeps_anonymous_volumes(spec) and all(supports(node, Feature.INHERITED_VOLUMES) for node in eligible):
+    if keeps_anonymous_volumes(spec):
         text = (
             f"service {spec.name}: once a replica writes to its anonymous volume at {paths}, it stays with that "
             "volume and is updated stop-first. For data such as uploads, mount a named volume there. Only if every "
@@ -257,7 +252,7 @@ def drain_notices(
             )
     for service in services:
         service_tasks = [task for task in tasks if task.service_id == service.id and wanted(task)]
-        kept = keeps_anonymous_volumes(service.spec) and supports(node, Feature.INHERITED_VOLUMES)
+        kept = keeps_anonymous_volumes(service.spec)
         if service_tasks and not kept and (paths := anonymous_paths(service.spec, service_tasks)):
             notices.append(
                 f"{service.spec.name} leaves its anonymous volume at {', '.join(paths)} in the trash of {host} "
@@ -273,7 +268,7 @@ def drain_notices(
                 f"{service.spec.name} leaves {', '.join(paths)} behind on {host}, and starts with another node's "
                 "directory, which may be empty"
             )
-        if service_tasks and (paths := _per_node_project_paths(service, node, volumes)):
+        if service_tasks and (paths := _per_node_project_paths(service, volumes)):
             notices.append(
                 f"{service.spec.name} leaves any changes that it made to {', '.join(paths)} behind on {host}. "
                 "With `x-pyswarm: {per_node: false}` on a mount, its changes move with the service"
@@ -281,13 +276,12 @@ def drain_notices(
     return notices
 
 
-def _per_node_project_paths(service: Service, node: Node, volumes: Iterable[Volume]) -> list[str]:
+def _per_node_project_paths(service: Service, volumes: Iterable[Volume]) -> list[str]:
     """Return the project paths that a replicated service may write to, and whose changes stay on the node."""
     spec = service.spec
     if not spec.mode.kind.startswith("replicated"):
         return []
-    # The agents that report written anonymous volumes also report changed files.
-    watched = service.replicas == 1 and supports(node, Feature.INHERITED_VOLUMES)
+    watched = service.replicas == 1
     per_node = {
         volume.spec.name
         for volume in volumes

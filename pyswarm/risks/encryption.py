@@ -4,8 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from pyswarm.compatibility import Feature, supports
-from pyswarm.data_path import is_legacy_manager, needs_tunnel
+from pyswarm.data_path import needs_tunnel
 from pyswarm.docker import human
 from pyswarm.objects import Cluster, Finding, Node, Reason
 from pyswarm.specs import ClusterSpec, EncryptionMode
@@ -29,16 +28,15 @@ def encrypting_nodes(cluster: Cluster | None, nodes: Iterable[Node]) -> list[Nod
 
 def tunnel_obstacle(node: Node) -> Reason | None:
     """Return why a node cannot send all of its overlay traffic through the tunnel, or None if it can."""
-    name = node.hostname_or_id
-    if not supports(node, Feature.PEER_TABLE):
-        return reason(Code.NODE_TOO_OLD_TO_ENCRYPT, node=name)
-    return None if node.description.wireguard_key else reason(Code.NODE_CANNOT_ENCRYPT, node=name)
+    if node.description.wireguard_key:
+        return None
+    return reason(Code.NODE_CANNOT_ENCRYPT, node=node.hostname_or_id)
 
 
 def plain_text_finding(spec: ClusterSpec, nodes: Iterable[Node]) -> Finding | None:
     """Warn of a cluster that sends plain text where `auto` would encrypt, unless a user chose that."""
     if spec.data_path_encryption is not None:
-        return None if spec.data_path_encryption == "off" else _legacy_manager_finding(nodes)
+        return None
     plain = [node for node in nodes if node.data_path_addr and not needs_tunnel("off", node)]
     names = sorted(node.hostname_or_id for node in plain if needs_tunnel("auto", node))
     if not names or len(plain) < 2:
@@ -49,18 +47,6 @@ def plain_text_finding(spec: ClusterSpec, nodes: Iterable[Node]) -> Finding | No
         f"({human.list_first(names, MAX_NAMED)})",
         remedy="Encrypt it while services run: `pyswarm swarm update --data-path-encryption auto` "
         "(or `off` to accept this).",
-    )
-
-
-def _legacy_manager_finding(nodes: Iterable[Node]) -> Finding | None:
-    names = sorted(node.hostname_or_id for node in nodes if is_legacy_manager(node))
-    if not names:
-        return None
-    return Finding(
-        check="encryption",
-        text=f"while a manager older than {Feature.PEER_TABLE.release} ({', '.join(names)}) leads, a node that joins "
-        "or changes its address is not protected by encryption, and may be unreachable",
-        remedy="Run `pyswarm upgrade`, or demote it.",
     )
 
 

@@ -50,7 +50,6 @@ class Code(StrEnum):
     HOST_PORT_IN_USE = auto()
 
     # What keeps nodes from encrypting their traffic.
-    NODE_TOO_OLD_TO_ENCRYPT = auto()
     NODE_CANNOT_ENCRYPT = auto()
     ENCRYPTION_NOT_APPLIED = auto()
     TUNNEL_UNVERIFIED = auto()

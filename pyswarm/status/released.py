@@ -10,7 +10,6 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Sequence
 
-from pyswarm.errors import ManifestUnknown, NoSuchObject, NotFound, PyswarmError, Redirect, Unavailable
 from pyswarm.objects import Argument, Reason, UpdateStatus
 from pyswarm.status import external
 from pyswarm.status.codes import Code
@@ -179,12 +178,6 @@ def update(status: UpdateStatus) -> tuple[Reason | None, Reason | None]:
 # ---------------------------------------------------------------------------------------------- deploys
 
 
-def deploy_warning(text: str) -> Reason:
-    """Managers before 0.6.0 send no `DeployResponse.image_warnings`."""
-    unresolved = r"image (?P<image>\S+) could not be resolved to a digest: .*"
-    return _match(text, ((Code.IMAGE_UNRESOLVED, unresolved),)) or other(text)
-
-
 def failed_check(message: str) -> Reason:
     """Agents before 0.6.0 send no `TaskStatus.failed_check`."""
     failed = r"starting container, (?:\d+/\d+ failed checks|health check fails[^:]*)(?:: (?P<output>.*))?"
@@ -205,25 +198,3 @@ def copy_failure(text: str) -> Reason:
 
 def backup_failure(text: str) -> Reason:
     return _reason(Code.BACKUP_FAILED, text, detail=text)
-
-
-# ---------------------------------------------------------------------------------------------- errors
-
-
-def typed_error(error: PyswarmError) -> PyswarmError:
-    """Give an error the class and fields that an older peer does not send. Return any other error unchanged."""
-    text = str(error)
-    if type(error) is NotFound:
-        if found := re.fullmatch(r"no such ([a-z ]+): (.*?)( \(did you mean [^()]+\)|)", text):
-            return NoSuchObject(*found.groups())
-        if text.endswith(": manifest unknown"):
-            return ManifestUnknown(text)
-    if type(error) is Unavailable and (address := leader_address(text)):
-        return Redirect(text, address)
-    return error
-
-
-def leader_address(text: str) -> str:
-    """Return the leader's host:port from the error with which a manager redirects a node; "" for any other error."""
-    found = re.fullmatch(r"manager (\S+) leads: turn to it", text)
-    return found[1] if found else ""

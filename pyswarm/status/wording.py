@@ -270,7 +270,6 @@ TEXT: dict[str, Template] = {
     Code.MAX_REPLICAS: "at max_replicas_per_node ({limit})",
     Code.HOST_PORT_IN_USE: "host port {port} in use",
     # What keeps nodes from encrypting their traffic.
-    Code.NODE_TOO_OLD_TO_ENCRYPT: "node {node} is too old to encrypt its traffic (run `pyswarm upgrade`)",
     Code.NODE_CANNOT_ENCRYPT: "node {node} has no WireGuard (packages wireguard-tools, wireguard-go)",
     Code.ENCRYPTION_NOT_APPLIED: "node {node} has not applied the encryption setting",
     Code.TUNNEL_UNVERIFIED: "{node} does not reach {peer} through the tunnel: {detail}",

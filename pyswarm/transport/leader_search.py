@@ -10,14 +10,11 @@ from collections import deque
 from collections.abc import Iterable, Iterator
 
 from pyswarm.errors import PyswarmError, Redirect
-from pyswarm.status import released
 
 
 def turn_to(address: str) -> Redirect:
     """Return the error with which a manager that is not the leader redirects a node to the leader. `address` is the
-    host:port of the leader's API.
-
-    Do not reword the error's text: nodes before 0.8.0 parse the address out of it."""
+    host:port of the leader's API."""
     return Redirect(f"manager {address} leads: turn to it", address)
 
 
@@ -41,6 +38,5 @@ class LeaderSearch:
 
     def refused(self, error: PyswarmError) -> None:
         """Handle a manager's refusal. If it names the leader, that address is tried next."""
-        error = released.typed_error(error)
         if isinstance(error, Redirect):
             self._waiting.appendleft(error.leader_address)

@@ -117,20 +117,17 @@ async def _changes(
 
 async def rollback_plan(call: Call) -> web.StreamResponse:
     """Return what a rollback to a revision would change. Raises the error with which it would be refused."""
-    from compose.revisions import restored
-
     name, number = call.part("name"), revision_number(call.part("number"))
     keep_secrets = call.text("keep_secrets") == "true"
     dry_run = await call.client.rollback_stack(
         name, number, dry_run=True, keep_secrets=keep_secrets, skipped_steps=call.texts("skipped_steps")
     )
+    assert dry_run.restored is not None, "a rollback's dry run returns the resulting stack"
     running = (await call.client.revision(name)).content
-    wanted = dry_run.restored or restored(running, (await call.client.revision(name, number)).content)
-    changes = await _changes(call, running, wanted, ("running", f"revision {number}"))
-    can_keep_secrets = dry_run.restored is not None and bool(running.secrets)
+    changes = await _changes(call, running, dry_run.restored, ("running", f"revision {number}"))
     steps = dry_run.stack_revision.steps if dry_run.stack_revision else ()
     return json_response(
-        {**changes, "warnings": dry_run.warnings, "can_keep_secrets": can_keep_secrets, "steps": steps}
+        {**changes, "warnings": dry_run.warnings, "can_keep_secrets": bool(running.secrets), "steps": steps}
     )
 
 

@@ -68,5 +68,4 @@ def _serialize_usage(use: Use, with_past: bool) -> dict[str, object]:
 ROUTES = (
     Route("GET", "/api/usage", follow),
     Route("GET", "/api/usage/{id}", past),
-    Route("GET", "/api/figures", follow),  # the path in 0.2.0
 )

@@ -64,8 +64,4 @@ ROUTES = (
     Route("POST", "/api/users", save, needs="admin"),
     Route("DELETE", "/api/users/{name}", remove, needs="admin"),
     Route("POST", "/api/password", set_password),
-    # The paths in 0.2.0:
-    Route("GET", "/api/people", list_users, needs="admin"),
-    Route("POST", "/api/people", save, needs="admin"),
-    Route("DELETE", "/api/people/{name}", remove, needs="admin"),
 )

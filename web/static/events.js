@@ -13,7 +13,6 @@ const STEP = 200; // rows shown initially, and added by each click
 const CRASH_WINDOW = 60; // seconds: a task that fails this soon after its start gets one row for both
 const RETRY_DELAY = 1000; // milliseconds until a lost connection is retried
 const KINDS = { service: "Services", task: "Tasks", container: "Container access", image: "Images", node: "Nodes", network: "Networks", volume: "Volumes", secret: "Secrets", config: "Configs", user: "Users", variables: "Variables", git: "Repositories", channel: "Notification channels" };
-const RENAMED = new Map([["trouble", "problems"], ["people", "users"]]);
 const TIME = new Intl.DateTimeFormat(undefined, { hour: "2-digit", minute: "2-digit", second: "2-digit", hourCycle: "h23" });
 const DAY = new Intl.DateTimeFormat(undefined, { weekday: "long", day: "numeric", month: "long" });
 
@@ -59,9 +58,9 @@ customElements.define(
       });
     }
 
-    /** A copy of the URL's query, with the parameter names of 0.2.0 replaced by the current ones. */
+    /** A copy of the URL's query. */
     get #query() {
-      return new URLSearchParams([...this.route.query].map(([name, value]) => [RENAMED.get(name) ?? name, value]));
+      return new URLSearchParams(this.route.query);
     }
 
     #setQuery(changes) {

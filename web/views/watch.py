@@ -455,7 +455,7 @@ class Watch:
             minor=answer.health.level == "warning" and not paths_down,
             fingerprint=dismissal.for_node(node, answer.health, paths_down),
             paths_down=paths_down,
-            notice=describe_drain(node, cluster.known.nodes.values()),
+            notice=describe_drain(node.drain),
         )
 
     def _cluster(self, tasks: Sequence[Task]) -> explanations.Snapshot:

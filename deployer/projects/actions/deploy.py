@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
-from dataclasses import dataclass
 
 from deployer.projects import steps
 from deployer.projects.containers import container_name
@@ -19,15 +18,9 @@ _PROGRESS_VERBS = {"create": "Created", "update": "Recreated", "remove": "Remove
 _DONE = {"Creating": "Created", "Recreate": "Recreated"}
 
 
-@dataclass(frozen=True, slots=True)
-class Deployed:
-    before: Observed
-    recreated: Collection[str]
-    """The names of the services whose containers are replaced."""
-
-
-async def deploy(scope: Scope, step: steps.Deploy, *, only_check: bool) -> Deployed:
-    """Create the containers, and wait until those that they replace have exited."""
+async def deploy(scope: Scope, step: steps.Deploy, *, only_check: bool) -> Collection[str]:
+    """Create the containers, and wait until those that they replace have exited. Returns the names of the
+    services whose containers are replaced."""
     before, specs = scope.observed, step.checkable if only_check else step.specs
     wanted = {spec.name: spec for spec in specs.services}
     async with temporary_stop_timeout(scope, wanted, None if only_check else step.grace):
@@ -46,7 +39,7 @@ async def deploy(scope: Scope, step: steps.Deploy, *, only_check: bool) -> Deplo
         scope.display.warn(text)
     if not only_check:
         await _finish_creating(scope, changes)
-    return Deployed(before, recreated)
+    return recreated
 
 
 async def _finish_creating(scope: Scope, changes: Mapping[str, Sequence[tuple[str, str]]]) -> None:

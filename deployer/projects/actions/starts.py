@@ -19,7 +19,6 @@ from deployer.projects.stopping import set_stop_timeout
 from deployer.projects.waiter import Waiter
 from deployer.projects.walk import walk
 from pyswarm.api.node_commands import Restart
-from pyswarm.compatibility import Feature
 from pyswarm.concurrency import run_all, unbroken
 from pyswarm.docker.container_state import is_up
 from pyswarm.errors import Conflict, NotFound
@@ -80,10 +79,9 @@ async def _request_start(scope: Scope, member: steps.ServiceStart) -> None:
 
     changes = started(service.spec) != service.spec
     if member.exited and not changes:
-        with suppress(Feature.SINGLE_COMPOSE_STARTS.refusal):
-            await run_all(map(scope.client.release_replica, member.exited))
-            return
-    await scope.amend(service, started, force=member.replaces, commanded=True)
+        await run_all(map(scope.client.release_replica, member.exited))
+    else:
+        await scope.amend(service, started, force=member.replaces, commanded=True)
 
 
 @asynccontextmanager

@@ -190,9 +190,9 @@ def as_deployed(observed: Observed, specs: StackSpecs, recreated: Collection[str
 
 
 def plan_after_deploy(
-    observed: Observed, before: Observed, specs: StackSpecs, options: UpOptions, recreated: Collection[str]
+    observed: Observed, specs: StackSpecs, options: UpOptions, recreated: Collection[str]
 ) -> list[Step]:
-    """Return what has to precede the starts after the deploy of `specs`. `before` is the snapshot from before it."""
+    """Return what has to precede the starts after the deploy of `specs`."""
     wanted, counts = {spec.name: spec for spec in specs.services}, local.parse_scales(options.scales)
     selected = _deployed_services(observed, specs)
     steps: list[Step] = [*record_successors(observed, selected)]
@@ -201,8 +201,6 @@ def plan_after_deploy(
             first = limits.limited(wanted[service.spec.name].mode.replicas)
             count = counts.get(short_name(service), service.replicas or first)
             steps.append(Amend(service, partial(local.with_replicas, count=count)))
-        if options.forces(service.spec.name, observed.name) and _was_not_forced(service, before):
-            steps.append(Amend(service, lambda spec: spec, force=True))
     running = {each.task.service_id for each in containers(selected, observed.tasks) if each.is_running}
     dependents = [
         service
@@ -210,12 +208,6 @@ def plan_after_deploy(
         if service.id in running and service.spec.name not in recreated and restarts_with(service, recreated)
     ]
     return [*steps, stop_of(observed, dependents, options.timeout)] if dependents else steps
-
-
-def _was_not_forced(service: Service, before: Observed) -> bool:
-    """Managers before 0.7.0 ignore `_with_forced_updates`."""
-    old = before.deployed(service.spec.name)
-    return old is not None and old.spec.task.force_update == service.spec.task.force_update
 
 
 def plan_starts(observed: Observed, specs: StackSpecs) -> Start:

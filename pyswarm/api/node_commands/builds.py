@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from dataclasses import field
-from typing import NotRequired, TypedDict
+from typing import TypedDict
 
 from pyswarm.api.node_commands.request import Identified, NodeRequest
 from pyswarm.message import dataclass
@@ -27,8 +27,8 @@ RED = "\x1b[91m"
 
 
 class Built(Identified):
-    digests: NotRequired[dict[str, str]]
-    """The built image's digest for each requested name, as `name:tag`. Agents before 0.4.0 do not send this."""
+    digests: dict[str, str]
+    """The built image's digest for each requested name, as `name:tag`."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -105,8 +105,8 @@ class Located(TypedDict):
     present: list[str]
     local: list[str]
     """The present images that did not come from a registry."""
-    pulled: NotRequired[list[str]]
-    """The present images that the node has pulled from their registry. Agents before 0.5.0 do not send this."""
+    pulled: list[str]
+    """The present images that the node has pulled from their registry."""
     by_users: NotRequired[list[str]]
     """The pinned names of all images that users have built, loaded or tagged. Sent since 0.8.0."""
 

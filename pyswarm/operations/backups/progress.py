@@ -23,7 +23,7 @@ TIMEOUT = 5.0
 async def transfer_of(client: Client, volume: Volume) -> Transferring | None:
     """Return the progress of the volume's backup, restore or move, or None if none runs or its node does not say."""
     node = volume.move.to if volume.move else volume.node_id
-    with suppress(PyswarmError, TimeoutError):  # agents before 0.6.0 lack the command
+    with suppress(PyswarmError, TimeoutError):
         async with asyncio.timeout(TIMEOUT):
             if transfer := await node_client.ask(client, TransferProgress(name=volume.spec.name), node=node):
                 return Transferring(

@@ -14,8 +14,6 @@ from pyswarm.backups.volume_rules import (
     exclusion,
 )
 from pyswarm.changed_files import holds_unchanged_file
-from pyswarm.compatibility import Feature
-from pyswarm.errors import Conflict
 from pyswarm.objects import Volume
 from pyswarm.specs import BackupSpec
 from pyswarm.validation.volume_groups import users_by_volume
@@ -35,10 +33,7 @@ class TurnedOff:
 
 async def set_up_backups(client: Client, request: SetUpBackupsRequest) -> SetUpBackupsResponse:
     """Check a destination from every node, and back everything up to it from now on."""
-    try:
-        done = await client.set_up_backups(request)
-    except Feature.BACKUP_SETUP.refusal:
-        raise Conflict("the managers are too old for `backup --to`: run `pyswarm upgrade` first") from None
+    done = await client.set_up_backups(request)
     return replace(done, warnings=(*done.warnings, *await left_out_warnings(client)))
 
 

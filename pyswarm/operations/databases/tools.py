@@ -10,7 +10,6 @@ from typing import TYPE_CHECKING
 
 from pyswarm.api import ExecInputMessage, ExecStart
 from pyswarm.clock import SystemClock
-from pyswarm.compatibility import Feature, supports
 from pyswarm.concurrency import run_concurrently, until_first
 from pyswarm.data import engines
 from pyswarm.data.contents import contents_of_service, contents_of_task
@@ -77,22 +76,15 @@ async def find_database(client: Client, name: str) -> Database:
         if asyncio.get_running_loop().time() > deadline:
             break
         await asyncio.sleep(POLL_INTERVAL)
-    raise Invalid(await _explain_absence(client, service, tasks, contents))
+    raise Invalid(_explain_absence(service, tasks, contents))
 
 
 def _may_be_initializing(task: Task) -> bool:
     return SystemClock().now() - task.status.started_at < REPORT_WAIT
 
 
-async def _explain_absence(
-    client: Client, service: Service, tasks: Sequence[Task], contents: Sequence[MountContent]
-) -> str:
+def _explain_absence(service: Service, tasks: Sequence[Task], contents: Sequence[MountContent]) -> str:
     name = service.spec.name
-    for node in await client.nodes():
-        if any(task.node_id == node.id for task in tasks) and not supports(node, Feature.DATABASE_DUMPS):
-            return (
-                f"service {name} runs on node {node.hostname_or_id}, which is too old: run `pyswarm upgrade`"
-            )
     if files := next((content.database for content in contents if content.database), None):
         return f"service {name} has {engines.describe(files)}, not {SUPPORTED}. {_FOR_OTHER_DATA}"
     if not tasks:
