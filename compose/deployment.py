@@ -188,15 +188,3 @@ def _with_kept_protection(specs: StackSpecs, answer: DeployResponse) -> StackSpe
     return replace(
         specs, services=tuple(services), volumes=tuple(volumes.get(v.name, v) for v in specs.volumes)
     )
-
-
-async def waited_for(managers: Managers, request: DeployRequest, answer: DeployResponse) -> tuple[str, ...]:
-    """Return the ids of the services that must converge for the deploy to finish, including unchanged ones."""
-    found = [
-        each for each in answer.actions if each.kind == "service" and each.action != "remove" and each.id
-    ]
-    if len(found) >= len(request.services):
-        return tuple(each.id for each in found)
-    wanted = {each.name for each in request.services}
-    stack_services = await managers.services([stack_filter(request.stack)])
-    return tuple(each.id for each in stack_services if each.spec.name in wanted)

@@ -19,7 +19,7 @@ from pyswarm.printable import one_line, plain
 _REDRAW = 0.2
 """Seconds between redraws of the progress display."""
 _CACHE_DELAY = 0.5
-"""Seconds after which a silent step counts as running. An older agent starts a step before it reports it as cached."""
+"""Seconds after which a silent step counts as running. A step whose cache lookup is slow starts first."""
 _WORKING_INSTRUCTIONS = ("RUN", "COPY", "ADD")
 
 

@@ -108,7 +108,7 @@ def test_a_users_context_and_session_are_limited_by_their_role(shared: Cluster, 
     entered = ask("POST", "/api/session", {"name": "eve", "password": "correct horse battery"})
     cookie = entered.headers["Set-Cookie"].partition(";")[0]
     assert "Secure" in entered.headers["Set-Cookie"] and cookie.startswith("__Host-")
-    assert json.loads(ask("GET", "/api/session", cookie=cookie).body)["person"]["name"] == "eve"
+    assert json.loads(ask("GET", "/api/session", cookie=cookie).body)["user"]["name"] == "eve"
     assert shared.cli("user", "rm", "eve") == "eve\n"
     assert "removed" in remote_cli(home, "node", "ls").stderr
     until(lambda: ask("GET", "/api/session", cookie=cookie).status == 401, "the session has ended")

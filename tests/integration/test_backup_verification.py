@@ -56,7 +56,7 @@ def test_only_a_fault_of_the_backup_makes_it_unreadable():
     assert with_outcome(DATA, Unavailable("lost"), 1.0).verification.reason is None
     sent = NodeReply.of_error(NoSpace("full"))
     assert with_outcome(DATA, sent.error(), 1.0).verification.reason.code == Code.BACKUP_UNVERIFIED
-    assert type(named(sent.error_class, sent.text)) is Invalid, "older releases see the class that they know"
+    assert type(named(sent.error_class, sent.text)) is Invalid
 
 
 @pytest.mark.parametrize(

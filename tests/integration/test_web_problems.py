@@ -399,18 +399,6 @@ def test_a_dismissal_expires_only_if_the_problem_has_no_start_time(manager, over
     expect(overview.get_by_text("1 dismissed problem")).to_be_visible()
 
 
-def test_event_filters_accept_the_parameter_names_of_0_2_0(page):
-    page.goto(urljoin(page.url, "/events?trouble=1&people=1"))
-    problems, by_users = (page.get_by_role("button", name=name) for name in ("Problems", "By users"))
-    expect(problems).to_have_attribute("aria-pressed", "true")
-    expect(by_users).to_have_attribute("aria-pressed", "true")
-    problems.click()
-    expect(page).to_have_url(re.compile(r"/events\?users=1$"))
-    expect(problems).to_have_attribute("aria-pressed", "false")
-    problems.click()
-    expect(page).to_have_url(re.compile(r"/events\?users=1&problems=1$"))
-
-
 def test_a_viewer_gets_no_forms_or_buttons_that_change_the_cluster(page):
     viewer = {
         "user": {"name": "vic", "role": "viewer"},

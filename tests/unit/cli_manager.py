@@ -41,7 +41,7 @@ from pyswarm.api import (
     NodeReply,
 )
 from pyswarm.clock import RandomIds, SystemClock
-from pyswarm.errors import Invalid, NotFound, PyswarmError
+from pyswarm.errors import NotFound, PyswarmError
 from pyswarm.objects import Node, Object, ProxyReport, Task, TaskStatus
 from pyswarm.transport.rpc import SERVER_OPTIONS, Peer, add_servicer, identify_local
 from tests.memory_store import MemoryServer, MemoryStore
@@ -79,11 +79,10 @@ class ScriptedStreams(AgentStreams):
     async def command(self, messages: AsyncIterator[NodeCommand], peer: Peer) -> AsyncIterator[NodeReply]:
         first = await anext(messages)
         self.played.asked.append((first.verb, json.loads(first.args)))
-        if first.verb == "image.build" and "mirror" in json.loads(first.args):
-            self.played.asked.pop()  # simulates a node older than 0.3.0, which accepts only archives
-            yield NodeReply.of_error(Invalid("image.build: unknown arguments mirror"))
-            return
         if not first.eof and first.verb == "image.build":
+            if "mirror" in json.loads(first.args):  # the mirror gets the whole listing, and wants no file
+                yield NodeReply(kind="data")
+                yield NodeReply(kind="data")
             async for more in messages:
                 self.played.received += more.data
                 if more.eof:

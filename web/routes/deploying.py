@@ -394,8 +394,6 @@ async def deploy(call: Call) -> web.StreamResponse:
     the `progress` endpoint. If `supervised` is true, it follows the stack's history instead. A deploy is supervised if
     the managers must first run a `pre_deploy` command, or must roll it back on failure (an atomic deploy).
     """
-    from compose.deployment import waited_for
-
     found, deployment = await _prepare(call)
 
     async def store_variables() -> None:
@@ -411,7 +409,7 @@ async def deploy(call: Call) -> web.StreamResponse:
             "warnings": done.warnings,
             "revision": revision and revision.number,
             "supervised": revision is not None and (revision.atomic or revision.state == "pre_deploy"),
-            "services": await waited_for(call.client, deployment.request, done),
+            "services": [spec.name for spec in deployment.request.services],
         }
     )
 

@@ -11,9 +11,9 @@ from aiohttp import web
 from deployer.events import Converged, Converging, Event
 from pyswarm.concurrency import run_concurrently, until_first
 from pyswarm.diagnosis.convergence.progress import Progress
-from pyswarm.errors import Invalid, NotFound
+from pyswarm.errors import NotFound
 from pyswarm.remote import releases
-from pyswarm.remote.wait import MOST_REASONS, NotConverged, Wait, converged, notes, reason_of
+from pyswarm.remote.wait import MOST_REASONS, NotConverged, notes, reason_of
 from web.request import Call, Route
 from web.routes.releases import revision_number
 
@@ -58,25 +58,19 @@ def _serialize_progress(progress: Progress) -> dict[str, Any]:
     }
 
 
-async def _wait(call: Call, latest: _Latest) -> None:
+async def _wait(call: Call, number: int, latest: _Latest) -> None:
     from deployer.rollout import Rollout
 
-    if call.text("revision"):
-        number = revision_number(call.text("revision"))
-        revision = await releases.until(call.client, call.text("stack"), number, lambda _: True)
-        await Rollout(call.client, latest.on_event).follow(revision)
-    else:
-        await converged(call.client, Wait(services=call.texts("service")), call.clock, latest)
+    revision = await releases.until(call.client, call.text("stack"), number, lambda _: True)
+    await Rollout(call.client, latest.on_event).follow(revision)
 
 
 async def progress(call: Call) -> web.StreamResponse:
-    """Stream progress until the `revision` of the `stack` has an outcome, or else until each `service` has converged.
-    On failure, the last message's `failed` field has the reason."""
-    if not call.text("revision") and not call.texts("service"):
-        raise Invalid("specify a service to wait for")
-    latest = _Latest()
+    """Stream progress until the `revision` of the `stack` has an outcome. On failure, the last message's `failed`
+    field has the reason."""
+    number, latest = revision_number(call.text("revision")), _Latest()
     async with call.socket() as socket:
-        async with run_concurrently(_wait(call, latest)) as (work,):
+        async with run_concurrently(_wait(call, number, latest)) as (work,):
             finished = False
             while not finished:
                 async with run_concurrently(latest.changed.wait()) as (change,):

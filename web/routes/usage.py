@@ -27,7 +27,6 @@ async def follow(call: Call) -> web.StreamResponse:
             await socket.send_json(
                 {
                     "machine": _serialize_usages(message.machines, with_history),
-                    "node": _serialize_usages(message.nodes, with_history),
                     "service": _serialize_usages(message.services, with_history),
                     "task": _serialize_usages(message.tasks, with_history),
                 }

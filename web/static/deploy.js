@@ -219,7 +219,7 @@ customElements.define(
       if (done.supervised) return go(linkTo.history(draft.stack));
       this.#done = done;
       this.#finished = !done.services.length;
-      if (done.services.length) this.#follow(new URLSearchParams(done.revision ? { stack: draft.stack, revision: done.revision } : done.services.map((id) => ["service", id])));
+      if (done.services.length) this.#follow(new URLSearchParams({ stack: draft.stack, revision: done.revision }));
       this.update();
     };
 

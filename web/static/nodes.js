@@ -4,7 +4,7 @@ import { act, fetchJson, posting, withAccepted } from "./api.js";
 import { showCores } from "./chart.js";
 import { byName, cluster, nameOf } from "./cluster.js";
 import { h } from "./dom.js";
-import { follow, usageOfNode } from "./usage.js";
+import { follow, usageOf } from "./usage.js";
 import { usageCharts } from "./usage_charts.js";
 import { icon } from "./icons.js";
 import { confirm, dialog, form, notify, notifyError } from "./notices.js";
@@ -77,7 +77,7 @@ customElements.define(
     }
 
     #row(node) {
-      const used = usageOfNode(node.id);
+      const used = usageOf("machine", node.id);
       const meters = used && stateOfNode(node) !== "down" ? nodeMeters(node, used, false) : [];
       return h(
         "tr",
@@ -96,7 +96,7 @@ customElements.define(
 
     #detail(node) {
       const description = node.description ?? {};
-      const used = usageOfNode(node.id);
+      const used = usageOf("machine", node.id);
       const { nano_cpus: cpus = 0, memory = 0 } = description.resources ?? {};
       const tasks = tasksOn(node).sort((a, b) => byName(nameOf(a), nameOf(b)));
       return [
@@ -113,7 +113,7 @@ customElements.define(
               "section",
               { class: "card", "aria-label": "Resource usage" },
               usageCharts(
-                used?.containers ? "Resource usage of its containers" : "Resource usage",
+                "Resource usage",
                 node.id,
                 used,
                 [

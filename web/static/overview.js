@@ -4,7 +4,7 @@ import { cluster, nameOf } from "./cluster.js";
 import { dismiss, dismissedAmong, restore } from "./dismissed.js";
 import { cached, h } from "./dom.js";
 import { domainProblems, followDomains } from "./domain-status.js";
-import { follow, usageOfNode } from "./usage.js";
+import { follow, usageOf } from "./usage.js";
 import { icon } from "./icons.js";
 import { alive, badge, conditionOf, conditionOfNode, conditionOfSummary, linkTo, listTable, nodeMeters, plural, shouldRun, stackOf, stacks, stateOf, stateOfNode, updateOf, withCode, withRemedies } from "./parts.js";
 import { Poll } from "./poll.js";
@@ -266,7 +266,7 @@ customElements.define(
     }
 
     #usage(node) {
-      const used = usageOfNode(node.id);
+      const used = usageOf("machine", node.id);
       if (!used || stateOfNode(node) === "down") return null;
       return h("div", { class: "meters" }, nodeMeters(node, used));
     }

@@ -260,14 +260,14 @@ export function problemCard(kind, id) {
   return problemBox(problem, !problem.minor && summary?.level !== "warning", problem.minor ? "restart" : "warn");
 }
 
-/** Meters for a node's CPU, memory and disk, from `usageOfNode`. With `labelled` false they are for table cells. */
+/** Meters for a node's CPU, memory and disk, from its machine's usage. With `labelled` false they are for table cells. */
 export function nodeMeters(node, used, labelled = true) {
   const { nano_cpus: cpus = 0, memory = 0 } = node.description?.resources ?? {};
   const label = (text) => (labelled ? text : "");
   return [
     meter(label("CPU"), used.cpu, cpus / 1e9, `${used.cpu.toFixed(1)} of ${cpus / 1e9}`),
     meter(label("Memory"), used.memory, memory, sizeOutOf(used.memory, memory)),
-    used.containers ? h("p", { class: "muted small" }, "Containers only") : meter(label("Disk"), used.disk, used.disk_size, sizeOutOf(used.disk, used.disk_size)),
+    meter(label("Disk"), used.disk, used.disk_size, sizeOutOf(used.disk, used.disk_size)),
   ];
 }
 

@@ -10,14 +10,9 @@ const SERIES = ["cpu", "memory", "disk"];
 let known = {};
 
 /** Returns `{cpu, memory, disk, disk_size, hour}` in cores and bytes, or undefined. `hour` has a value per minute of each series.
- * The kinds are "service", "task", "node" (its containers) and "machine" (the node's whole machine). */
+ * The kinds are "service", "task" and "machine" (a whole node). */
 export function usageOf(kind, id) {
   return known[kind]?.[id];
-}
-
-/** Returns the usage of a node's machine. An agent before 0.3.0 reports only its containers: then `containers` is true. */
-export function usageOfNode(id) {
-  return usageOf("machine", id) ?? (usageOf("node", id) && { ...usageOf("node", id), containers: true });
 }
 
 /** Streams usage, including each task of the `services` and the last hour of the ids in `hours`. Returns a function that stops it. */

@@ -426,11 +426,10 @@ WEB = (
 
     Web("+ + 0 + + - -", "WS /api/state"),
     Web("+ + 0 + + - -", "WS /api/events"),
-    Web("+ + 0 + + - -", "WS /api/figures?service=$service"),
     Web("+ + 0 + + - -", "WS /api/usage?service=$service"),
     Web("+ + ? + + - -", "GET /api/usage/$service"),
     Web("+ + ? + + - -", "GET /api/objects/secret/$secret"),
-    Web("+ + 0 + + - -", "WS /api/progress?service=$service"),
+    Web("+ + ? + + - -", "WS /api/progress?stack=shop&revision=1"),
     Web("+ + 0 + + - -", "GET /api/logs"),
     Web("+ + 0 + + - -", "GET /api/logs/file"),
     Web("+ + ? + + - -", "WS /api/logs/follow?of=shop_web"),
@@ -519,9 +518,6 @@ WEB = (
     Web("- - - - + - -", "GET /api/users"),
     Web("- - - - + - -", "POST /api/users", {"name": "guest", "roles": "admin"}),
     Web("- - - - + - -", "DELETE /api/users/guest?$guest_risks"),
-    Web("- - - - + - -", "GET /api/people"),
-    Web("- - - - + - -", "POST /api/people", {"name": "guest", "roles": "admin"}),
-    Web("- - - - + - -", "DELETE /api/people/guest?$guest_risks"),
     Web("+ + + + + - -", "POST /api/password", {"password": PASSWORD, "current": PASSWORD}),
     Web("- - - - + - -", "POST /api/password", {"name": "guest", "password": PASSWORD, "current": PASSWORD}),
 )

@@ -3,12 +3,10 @@
 from __future__ import annotations
 
 import base64
-import io
 import json
 import os
 import subprocess
 import sys
-import tarfile
 import threading
 from collections.abc import Iterator
 from dataclasses import replace
@@ -105,14 +103,12 @@ def test_an_unchanged_deploy_imports_only_what_it_needs(swarm: CliManager, tmp_p
 def test_a_build_imports_only_what_it_needs(swarm: CliManager, tmp_path, monkeypatch) -> None:
     (context := tmp_path / "context").mkdir()
     (context / "Dockerfile").write_text("FROM scratch")
-    swarm.played.answers["image.build"] = {"id": "built"}
+    swarm.played.answers["image.build"] = {"id": "built", "digests": {}}
     monkeypatch.setenv("PYSWARM_RUN_DIR", str(swarm.run_dir))
     loaded = _python(f"{LOADED}print(*sys.modules)", "image", "build", str(context)).split()
     assert loaded[0] == "built"
     unneeded = {"compose", "engine_api", "cryptography", "cli.output.table", "cli.pruning", "pyswarm.status"}
-    assert unneeded & set(loaded) == set()
-    # The scripted node keeps no mirrors, so that build has packed an archive.
-    assert "tarfile" not in _python("import sys, cli.commands.image_build; print(*sys.modules)").split()
+    assert (unneeded | {"tarfile"}) & set(loaded) == set()
 
 
 def test_a_read_only_command_keeps_its_exit_code_and_flushes_its_output(swarm: CliManager) -> None:
@@ -517,7 +513,7 @@ def test_a_stack_builds_its_images(swarm: CliManager, tmp_path: Path) -> None:
     (project / "app.py").write_text("pass")
     file = project / "compose.yml"
     file.write_text("services: {web: {build: {context: ., args: {A: b}}}}")
-    swarm.played.answers["image.build"] = {"id": "sha256:1"}
+    swarm.played.answers["image.build"] = {"id": "sha256:1", "digests": {}}
     swarm("stack", "deploy", "-d", "-c", str(file), "shop")
     verb, args = swarm.played.asked[0]
     assert (verb, args["tags"], args["args"], args["context"]) == (
@@ -526,8 +522,7 @@ def test_a_stack_builds_its_images(swarm: CliManager, tmp_path: Path) -> None:
         {"A": "b"},
         "-",
     )
-    with tarfile.open(fileobj=io.BytesIO(swarm.played.received)) as tar:
-        assert sorted(tar.getnames()) == ["Dockerfile", "app.py", "compose.yml"]
+    assert all(name in swarm.played.received for name in (b"Dockerfile", b"app.py", b"compose.yml"))
     swarm.played.answers["image.build"] = Invalid("RUN failed")
     failed = swarm("stack", "deploy", "-d", "-c", str(file), "other", code=1)
     assert "services.web.build: RUN failed\n  doing image.build" in failed.stderr
@@ -654,7 +649,7 @@ def test_images(swarm: CliManager, tmp_path: Path) -> None:
     swarm.played.answers["image.prune"] = {"deleted": [], "reclaimed": 0}
     assert swarm("image", "prune", "-f").stdout == "Total reclaimed space: 0B\n"
     (tmp_path / "D").write_text("FROM scratch\n")
-    swarm.played.answers["image.build"] = {"id": "sha256:9"}
+    swarm.played.answers["image.build"] = {"id": "sha256:9", "digests": {}}
     assert (
         swarm("image", "build", "-t", "me", "-f", str(tmp_path / "D"), str(tmp_path)).stdout == "sha256:9\n"
     )
@@ -964,14 +959,12 @@ def test_prune_keeps_the_volumes_that_its_filter_excludes(swarm, command, chosen
     swarm.played.answers |= {"volume.ls": listed, "volume.prune": nothing, "image.prune": nothing}
     swarm(*command, "-f", "--filter", chosen)
     asked = dict(swarm.played.asked)["volume.prune"]
-    assert (asked["keep"], asked["only"]) == ([kept], list({"dear", "plain"} - {kept}))
+    assert asked["only"] == list({"dear", "plain"} - {kept})
 
 
-def test_past_events_are_printed_even_if_they_arrive_slowly(swarm, monkeypatch):
+def test_past_events_are_printed_although_the_end_has_passed(swarm):
     swarm("network", "create", "first")
     swarm("network", "create", "earlier")
-    monkeypatch.setattr("pyswarm.client.QUIET", 0.0)
-    monkeypatch.setattr("pyswarm.client.REPLAY", 3600.0)
     assert "name=earlier" in swarm("events", "--since", "10m", "--until", "0s").stdout
 
 

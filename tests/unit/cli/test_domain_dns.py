@@ -17,12 +17,11 @@ from pyswarm.api import (
     TakeOverDnsNameRequest,
     UpdateRequest,
 )
-from pyswarm.client import Client
-from pyswarm.errors import InUse, PermissionDenied, UnknownRequest
+from pyswarm.errors import InUse, PermissionDenied
 from pyswarm.objects import Cluster, DnsName, Grant, Secret
 from pyswarm.specs import ClusterSpec, DnsSettings, FileReference, Route, SecretSpec
 from tests.unit import certificate_leader, dns_cluster
-from tests.unit.dns_cluster import ADDRESSES, CONNECT, NODES, TOKEN, flat, site, stored
+from tests.unit.dns_cluster import ADDRESSES, CONNECT, TOKEN, flat, site, stored
 from tests.unit.leader_parts import call
 from tests.unit.manager.auth.rbac_cluster import ROOT, SHOP, cluster, service
 from tests.unit.rest_client import rest_over
@@ -147,19 +146,6 @@ def test_bad_input_changes_nothing(swarm):
         result = swarm("domain", "dns", *options.split(), input=secret, code=None)
         assert result.exit_code and message in flat(result.stderr), options
         assert state(swarm) == before and not swarm.provider.records
-
-
-def test_old_managers_are_refused(swarm, monkeypatch):
-    old = NODES[0]
-    swarm.note(old, description=replace(old.description, engine_version="0.4.0"))
-    assert "runs pyswarm 0.4.0" in swarm(*CONNECT, input=TOKEN, code=1).stderr
-    assert state(swarm) == (None, {})
-
-    async def unknown(self):
-        raise UnknownRequest("Dns")
-
-    monkeypatch.setattr(Client, "dns", unknown)
-    assert "run `pyswarm upgrade` first" in swarm("domain", "dns", code=1).stderr
 
 
 def test_a_rehearsal_shows_that_it_is_paused_and_takes_no_name(tmp_path, project):

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from concurrent.futures import ThreadPoolExecutor
-from dataclasses import replace
 
 import pytest
 
@@ -69,6 +68,4 @@ def test_cancel_spares_only_the_nodes_that_still_wait(manager):
 def test_a_refusal_queues_no_node(manager):
     manager.played.answers["node.reboot"] = Conflict("pyswarm would not start")
     assert "cannot reboot a: pyswarm would not start" in manager("node", "reboot", "--all", code=1).stderr
-    manager.note(C, role="manager", description=replace(C.description, engine_version="0.7.0"))
-    assert "run `pyswarm upgrade` first" in manager("node", "reboot", "a", code=1).stderr
     assert manager.objects(list_pending) is None

@@ -12,9 +12,7 @@ from click.shell_completion import ShellComplete
 
 from cli import app
 from cli.main import cli, run
-from pyswarm.errors import NoSuchObject, NotFound
 from pyswarm.objects import Cluster, Node, Task, TaskState, TaskStatus
-from pyswarm.status.released import typed_error
 from tests.unit import docker_engine
 from tests.unit.cli_manager import CliManager
 from tests.unit.timing import DEADLINE
@@ -205,11 +203,6 @@ def test_a_container_name_does_not_hide_the_id_of_another_task(outside):
 
 def test_exec_suggests_services_outside_a_project(outside):
     assert "(did you mean blog_web or shop_web?)" in outside("exec", "web", "true", code=1).stderr
-
-
-def test_several_suggestions_survive_an_older_manager():
-    error = typed_error(NotFound("no such service: web (did you mean blog_web or shop_web?)"))
-    assert isinstance(error, NoSuchObject) and error.name == "web"
 
 
 @pytest.mark.parametrize(("options", "tty"), [([], True), (["-T"], False)])

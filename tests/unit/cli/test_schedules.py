@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-from dataclasses import replace
 
 from cli.commands.top import Watch
 from tests.unit.stack_releases import NODES, service, write
@@ -34,13 +33,6 @@ def test_a_pause_is_shown_and_survives_releases(swarm, project):
 def test_a_deploy_warns_about_a_job_without_replicas(swarm, project):
     assert "0 replicas" in deploy(swarm, project, 1, replicas=0)
     assert "0 replicas" in swarm("why", "shop_dump", code=1).stdout
-
-
-def test_a_pause_is_refused_if_a_manager_would_ignore_it(swarm, project):
-    deploy(swarm, project, 1)
-    manager = swarm.objects(lambda view: next(node for node in view.nodes() if node.role == "manager"))
-    swarm.note(manager, description=replace(manager.description, engine_version="0.5.0"))
-    assert "pyswarm upgrade" in swarm("service", "pause", "shop_dump", code=1).stderr
 
 
 def test_a_release_that_removes_a_paused_job_warns(swarm, project):

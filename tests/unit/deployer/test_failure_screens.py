@@ -8,7 +8,6 @@ from dataclasses import replace
 
 import pytest
 
-from manager.control.writes import with_all_warnings
 from node_agent.task.lifecycle import Health, HealthPolicy, pull_error, waiting_message
 from pyswarm.api import LogMessage
 from pyswarm.diagnosis.convergence.progress import assess
@@ -173,19 +172,12 @@ def test_the_cause_is_shown_although_the_watch_never_reports(swarm, project, mon
     ("arguments", "pull_fails", "warnings"),
     [((), True, 0), ((), False, 1), (("-d",), False, 1), (("-c", "compose.yml"), True, 1)],
 )
-@pytest.mark.parametrize("older_leader", [False, True])
 def test_a_failed_pull_replaces_the_warning_about_its_digest(
-    swarm, project, monkeypatch, arguments, pull_fails, warnings, older_leader
+    swarm, project, monkeypatch, arguments, pull_fails, warnings
 ):
-    def without_reasons(response):
-        return replace(with_all_warnings(response), image_warnings=(), plain_warnings=None)
-
-    if older_leader:
-        monkeypatch.setattr("manager.control.deploys.with_all_warnings", without_reasons)
-    else:
-        monkeypatch.setitem(
-            wording.TEXT, Code.IMAGE_UNRESOLVED, "image {image} could not be resolved, in new words"
-        )
+    monkeypatch.setitem(
+        wording.TEXT, Code.IMAGE_UNRESOLVED, "image {image} could not be resolved, in new words"
+    )
 
     async def unknown(*_, **options):
         return Invalid("manifest unknown")

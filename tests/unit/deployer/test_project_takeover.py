@@ -32,9 +32,8 @@ from tests.unit.stack_releases import NODES, running, service, write
 @pytest.fixture
 def swarm(tmp_path, project):
     first = next(node for node in NODES if node.id == NODE1)
-    current = replace(first.description, engine_version="0.5.0")
     nodes = (
-        replace(first, id=node.id, description=replace(current, hostname=node.description.hostname))
+        replace(first, id=node.id, description=replace(first.description, hostname=node.description.hostname))
         for node in NODES
     )
     with running(tmp_path / "run", Cluster(id="c" * 25), *nodes) as manager:

@@ -81,7 +81,7 @@ def test_a_build_that_hangs_is_stopped(swarm, project, monkeypatch):
 
 def test_the_log_keeps_each_phase_whole_and_apart(swarm, project):
     (project / "Dockerfile").write_text("FROM scratch\n")
-    swarm.played.answers["image.build"] = {"id": "1" * 64}
+    swarm.played.answers["image.build"] = {"id": "1" * 64, "digests": {}}
     write(project, {"web": migrating("migrate", build=".", image="app", command="CRASH", restart="no")})
     prints(swarm, *(f"line {n}" for n in range(100)))
     stderr = swarm("stack", "deploy", "shop", code=1).stderr

@@ -9,7 +9,6 @@ import pytest
 from manager.changes.desired import new_service
 from manager.orchestrator import reaper
 from pyswarm.api import LogMessage
-from pyswarm.client import Client
 from pyswarm.objects import StackRevision
 from pyswarm.one_off import ONE_OFF_LABEL, one_off
 from pyswarm.rules.revisions import rollback_target
@@ -261,18 +260,6 @@ def test_a_one_off_survives_a_prune_but_is_removed_when_its_command_ends(swarm, 
     assert "nothing to do" in swarm("stack", "plan", "--prune", "shop").stdout
     swarm("stack", "deploy", "--prune", "shop")
     assert sorted(specs(swarm)) == ["shop_web", "shop_web-hang"]
-
-
-@pytest.mark.parametrize(("flags", "web"), [(["--atomic"], service(1)), ([], hooked(1))])
-def test_features_that_an_older_leader_would_ignore_are_refused(swarm, project, monkeypatch, flags, web):
-    async def as_before_revisions(client, request):
-        return replace(await deploy(client, request), keeps_revisions=False)
-
-    deploy = Client.deploy
-    monkeypatch.setattr(Client, "deploy", as_before_revisions)
-    write(project, {"web": web})
-    assert "need pyswarm 0.3.0" in swarm("stack", "deploy", *flags, "shop", code=1).stderr
-    assert not specs(swarm)
 
 
 @pytest.mark.parametrize(("command", "code"), [("report", 0), ("CRASH", 3)])

@@ -14,7 +14,7 @@ import pytest
 
 from engine_api.http.frames import framed
 from engine_api.routes import logs
-from pyswarm.api import ListRequest, LogMessage
+from pyswarm.api import LogMessage
 from pyswarm.objects import (
     AllocatedPool,
     Cluster,
@@ -289,18 +289,12 @@ async def test_the_certificate_issuer_is_reported_as_in_docker(tmp_path: Path) -
         assert base64.b64decode(response["CertIssuerPublicKey"])
 
 
-async def test_task_counts_come_from_the_manager_or_are_computed_for_an_older_one(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
+async def test_task_counts_come_from_the_manager(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("manager.query.PAGE_SIZE", 2)
     async with rest_over(tmp_path, *world(0.0)) as rest:
-        with monkeypatch.context() as patch:
-            patch.delattr("pyswarm.client.Client.tasks")
-            counted = await rest("GET", "/services?status=true")
+        monkeypatch.delattr("pyswarm.client.Client.tasks")
+        counted = await rest("GET", "/services?status=true")
         assert len(counted) > 2 and any(each["ServiceStatus"]["RunningTasks"] for each in counted)
-        # A manager of 0.1 does not know the field.
-        monkeypatch.setattr("pyswarm.api.ListRequest", lambda counted, **rest: ListRequest(**rest))
-        assert await rest("GET", "/services?status=true") == counted
 
 
 FOUR = AllocatedPool(subnet="10.0.9.0/24", gateway="10.0.9.1")

@@ -31,7 +31,7 @@ from pyswarm.validation.address_pools import checked_pools
         (errors.Untrusted("x"), errors.Unavailable, errors.Outage),
     ],
 )
-def test_older_releases_get_the_base_class_and_newer_ones_the_kind(error, known_to_all, received):
+def test_an_error_travels_with_its_base_class_and_its_kind(error, known_to_all, received):
     reply = NodeReply.of_error(error)
     assert reply.error_class == known_to_all.__name__
     assert type(reply.error()) is received
@@ -77,9 +77,7 @@ def test_adding_context_keeps_an_errors_class_and_text(error):
 def test_dockers_wording_does_not_depend_on_the_errors_text(monkeypatch):
     monkeypatch.setattr(errors.NoSuchObject, "__str__", lambda _: "reworded")
     current = NodeReply.of_error(errors.NoSuchObject("service", "wbe", " (did you mean web?)")).error()
-    from_older_peer = errors.named("NotFound", "no such service: wbe (did you mean web?)")
-    for error in (current, from_older_peer):
-        assert docker_message(error) == "service wbe not found (did you mean web?)"
-        assert error_line(error) == "Error: No such service: wbe (did you mean web?)"
+    assert docker_message(current) == "service wbe not found (did you mean web?)"
+    assert error_line(current) == "Error: No such service: wbe (did you mean web?)"
     assert error_line(errors.reworded(current, "node w1: gone")) == "Error: node w1: gone"
     assert error_line(errors.Invalid("template x is missing")) == "Error: template x is missing"

@@ -134,11 +134,10 @@ async def test_a_browser_that_connects_later_sees_the_same_state(tmp_path):
             assert one["objects"] == two["objects"]
 
 
-@pytest.mark.parametrize("path", ["/api/usage", "/api/figures"], ids=["current", "path of 0.2.0"])
-async def test_usage_is_streamed(tmp_path, path):
+async def test_usage_is_streamed(tmp_path):
     async with (
         web_client_over(tmp_path, NODE) as ui,
-        ui.http.ws_connect(path, headers={"Origin": ui.origin}) as socket,
+        ui.http.ws_connect("/api/usage", headers={"Origin": ui.origin}) as socket,
     ):
         assert "machine" in await socket.receive_json(timeout=DEADLINE)
 

@@ -80,7 +80,7 @@ def test_a_build_gets_no_lfs_pointer(shop, command):
     Path("Dockerfile").write_text("FROM scratch\nCOPY logo.png /\n")
     Path(".gitattributes").write_text("*.png filter=lfs\n")
     Path("logo.png").write_text(POINTER)
-    shop.played.answers["image.build"] = {"id": "b"}
+    shop.played.answers["image.build"] = {"id": "b", "digests": {}}
     assert "pointer in place of logo.png" in shop("compose", *command.split(), code=1).stderr
     assert "image.build" not in dict(shop.played.asked)
 

@@ -16,7 +16,7 @@ pytestmark = pytest.mark.timeout(DEADLINE)
 def _images(shop):
     Path("app").mkdir()
     Path("app/Dockerfile").write_text("FROM scratch\n")
-    shop.played.answers |= {"image.build": {"id": "b"}, "image.pull": {}, "image.push": {}}
+    shop.played.answers |= {"image.build": {"id": "b", "digests": {}}, "image.pull": {}, "image.push": {}}
 
 
 def asked(shop, verb, field):

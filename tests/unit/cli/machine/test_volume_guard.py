@@ -12,7 +12,7 @@ from cli.output.status_line import StatusLine
 from manager.changes.nodes import volumes_held_by
 from manager.changes.removal import remove
 from pyswarm.clock import SystemClock
-from pyswarm.errors import Conflict, Unavailable, UnknownRequest
+from pyswarm.errors import Conflict, Unavailable
 from pyswarm.objects import Node, Volume, VolumeMove, VolumeOwner
 from pyswarm.operations import draining
 from pyswarm.risks.data_loss import drain_notices
@@ -118,8 +118,9 @@ async def test_leave_goes_ahead_with_a_warning(lines, flags, warning):
     assert warning in (await check(leader(staged(*lines)), **flags))[0]
 
 
-@pytest.mark.parametrize("error", [Unavailable("no leader"), UnknownRequest("an older leader")])
-async def test_a_node_that_gets_no_answer_leaves_with_a_warning(error):
+async def test_a_node_that_gets_no_answer_leaves_with_a_warning():
+    error = Unavailable("no leader")
+
     async def ask():
         raise error
 

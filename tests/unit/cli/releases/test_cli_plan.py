@@ -44,7 +44,7 @@ def test_a_built_image_is_always_pinned(swarm, tmp_path, resolve):
     (tmp_path / "app").mkdir()
     (tmp_path / "app/Dockerfile").write_text("FROM scratch\n")
     (tmp_path / "compose.yml").write_text("services: {web: {image: app, build: app}}")
-    swarm.played.answers["image.build"] = {"id": "sha256:1"}
+    swarm.played.answers["image.build"] = {"id": "sha256:1", "digests": {}}
     for image in (OLD, NEW):
         swarm.played.answers["image.resolve"] = {"pinned": image, "created": 1.0}
         swarm("stack", "deploy", "-d", "--resolve-image", resolve, "shop")

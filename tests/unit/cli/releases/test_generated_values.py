@@ -14,7 +14,7 @@ from compose.deployment import request_of
 from compose.errors import ComposeErrors
 from deployer.deployment import Deployment, Options, deploy
 from deployer.loading import load
-from pyswarm.api import GenerateVariablesRequest, SaveUserRequest, VariableRecipe, VariableValues, methods
+from pyswarm.api import GenerateVariablesRequest, SaveUserRequest, VariableRecipe
 from pyswarm.client import Client
 from pyswarm.errors import Invalid
 from pyswarm.generated_values import PLACEHOLDER, make_value
@@ -234,7 +234,7 @@ def test_no_output_shows_a_value_even_after_its_rotation(swarm, project, caplog,
     assert deployed(swarm) == values[1]
 
 
-def test_a_placeholder_is_never_deployed(swarm, project, monkeypatch):
+def test_a_placeholder_is_never_deployed(swarm, project):
     write_app(project)
     for command in ("up -d", "create", "run web"):
         assert "only a placeholder" in swarm("compose", *command.split(), code=1).stderr
@@ -244,9 +244,6 @@ def test_a_placeholder_is_never_deployed(swarm, project, monkeypatch):
     edited = replace(stack, specs=replace(stack.specs, external_configs=("other",)))
     with pytest.raises(Invalid, match="changed after loading"):
         with_client(swarm, lambda client: deploy(client, edited, Options(wait=False)))
-    unknown = methods.Unary("Control", "Unknown", GenerateVariablesRequest, VariableValues, frozenset())
-    monkeypatch.setattr(methods, "GENERATE_VARIABLES", unknown)
-    assert "needs pyswarm 0.6.0" in swarm(*DEPLOY, code=1).stderr
     assert not specs(swarm) and not stored(swarm)
 
 

@@ -1,4 +1,4 @@
-"""Passing files to the local agent over a socket, and the fallback for agents of earlier releases."""
+"""Passing files to the local agent over a socket."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ from engine_api.containers import archive_socket
 from engine_api.http import raw_body
 from node_agent.archive.streams import receive_archive
 from pyswarm.api.node_commands import ReadFiles, WriteFiles
-from pyswarm.errors import Invalid, NotFound
+from pyswarm.errors import Invalid
 from tests.unit.timing import DEADLINE
 
 LARGE_BODY = bytes(range(256)) * 3_000
@@ -30,8 +30,7 @@ Agent = Callable[[Path], Awaitable[None]]
 async def served(
     directory: Path, agent: Agent, monkeypatch: pytest.MonkeyPatch
 ) -> AsyncGenerator[TestClient[Any, Any]]:
-    """Serve GET and PUT for a file on the agent. The status is 404 if the agent did not connect, and 400 if it reported
-    an error."""
+    """Serve GET and PUT for a file on the agent. The status is 400 if the agent reported an error."""
 
     async def ask(client: object, asked: Any) -> dict[str, Any]:
         del client
@@ -47,13 +46,10 @@ async def served(
         response = web.StreamResponse()
         try:
             if request.method == "PUT":
-                came = await archive_socket.write(call, WriteFiles(task="t", path="/"))
-                return web.Response(status=200 if came else 404)
-            return (
-                response
-                if await archive_socket.read(call, response, ReadFiles(task="t", path="/"))
-                else _missing()
-            )
+                await archive_socket.write(call, WriteFiles(task="t", path="/"))
+            else:
+                await archive_socket.read(call, response, ReadFiles(task="t", path="/"))
+            return response
         except Invalid as error:
             return web.Response(status=400, text=str(error))
 
@@ -70,10 +66,6 @@ def taken(path: Path) -> bytes:
         connection.connect(str(path))
         with receive_archive(connection) as source:
             return source.read()
-
-
-def _missing() -> web.Response:
-    return web.Response(status=404)
 
 
 async def test_the_response_body_is_what_the_agent_writes(
@@ -101,29 +93,19 @@ async def test_the_agent_reads_what_was_sent(tmp_path: Path, monkeypatch: pytest
     assert got == LARGE_BODY
 
 
+@pytest.mark.parametrize("connects", [True, False])
 async def test_the_agents_error_is_returned_to_the_client(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, connects: bool
 ) -> None:
     async def agent(path: Path) -> None:
-        _, writer = await asyncio.open_unix_connection(path)
-        writer.close()
+        if connects:
+            _, writer = await asyncio.open_unix_connection(path)
+            writer.close()
         raise Invalid("the disk is full")
 
     async with served(tmp_path, agent, monkeypatch) as client:
         for answer in (await client.put("/", data=LARGE_BODY), await client.get("/")):
             assert (answer.status, await answer.text()) == (400, "the disk is full")
-
-
-@pytest.mark.parametrize("error", [None, NotFound("no such file")])
-async def test_the_transfer_falls_back_to_messages_if_the_agent_does_not_connect(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, error: Exception | None
-) -> None:
-    async def agent(path: Path) -> None:
-        if error is not None:
-            raise error
-
-    async with served(tmp_path, agent, monkeypatch) as client:
-        assert [(await client.get("/")).status, (await client.put("/", data=b"x")).status] == [404, 404]
 
 
 # ------------------------------------------------------------------------------ the client's own connection

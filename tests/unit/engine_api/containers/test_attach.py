@@ -10,8 +10,6 @@ from contextlib import asynccontextmanager
 from dataclasses import replace
 from pathlib import Path
 
-import pytest
-
 from engine_api.http.frames import framed
 from pyswarm.api import LogMessage
 from pyswarm.concurrency import run_concurrently
@@ -25,8 +23,8 @@ ATTACH = "/containers/job/attach?stream=1&stdout=1"
 
 
 @asynccontextmanager
-async def created(directory: Path, restart: str = "no", version: str = "0.8.0") -> AsyncGenerator[Rest]:
-    node = replace(NODES[0], id=NODE, description=replace(NODES[0].description, engine_version=version))
+async def created(directory: Path, restart: str = "no") -> AsyncGenerator[Rest]:
+    node = replace(NODES[0], id=NODE)
     async with rest_over(directory, Cluster(id="c" * 25), node, live=True) as rest, asyncio.timeout(DEADLINE):
         rest.manager.played.answers["image.inspect"] = {"Id": "sha256:abc", "Config": {}}
         host = {"NetworkMode": "none", "RestartPolicy": {"Name": restart}}
@@ -80,10 +78,9 @@ async def test_a_start_waits_for_a_client_that_still_reads_the_log(tmp_path, mon
     assert output == framed("stdout", b"earlier\n") + framed("stdout", b"out\n")
 
 
-@pytest.mark.parametrize(("version", "waits"), [("0.8.0", True), ("0.7.0", False)])
-async def test_a_container_with_a_restart_policy_waits_for_its_client(tmp_path, version, waits):
-    async with created(tmp_path, "always", version) as rest, rest.http.post(ATTACH):
-        assert (await start(rest)).spec.container.attach_first == waits
+async def test_a_container_with_a_restart_policy_waits_for_its_client(tmp_path):
+    async with created(tmp_path, "always") as rest, rest.http.post(ATTACH):
+        assert (await start(rest)).spec.container.attach_first
 
 
 async def test_output_written_while_the_log_is_read_arrives_once(tmp_path, monkeypatch):

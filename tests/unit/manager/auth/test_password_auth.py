@@ -103,7 +103,6 @@ async def test_users_sign_in_and_their_roles_are_enforced(tmp_path):
         sessions = {name: (await sign_in(ask, name))[1] for name in ("eve", "ann", "boss")}
         status, found = await ask("GET", "/api/session", session=sessions["ann"])
         assert (status, found["user"]) == (200, {"name": "ann", "role": "operator", "stacks": ["shop"]})
-        assert found["person"] == found["user"], "the field's name in 0.2.0"
 
         async def scale(name, service):
             answer = await ask("POST", f"/api/services/{service}/scale", {"replicas": 2}, sessions[name])
@@ -151,8 +150,8 @@ async def test_the_state_stream_follows_each_users_current_permissions(tmp_path)
             assert await seen(again) == {"shop_web"}
 
 
-@pytest.mark.parametrize("users", ["/api/users", "/api/people"], ids=["current", "path of 0.2.0"])
-async def test_administrators_manage_users_and_each_user_can_change_their_own_password(tmp_path, users):
+async def test_administrators_manage_users_and_each_user_can_change_their_own_password(tmp_path):
+    users = "/api/users"
     async with page(tmp_path) as ask:
         boss, ann = [(await sign_in(ask, name))[1] for name in ("boss", "ann")]
         assert (await ask("GET", users, session=ann))[0] == 403

@@ -98,7 +98,7 @@ def test_a_revision_records_the_commit(swarm, project, monkeypatch):
 
 async def test_a_program_deploys_a_directory(swarm, project):
     seen, options = [], Options(release=Release(trigger="git", commit="a" * 40))
-    swarm.played.answers["image.build"] = {"id": "sha256:1"}
+    swarm.played.answers["image.build"] = {"id": "sha256:1", "digests": {}}
     (project / "Dockerfile").write_text("FROM scratch\n")
     write(project, {"web": {**service(), "image": "app", "build": "."}})
     async with Client.local(swarm.run_dir / "pyswarm.sock") as client:

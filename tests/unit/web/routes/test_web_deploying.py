@@ -165,12 +165,12 @@ async def test_a_deploy_is_followed_until_it_has_converged(tmp_path: Path) -> No
     async with web_client_over(tmp_path, NODE, live=True) as ui:
         found = await ui("POST", "/api/compose/deploy", sent(text))
         assert found["actions"][-1] == "Creating service shop_a"
-        (service,) = found["services"]
-        path, origin = f"/api/progress?service={service}", {"Origin": ui.origin}
+        assert found["services"] == ["shop_a"]
+        path, origin = f"/api/progress?stack=shop&revision={found['revision']}", {"Origin": ui.origin}
         async with ui.http.ws_connect(path, headers=origin) as socket:
             first = await socket.receive_json(timeout=DEADLINE)
             assert (first["services"][0]["running"], first["services"][0]["desired"]) == (0, 1)
-            task = ui.manager.wait_for(lambda view: next(iter(view.tasks_of_service(service)), None))
+            task = ui.manager.wait_for(lambda view: next(iter(view.tasks()), None))
             ui.manager.report(task, TaskStatus(state=TaskState.RUNNING))
             while "done" not in (message := await socket.receive_json(timeout=DEADLINE)):
                 assert "failed" not in message

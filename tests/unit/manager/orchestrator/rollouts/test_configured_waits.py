@@ -9,7 +9,6 @@ import pytest
 from manager.releases.outcome import decide
 from pyswarm.diagnosis import health
 from pyswarm.diagnosis.convergence.deadline import ProgressDeadline
-from pyswarm.diagnosis.convergence.replacements import ReplacementState, ReplacementWatch
 from pyswarm.objects import StackRevision, Task, TaskState, TaskStatus
 from pyswarm.rules.stopping import HOOK_TIMEOUT, describe_kill, grace_period, is_stopping, stop_time
 from pyswarm.rules.tasks import live, running, wanted
@@ -119,11 +118,8 @@ def test_a_rollback_waits_for_its_own_delay():
 
 def test_a_drain_keeps_its_turns_and_does_not_give_up():
     stage = Working(f"{WORKER} replicas=2", "node n2")
-    watch = ReplacementWatch("n1")
     stage.do("availability n1 drain")
     for _ in range(2 * JOB // 60 + 2):
-        replacements = watch.assess([stage.web], stage.view.tasks(), stage.now)
-        assert ReplacementState.FAILED not in [replacement.state for replacement in replacements]
         assert all(replica.is_moving for replica in stage.view.node("n1").drain.replicas)
         assert any(live(task) and running(task) for task in stage.view.tasks())
         stage.tick(60)
