@@ -68,7 +68,7 @@ class Images:
         elif command.verb in ("image.inspect", "image.ensure", "image.identify"):
             yield _result()
         elif command.verb == "image.locate":
-            yield _result(present=request.get("references", []), local=[])
+            yield _result(present=request.get("references", []), local=[], pulled=[])
         else:
             assert command.verb.startswith("image.build"), command.verb
             arguments = request["args"]

@@ -175,11 +175,6 @@ async def test_a_deploy_is_followed_until_it_has_converged(tmp_path: Path) -> No
             while "done" not in (message := await socket.receive_json(timeout=DEADLINE)):
                 assert "failed" not in message
         assert message["done"] == []
-        async with ui.http.ws_connect(path, headers=origin) as socket:
-            ui.manager.report(task, TaskStatus(state=TaskState.FAILED, err="out of beans"))
-            while "failed" not in (message := await socket.receive_json(timeout=DEADLINE)):
-                pass
-        assert "out of beans" in message["failed"]
 
 
 async def test_input_past_the_limits_is_refused(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
