@@ -47,7 +47,7 @@ MOVED: Mapping[str, str] = {
     "pyswarm.dockerfiles": "pyswarm.images.dockerfiles",
     "pyswarm.engine": "engine_api.structs",
     "pyswarm.explaining": "pyswarm.diagnosis.explanations",
-    "pyswarm.expressions": "pyswarm.docker.safe_regex",
+    "pyswarm.expressions": "pyswarm.docker.expressions",
     "pyswarm.filters": "pyswarm.docker.filters",
     "pyswarm.gotemplate": "pyswarm.docker.gotemplate",
     "pyswarm.hindrances": "pyswarm.rules.pending_reasons",

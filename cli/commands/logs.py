@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 import sys
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
@@ -15,6 +14,7 @@ from cli.lazy import GoCommand
 from cli.output.log_levels import LEVELS, Threshold
 from cli.project import SERVICE, TASK, current_project, given_project, name_argument, short_names
 from pyswarm.api import LogMessage
+from pyswarm.docker import expressions
 from pyswarm.errors import Invalid, NoSuchObject
 from pyswarm.logs.time_options import with_times
 from pyswarm.remote.log_lines import Prefix, ShortPrefix, lines, log_sources
@@ -38,7 +38,10 @@ def parse_tail(text: str) -> int:
 @click.option("--all", "everything", is_flag=True, help="Show the logs of all services.")
 @click.option("--details", is_flag=True, help="Show extra details provided to logs.")
 @click.option(
-    "--grep", default="", metavar="REGEX", help="Only show lines that match (applied after --tail)."
+    "--grep",
+    default="",
+    metavar="REGEX",
+    help="Only show lines that match, in RE2's syntax (applied after --tail).",
 )
 @click.option("-f", "--follow", is_flag=True, help="Follow log output.")
 @click.option(
@@ -92,7 +95,7 @@ async def show_logs(
     from pyswarm.remote.resuming import log_lines
 
     del details  # pyswarm's log driver records no details, like Docker's json-file driver without labels.
-    wanted = pattern(grep)
+    matches = _grep(grep)
     async with current_app().learning_managers(client):
         sources = await log_sources(client, names)
     services, tasks = sources.services, sources.tasks
@@ -121,16 +124,21 @@ async def show_logs(
         return threshold is None or threshold.passes(source, message.data.decode(errors="replace"))
 
     async for message in log_lines(client, request):
-        if message.warning or (severe_enough(message) and wanted.search(message.data)):
+        if message.warning or (severe_enough(message) and matches(message.data)):
             show(message, prefix, timestamps)
 
 
-def pattern(text: str) -> re.Pattern[bytes]:
-    """Compile the --grep pattern. Raises Invalid if it is not a valid regular expression."""
+def _grep(pattern: str) -> expressions.Matcher:
+    """Return the test of a line for --grep. Raises Invalid if the pattern is not a valid regular expression."""
+    if not pattern:
+        return lambda line: True
     try:
-        return re.compile(text.encode())
-    except re.error as error:
-        raise Invalid(f"invalid value for --grep: {text}: {error}") from None
+        matches = expressions.matcher(pattern)
+    except Invalid as error:
+        raise Invalid(
+            f"invalid value for --grep: {error}: use RE2's syntax, which has no lookarounds or backreferences"
+        ) from None
+    return lambda line: matches(line.rstrip(b"\r\n"))  # RE2's `$` does not match before a line's end
 
 
 def show(message: LogMessage, prefix: Prefix | ShortPrefix | None, timestamps: bool) -> None:

@@ -20,7 +20,7 @@ from node_agent.logs.log_files import Logs
 from node_agent.logs.sinks import Origin, open_sink
 from node_agent.threads import in_thread
 from pyswarm.container_ids import container_id, container_name
-from pyswarm.docker import labels, safe_regex
+from pyswarm.docker import expressions, labels
 from pyswarm.errors import Invalid, PyswarmError
 from pyswarm.logs.position import Mark
 from pyswarm.objects import Node, Task
@@ -169,5 +169,5 @@ def _selected(values: Mapping[str, str], options: Mapping[str, str], option: str
     return {
         name: value
         for name, value in values.items()
-        if name in names or (pattern and safe_regex.found(pattern, name))
+        if name in names or (pattern and expressions.found(pattern, name))
     }

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from pyswarm.clock import IdSource
-from pyswarm.docker import safe_regex
+from pyswarm.docker import expressions
 
 _LEFT = (
     "calm",
@@ -62,4 +62,4 @@ def did_you_mean(word: str, names: Iterable[str]) -> str:
 
 def part_of(wanted: str, name: str) -> bool:
     """Return whether a name filter, which is a regular expression, matches the name."""
-    return wanted == name or safe_regex.found(wanted, name)
+    return wanted == name or expressions.found(wanted, name)

@@ -908,12 +908,13 @@ def test_logs_of_several_services_and_with_grep(swarm: CliManager) -> None:
         LogMessage(service_name="web", data=b"GET /one\n"),
         LogMessage(service_name="web", data=b"POST /two\n"),
     ]
-    assert swarm("logs", "--raw", "--grep", "^POST", "web", "web10").stdout == "POST /two\n"
+    assert swarm("logs", "--raw", "--grep", "^POST.*two$", "web", "web10").stdout == "POST /two\n"
     assert swarm("logs", "--raw", "--all").stdout == "GET /one\nPOST /two\n"
     swarm.played.logs = [LogMessage(data=each) for each in (b"INFO a\n", b"b\n", b'{"level":"error"}\n')]
     assert swarm("logs", "--raw", "--level", "WARNING", "web").stdout == '{"level":"error"}\n'
     assert "specify services" in swarm("logs", code=2).stderr
-    assert "invalid value for --grep" in swarm("logs", "--grep", "(", "web", code=1).stderr
+    assert "--grep: missing )" in swarm("logs", "--grep", "(", "web", code=1).stderr
+    assert "no lookarounds" in swarm("logs", "--grep", "GET(?! /)", "web", code=1).stderr
     assert "(did you mean web?)" in swarm("service", "ps", "wbe", code=1).stderr
 
 
