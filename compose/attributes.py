@@ -18,7 +18,7 @@ from typing import TYPE_CHECKING, Annotated, Any, ClassVar, Self, TypeVar, cast
 from compose import shapes
 from compose.forms import Octal
 from compose.shapes import Obj, Shape
-from compose.units import parse_duration
+from pyswarm.docker.units import parse_duration
 
 if TYPE_CHECKING:
     from pydantic import BaseModel

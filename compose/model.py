@@ -52,7 +52,6 @@ from compose.shapes import (
     AnyScalarText,
     Bool,
     BoolOrObj,
-    Days,
     Duration,
     Enum,
     Float,
@@ -535,7 +534,7 @@ class Generated(Part):
 class Previews(Part, extensions=False):
     domain = need(TEXT)
     """Each preview's hosts are direct subdomains of this name."""
-    expire_after = maybe(Days())
+    expire_after = SPAN
     """The time after its last deploy at which a preview is removed, such as `3d` or `12h`. Default: `7d`."""
     limit = maybe(Int(low=1))
     """The most previews that the stack may have, up to 100. Default: 10."""

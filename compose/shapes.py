@@ -16,11 +16,11 @@ from compose.tree import Node, child_path, mapping, type_name, written
 from compose.units import (
     format_duration,
     number_text,
-    parse_duration,
     parse_float,
     parse_integer,
     parse_size,
 )
+from pyswarm.docker.units import parse_duration
 from pyswarm.status.note_codes import NoteCode
 
 T = TypeVar("T", covariant=True)
@@ -313,17 +313,9 @@ class Duration(Shape[float]):
             return wrong_type(self.expected, node, path, report, hint)
         span = parse_duration(value)
         if span is None:
-            message = f'"{shown(value)}" is not a duration: write a number with ms, s, m or h'
+            message = f'"{shown(value)}" is not a duration: write a number with ms, s, m, h or d'
             return wrong_value(message, node, path, report)
         return node.replaced(format_duration(span))
-
-
-class Days(Duration):
-    """Parses a duration that may also be a number of days, such as `7d`."""
-
-    def read(self, node: Node, path: str, report: Report) -> Node:
-        days = re.fullmatch(r"([0-9]{1,6})d", node.value) if isinstance(node.value, str) else None
-        return super().read(node.replaced(f"{24 * int(days[1])}h") if days else node, path, report)
 
 
 class Microseconds(Shape[int]):

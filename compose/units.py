@@ -7,13 +7,6 @@ import re
 from pyswarm.docker import units
 from pyswarm.docker.time_parsing import duration_text
 
-_COMPOSE_UNITS = {**units.TIME_UNITS, "d": 86_400 * 10**9, "w": 604_800 * 10**9}
-
-
-def parse_duration(text: str) -> int | None:
-    """Return the nanoseconds of a Go duration, which may also use days and weeks (`2d`); None if it is invalid."""
-    return units.parse_duration(text, _COMPOSE_UNITS)
-
 
 def format_duration(nanoseconds: int) -> str:
     """Format a duration as Go does: `1h30m0s`, `1m0s`, `1.5s`, `500ms`, `0s`."""

@@ -6,6 +6,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import cast
 
+from pyswarm.docker.time_parsing import duration
 from pyswarm.errors import Invalid
 
 
@@ -44,6 +45,13 @@ class Form:
         if not isinstance(value, int | float) or not 0 <= value < 2**53:
             raise Invalid(f"{name} must be a number, and not negative")
         return value
+
+    def duration(self, name: str) -> float:
+        """Return the seconds of a field such as `90s` or `2d`."""
+        text = self.text(name).strip() or "0"
+        if (seconds := duration(text)) < 0:
+            raise Invalid(f"{name} must not be negative")
+        return seconds
 
 
 def _text(name: str, value: object) -> str:

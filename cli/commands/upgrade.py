@@ -13,8 +13,10 @@ from cli.completers import complete
 from cli.interrupts import started_work
 from cli.lazy import GoCommand
 from cli.output.status_line import StatusLine
+from cli.parsing.parameters import SECONDS, Parsed
 from pyswarm.api.lasting_work import LastingWork
 from pyswarm.client import Client
+from pyswarm.errors import Invalid
 from pyswarm.objects import Node
 from pyswarm.operations.events import NodeUpgraded, NodeUpgrading, UpgradeEvent, UpgradePlanned, UpgradeStage
 from pyswarm.operations.upgrades.cluster import upgrade_cluster
@@ -36,6 +38,12 @@ _STAGES = {
 }
 
 
+def _timeout(text: str) -> float:
+    if (seconds := SECONDS.read(text)) < 5:
+        raise Invalid(f"{text} is too short: a node needs at least 5s")
+    return seconds
+
+
 @click.command(cls=GoCommand)
 @click.argument("what", nargs=-1, metavar="[VERSION|FILE...]")
 @click.option(
@@ -45,7 +53,7 @@ _STAGES = {
 @click.option("--force", is_flag=True, help="Also reinstall on nodes that already have the version.")
 @click.option(
     "--timeout",
-    type=click.FloatRange(min=5),
+    type=Parsed("seconds", _timeout),
     default=RECONNECT_TIMEOUT,
     show_default=True,
     help="Seconds that each node has to become healthy.",

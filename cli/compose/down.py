@@ -9,6 +9,7 @@ from cli.compose.scope import ComposeCommand, in_project, remove_orphans_option,
 from cli.compose_files import settings
 from cli.consent import accept_option, risk_options, skips_question
 from cli.lazy import ignored_option
+from cli.parsing.parameters import SECONDS
 from deployer.projects.apply import apply
 from deployer.projects.containers import short_name
 from deployer.projects.down import take_down
@@ -25,7 +26,7 @@ from deployer.projects.steps import Signal
 @click.option(
     "--rmi", type=click.Choice(("local", "all")), default=None, help="Remove images used by services."
 )
-@click.option("-t", "--timeout", type=float, default=None, help="Specify a shutdown timeout in seconds.")
+@click.option("-t", "--timeout", type=SECONDS, default=None, help="Specify a shutdown timeout in seconds.")
 @click.option(
     "-v",
     "--volumes",
@@ -58,7 +59,7 @@ async def down(
 
 
 @click.command(cls=ComposeCommand)
-@click.option("-t", "--timeout", type=float, default=None, help="Specify a shutdown timeout in seconds.")
+@click.option("-t", "--timeout", type=SECONDS, default=None, help="Specify a shutdown timeout in seconds.")
 @click.argument("names", nargs=-1, metavar="[SERVICE...]")
 @accept_option
 @in_project()

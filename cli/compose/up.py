@@ -21,6 +21,7 @@ from cli.compose_files import settings
 from cli.consent import accept_option, risk_options
 from cli.interrupts import omit_interrupt_note
 from cli.lazy import option_set
+from cli.parsing.parameters import SECONDS
 from deployer.projects import specs as local
 from deployer.projects.apply import apply
 from deployer.projects.options import UpOptions
@@ -84,13 +85,13 @@ _create_options = option_set(
 @click.option(
     "-t",
     "--timeout",
-    type=float,
+    type=SECONDS,
     default=None,
     help="Seconds to wait for containers to stop before killing them.",
 )
 @click.option("--timestamps", is_flag=True, help="Show timestamps.")
 @click.option("--wait", "until_healthy", is_flag=True, help="Wait for services to be running|healthy.")
-@click.option("--wait-timeout", type=float, default=None, help="Maximum number of seconds to wait.")
+@click.option("--wait-timeout", type=SECONDS, default=None, help="Maximum number of seconds to wait.")
 @click.option("-w", "--watch", "then_watch", is_flag=True, help="Watch source code and refresh containers.")
 @_create_options
 @click.argument("names", nargs=-1, metavar="[SERVICE...]")
@@ -229,7 +230,7 @@ async def create(scope: Scope, names: tuple[str, ...], **options: Any) -> None:
 
 @click.command(cls=ComposeCommand)
 @click.option("--wait", "until_healthy", is_flag=True, help="Wait for services to be running|healthy.")
-@click.option("--wait-timeout", type=float, default=None, help="Maximum number of seconds to wait.")
+@click.option("--wait-timeout", type=SECONDS, default=None, help="Maximum number of seconds to wait.")
 @click.argument("names", nargs=-1, metavar="[SERVICE...]")
 @accept_option
 @in_project()
@@ -243,7 +244,7 @@ async def start(
 
 @click.command(cls=ComposeCommand)
 @click.option("--no-deps", is_flag=True, help="Don't restart dependent services.")
-@click.option("-t", "--timeout", type=float, default=None, help="Specify a shutdown timeout in seconds.")
+@click.option("-t", "--timeout", type=SECONDS, default=None, help="Specify a shutdown timeout in seconds.")
 @click.argument("names", nargs=-1, metavar="[SERVICE...]")
 @accept_option
 @in_project()

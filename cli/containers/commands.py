@@ -17,6 +17,7 @@ from cli.lazy import GoCommand
 from cli.output import inspection
 from cli.output.activity import activity
 from cli.output.errors import error_line
+from cli.parsing.parameters import WHOLE_SECONDS
 from deployer import credentials
 from engine_api.containers import lifecycle, validation
 from engine_api.containers.create import create_container
@@ -202,7 +203,9 @@ async def start(
 
 @click.command(cls=GoCommand)
 @click.option("-s", "--signal", default="", help="Signal to send in place of the container's stop signal.")
-@click.option("-t", "--timeout", "--time", type=int, help="Seconds to wait before SIGKILL; -1 waits forever.")
+@click.option(
+    "-t", "--timeout", "--time", type=WHOLE_SECONDS, help="Seconds to wait before SIGKILL; -1 waits forever."
+)
 @_containers
 @works_locally
 @connected

@@ -12,7 +12,7 @@ import click
 from cli.app import current_app, show_warning
 from cli.lazy import option_set
 from cli.parsing import values
-from cli.parsing.parameters import DURATION, Parsed
+from cli.parsing.parameters import DURATION, WHOLE_SECONDS, Parsed
 from engine_api.containers import host_config
 from engine_api.structs import mount_json
 from engine_api.structs.fields import Json
@@ -35,7 +35,12 @@ _CONFIG: _Flags = (
     ("-w --workdir", "WorkingDir", {}, "Working directory inside the container."),
     ("--entrypoint", "Entrypoint", {}, "Override the image's ENTRYPOINT."),
     ("--stop-signal", "StopSignal", {}, "Signal that stops the container."),
-    ("--stop-timeout", "StopTimeout", {"type": int}, "Seconds between the stop signal and SIGKILL."),
+    (
+        "--stop-timeout",
+        "StopTimeout",
+        {"type": WHOLE_SECONDS},
+        "Seconds between the stop signal and SIGKILL.",
+    ),
 )
 _HOST: _Flags = (
     ("--rm", "AutoRemove", _SWITCH, "Remove the container and its anonymous volumes when it exits."),

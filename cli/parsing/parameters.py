@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import math
+import re
 from collections.abc import Callable
 from typing import Any
 
@@ -29,4 +31,11 @@ class Parsed(click.ParamType):  # pyright: ignore[reportMissingTypeArgument] - g
             self.fail(str(error), param, ctx)
 
 
+def _seconds(text: str) -> float:
+    return duration(f"{text}s" if re.fullmatch(r"[-+]?[0-9.]+", text) else text)
+
+
 DURATION = Parsed("duration", duration)
+SECONDS = Parsed("seconds", _seconds)
+"""A duration that may also be a plain number of seconds, which is how Docker's options of this kind are written."""
+WHOLE_SECONDS = Parsed("seconds", lambda text: math.ceil(_seconds(text)))

@@ -13,10 +13,10 @@ _LATEST = 9e9
 
 
 def duration(text: str) -> float:
-    """Return the seconds of a Go duration such as `1h30m`, `250ms` or `0`. Raises Invalid."""
+    """Return the seconds of a duration such as `1h30m`, `2d`, `250ms` or `0`. Raises Invalid."""
     nanos = parse_duration(text)
     if nanos is None:
-        raise Invalid(f"invalid duration {text!r}: write a number with a unit, such as 10s, 500ms or 1h30m")
+        raise Invalid(f"invalid duration {text!r}: write a number with a unit, such as 10s, 1h30m or 2d")
     return nanos / 1e9
 
 
@@ -54,7 +54,7 @@ def moment(text: str, now: float) -> float:
         return now - duration(text)
     except Invalid:
         raise Invalid(
-            f"invalid time {text!r}: use a duration such as 42m or 24h, a date or timestamp such as 2026-01-02 or "
+            f"invalid time {text!r}: use a duration such as 42m or 2d, a date or timestamp such as 2026-01-02 or "
             "2026-01-02T15:04:05Z, or Unix seconds"
         ) from None
 

@@ -6,7 +6,7 @@ from __future__ import annotations
 import re
 from collections.abc import Mapping
 
-TIME_UNITS: Mapping[str, int] = {
+GO_TIME_UNITS: Mapping[str, int] = {
     "ns": 1,
     **dict.fromkeys(("us", "µs", "μs"), 10**3),
     "ms": 10**6,
@@ -15,6 +15,8 @@ TIME_UNITS: Mapping[str, int] = {
     "h": 3_600 * 10**9,
 }
 """The units of Go's durations, in nanoseconds."""
+TIME_UNITS: Mapping[str, int] = {**GO_TIME_UNITS, "d": 86_400 * 10**9, "w": 7 * 86_400 * 10**9}
+"""Go's units with days and weeks, as in a Compose file. Every option and setting accepts these."""
 _DURATION_PART = re.compile(r"(\d+\.?\d*|\.\d+)([^\d.]+)")
 _SIZE = re.compile(r"(\d+(?:\.\d+)?|\.\d+)\s*([kmgtp]?)i?b?", re.IGNORECASE | re.ASCII)
 _MAX_LENGTH = 64
@@ -22,7 +24,7 @@ _MAX_LENGTH = 64
 
 
 def parse_duration(text: str, units: Mapping[str, int] = TIME_UNITS) -> int | None:
-    """Return the nanoseconds of a Go duration such as `1h30m`, `-1.5s` or `0`; None if it is invalid or too large."""
+    """Return the nanoseconds of a duration such as `1h30m`, `2d`, `-1.5s` or `0`; None if invalid or too large."""
     rest = text[1:] if text.startswith(("+", "-")) else text
     if rest == "0":
         return 0

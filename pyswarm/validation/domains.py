@@ -11,6 +11,7 @@ from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from typing import get_args
 
+from pyswarm.docker.units import TIME_UNITS, parse_duration
 from pyswarm.errors import FieldPath, FieldProblem, Invalid
 from pyswarm.specs import (
     EVERYONE,
@@ -41,7 +42,7 @@ MAX_HEADER_BYTES = 4096
 MAX_BODY_SIZE = 1 << 40
 MAX_TIMEOUT = 7 * 24 * 3600.0
 MAX_RATE_REQUESTS, MAX_RATE_PERIOD = 1_000_000, 24 * 3600
-_RATE = re.compile(r"([0-9]{1,9})/([0-9]{0,9})([smh])")
+_RATE = re.compile(r"([0-9]{1,9})/(.+)")
 _LABEL = r"[a-z0-9](?:[a-z0-9-]{0,61}[a-z0-9])?"
 _HOST = re.compile(rf"(?:\*\.)?(?:{_LABEL}\.)*{_LABEL}")
 _PATH = re.compile(r"/|(?:/(?!\.\.?(?:/|\Z))[A-Za-z0-9._~@:+=-]+)+\*?")
@@ -98,10 +99,10 @@ def parse_rate(text: str) -> tuple[int, int] | None:
     match = _RATE.fullmatch(text)
     if match is None:
         return None
-    requests, seconds = int(match[1]), int(match[2] or 1) * {"s": 1, "m": 60, "h": 3600}[match[3]]
-    return (
-        (requests, seconds) if 0 < requests <= MAX_RATE_REQUESTS and 0 < seconds <= MAX_RATE_PERIOD else None
-    )
+    requests, period = int(match[1]), match[2]
+    seconds, fraction = divmod(TIME_UNITS.get(period) or parse_duration(period) or 0, TIME_UNITS["s"])
+    is_valid = 0 < requests <= MAX_RATE_REQUESTS and 0 < seconds <= MAX_RATE_PERIOD and not fraction
+    return (requests, seconds) if is_valid else None
 
 
 def route_id(service_id: str, route: Route) -> str:
@@ -215,7 +216,7 @@ def _options(route: Route) -> _Found:
     if route.wider_prefix:
         yield ("wider_prefix",), "is set only by the managers: use `strip_prefix`"
     if route.rate_limit and parse_rate(route.rate_limit) is None:
-        text = f"write 1 to {MAX_RATE_REQUESTS} requests per period of up to 24h, such as 10/s or 100/5m"
+        text = f"write 1 to {MAX_RATE_REQUESTS} requests per period of whole seconds up to 1d, such as 10/s or 100/5m"
         yield ("rate_limit",), f"{route.rate_limit[:64]!r} is not a rate: {text}"
     if route.check not in ("", NO_CHECK) and (
         len(route.check) > 255 or not _CHECK_PATH.fullmatch(route.check)

@@ -30,6 +30,7 @@ from pyswarm.api import ListRequest
 from pyswarm.api.methods import METHOD
 from pyswarm.docker.gotemplate import Duration, Struct, Time
 from pyswarm.docker.gotemplate.executor import Allowance, Template
+from pyswarm.docker.units import parse_duration
 from pyswarm.errors import Invalid, PyswarmError
 from pyswarm.images import dockerfiles, dockerignore
 from pyswarm.sops.keyring import Keyring
@@ -120,7 +121,7 @@ def parse_short_syntax(data):
     for parse in (
         *(short_syntax.parse_port, short_syntax.count_ports, short_syntax.parse_volume),
         *(short_syntax.parse_device, short_syntax.parse_host, short_syntax.shell_words),
-        *(units.parse_duration, units.parse_size, units.parse_integer, units.parse_float),
+        *(parse_duration, units.parse_size, units.parse_integer, units.parse_float),
     ):
         with suppress(short_syntax.ShortSyntaxError):
             parse(text(data))

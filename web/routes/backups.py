@@ -25,17 +25,15 @@ PROGRESS_PERIOD = 0.25
 
 async def set_up(call: Call) -> web.StreamResponse:
     form = Form(await call.body())
-    destination, password, hours = form.text("to").strip(), form.text("password"), form.number("hours")
-    if not (destination and hours):
-        raise Invalid("give a destination, and the hours between two backups")
+    destination, password, every = form.text("to").strip(), form.text("password"), form.duration("every")
+    if not (destination and every):
+        raise Invalid("give a destination, and the time between two backups")
     if not password or password != password.strip() or not password.isprintable():
         raise Invalid("the password must be one line, and cannot begin or end with a space")
     if "RESTIC_PASSWORD" in form.text("variables"):
         raise Invalid("remove RESTIC_PASSWORD from the credentials: the password has its own field")
     secret = f"RESTIC_PASSWORD={password}\n{form.text('variables')}\n".encode()
-    request = SetUpBackupsRequest(
-        to=destination, secret_data=secret, schedule=DataBackupSpec(every=hours * 3600)
-    )
+    request = SetUpBackupsRequest(to=destination, secret_data=secret, schedule=DataBackupSpec(every=every))
     return json_response({"warnings": (await set_up_backups(call.client, request)).warnings})
 
 

@@ -98,7 +98,7 @@ def _read_settings(form: Form, previous: GitSettings) -> GitSettings:
         profiles=form.texts("profiles"),
         secret=form.text("secret"),
         follow=form.flag("follow"),
-        poll=form.number("poll"),
+        poll=form.duration("poll"),
         prune=form.flag("prune"),
         privileged=form.flag("privileged"),
         previews=form.texts("previews"),

@@ -14,12 +14,12 @@ export function setUpBackups() {
     { name: "to", label: "Destination", required: true, placeholder: "s3:https://s3.example.com/backups", hint: "A restic destination: S3, `sftp:user@host:/path`, or a directory that every node has mounted." },
     { name: "variables", label: "Credentials", type: "lines", rows: 2, hint: "For S3, the lines `AWS_ACCESS_KEY_ID=…` and `AWS_SECRET_ACCESS_KEY=…`, without quotes." },
     { name: "password", label: "Password of the backups", value: password, required: true, hint: "Keep this one, or enter that of existing backups." },
-    { name: "hours", label: "Hours between backups of a volume", type: "number", value: "24", min: 0.1, step: "any", required: true },
+    { name: "every", label: "Time between backups of a volume", value: "1d", required: true, hint: "Such as `30m`, `6h` or `1d`." },
     { name: "saved", label: "I have saved the destination, credentials and password outside the cluster", type: "checkbox", hint: "Nothing can be restored without them, and the password is not shown again." },
   ];
-  const submit = async ({ saved, hours, ...values }) => {
+  const submit = async ({ saved, ...values }) => {
     if (!saved) throw new Error("Save the password first, and confirm that you have.");
-    const { warnings } = /** @type {{warnings: string[]}} */ (await fetchJson("POST", "/api/backups", { ...values, hours: Number(hours) }));
+    const { warnings } = /** @type {{warnings: string[]}} */ (await fetchJson("POST", "/api/backups", values));
     notify("Backups are on.");
     warnings.forEach(notifyError);
   };

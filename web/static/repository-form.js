@@ -21,7 +21,7 @@ function fieldsOf(settings) {
       { name: "files", label: "Compose files", value: settings.files.join(", "), placeholder: "The default names", hint: "Separate several with commas." },
       { name: "profiles", label: "Profiles", value: settings.profiles.join(", ") },
       { name: "secret", label: "Existing secret with the credentials", value: settings.secret, options: [{ value: "", label: "None" }, ...secrets] },
-      { name: "poll", label: "Seconds between checks", type: "number", value: String(settings.poll), min: 0, step: "any", required: true, hint: "With 0, only the webhook starts a check." },
+      { name: "poll", label: "Time between checks", value: `${settings.poll}s`, required: true, hint: "Such as `30s`, `5m` or `1d`. With 0, only the webhook starts a check." },
       { name: "prune", label: "Remove services that are no longer in the file (prune)", type: "checkbox", value: settings.prune },
       ...(may("admin") || settings.privileged ? [{ name: "privileged", label: "Allow access to the nodes, such as bind mounts (administrators only)", type: "checkbox", value: settings.privileged }] : []),
     ].map((field) => ({ ...field, advanced: true })),
@@ -29,7 +29,7 @@ function fieldsOf(settings) {
 }
 
 async function save(method, stack, values) {
-  const settings = { ...values, files: commaSeparated(values.files), profiles: commaSeparated(values.profiles), previews: commaSeparated(values.previews), poll: Number(values.poll) };
+  const settings = { ...values, files: commaSeparated(values.files), profiles: commaSeparated(values.profiles), previews: commaSeparated(values.previews) };
   await fetchJson(method, `/api/stacks/${encodeURIComponent(stack)}/repository`, settings);
   notify(`Deploying the latest commit to ${stack}.`);
 }

@@ -7,7 +7,6 @@ Pulls from a private registry use the credentials that `--with-registry-auth` st
 from __future__ import annotations
 
 import asyncio
-import re
 from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Mapping, Sequence
 from contextlib import AsyncExitStack, aclosing, asynccontextmanager, suppress
 from dataclasses import dataclass
@@ -32,12 +31,12 @@ from node_agent.images.transfer.wire_format import FROM_DEPLOY, Download, Piece
 from node_agent.interfaces import ImageConfig
 from node_agent.threads import in_thread
 from pyswarm.concurrency import SingleFlight
+from pyswarm.docker.units import parse_duration
 from pyswarm.errors import Invalid, PyswarmError, Unavailable
 from pyswarm.images.references import parse
 from pyswarm.status.codes import PullProblem
 from pyswarm.status.external import pull_problem
 
-_EVERY = re.compile(r"every_(?:(\d+)w)?(?:(\d+)d)?(?:(\d+)h)?(?:(\d+)m)?(?:(\d+)s)?\Z")
 _MAX_LISTED_LAYERS = 2_000
 """The maximum number of locally present layers to list when requesting an image from another node. The sender skips the
 listed layers.
@@ -46,10 +45,9 @@ _MAX_FAILURES, _PAUSE = 90, 1.0
 """A transfer from another node fails after _MAX_FAILURES consecutive attempts without progress. The attempts are _PAUSE
 seconds apart.
 """
-_DAY = 86_400.0
 _LAZY = ("", "missing", "if_not_present", "never", "build")
 """The policies under which an image in the store is not pulled again."""
-_FRESH = {"daily": _DAY, "weekly": 7 * _DAY}
+_NAMED_PERIODS = {"daily": "every_1d", "weekly": "every_1w"}
 
 
 @dataclass(frozen=True, slots=True)
@@ -403,16 +401,14 @@ def _check_platform(digest: str, manifests: Mapping[str, bytes]) -> None:
 def max_age(policy: str) -> float:
     """Return the number of seconds after which an image must be pulled again, for the Compose pull policies `daily`,
     `weekly` and `every_<duration>`."""
-    if policy in _FRESH:
-        return _FRESH[policy]
-    match = _EVERY.match(policy)
-    if match is None or not any(match.groups()):
+    kind, _, period = _NAMED_PERIODS.get(policy, policy).partition("_")
+    nanos = parse_duration(period)
+    if kind != "every" or nanos is None or nanos < 0:
         raise Invalid(
             f"unknown pull policy {policy!r}: "
             "use always, missing, never, build, daily, weekly or every_<duration>"
         )
-    amounts = [int(group or 0) for group in match.groups()]
-    return sum(n * unit for n, unit in zip(amounts, (7 * _DAY, _DAY, 3600.0, 60.0, 1.0), strict=True))
+    return nanos / 1e9
 
 
 def _from_nodes_first(reference: str, policy: str) -> bool:

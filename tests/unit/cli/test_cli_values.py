@@ -35,7 +35,7 @@ def test_durations(text: str, seconds: float) -> None:
     assert duration(text) == pytest.approx(seconds)
 
 
-@pytest.mark.parametrize("text", ["", "10", "s", "1d", "1h x", "abc"])
+@pytest.mark.parametrize("text", ["", "10", "s", "1y", "1h x", "abc"])
 def test_bad_durations(text: str) -> None:
     with pytest.raises(Invalid, match="invalid duration"):
         duration(text)

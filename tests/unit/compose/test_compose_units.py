@@ -12,7 +12,8 @@ from compose.short_syntax import (
     parse_volume,
     shell_words,
 )
-from compose.units import format_duration, number_text, parse_duration, parse_size
+from compose.units import format_duration, number_text, parse_size
+from pyswarm.docker.units import parse_duration
 
 
 @pytest.mark.parametrize(

@@ -142,7 +142,7 @@ def test_the_file_the_flag_and_an_export_give_the_same_route(stack, tmp_path, en
         ("{host: a.test, basic_auth: md5}", "basic_auth", "htpasswd -nB"),
         *(
             (f"{{host: a.test, rate_limit: {rate}}}", "rate_limit", "10/s")
-            for rate in ("often", "0/s", "1/0s", "1/25h")
+            for rate in ("often", "0/s", "1/0s", "1/25h", "1/2d", "1/1.5s")
         ),
         ("OK.test/", "", "listed twice"),
     ],

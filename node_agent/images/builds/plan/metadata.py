@@ -11,7 +11,7 @@ from collections.abc import Callable, Mapping, Sequence
 
 from node_agent.images.builds.plan.flags import Flags
 from node_agent.images.builds.plan.scope import Scope, written_paths
-from pyswarm.docker.units import TIME_UNITS, parse_duration
+from pyswarm.docker.units import GO_TIME_UNITS, parse_duration
 from pyswarm.errors import Invalid
 from pyswarm.images.budget import Budget
 from pyswarm.images.instructions import Instruction, exec_form
@@ -173,8 +173,8 @@ def _health_settings(flags: Flags) -> Mapping[str, int]:
         raise Invalid("--retries must be a number, such as 3")
     settings = {"Retries": int(retries)}
     for flag, key in _HEALTH_DURATIONS.items():
-        duration = parse_duration(flags.value(flag) or "0")
-        if duration is None or (duration != 0 and duration < TIME_UNITS["ms"]):
+        duration = parse_duration(flags.value(flag) or "0", GO_TIME_UNITS)  # Docker's builder knows no days
+        if duration is None or (duration != 0 and duration < GO_TIME_UNITS["ms"]):
             raise Invalid(f"--{flag} must be a duration of at least 1ms, such as 30s")
         settings[key] = duration
     return {key: value for key, value in settings.items() if value}

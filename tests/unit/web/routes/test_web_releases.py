@@ -87,7 +87,7 @@ async def test_a_repository_shows_what_became_of_its_last_commit(tmp_path, proje
         assert await after("deploy", "-d", "shop") == "superseded"
         await ui("POST", "/api/stacks/shop/cancel", {"number": 2}, status=409)
         await ui("POST", "/api/stacks/shop/repository", {}, status=409)
-        for settings in ({"url": 1}, {"files": "a"}, {"poll": -1}, {"follow": "no"}, {"variables": "A='"}):
+        for settings in ({"url": 1}, {"files": "a"}, {"poll": "-1s"}, {"follow": "no"}, {"variables": "A='"}):
             await ui("PUT", "/api/stacks/shop/repository", settings, status=400)
         await ui("POST", "/api/stacks/shop/repository/disconnect", {}, status=404)
 

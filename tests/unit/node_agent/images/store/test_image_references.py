@@ -126,13 +126,13 @@ def test_an_auth_file_is_gone_after_use(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize(
     ("policy", "seconds"),
-    [("daily", 86400), ("weekly", 604800), ("every_12h", 43200), ("every_1w2d3h4m5s", 788645)],
+    [("daily", 86400), ("weekly", 604800), ("every_5h3d", 277200), ("every_1w2d3h4m5s", 788645)],
 )
 def test_pull_policies_set_a_maximum_image_age(policy: str, seconds: float) -> None:
     assert max_age(policy) == seconds
 
 
-@pytest.mark.parametrize("policy", ["hourly", "every_", "every_5", "every_5h3d"])
+@pytest.mark.parametrize("policy", ["hourly", "every_", "every_5", "every_-1h"])
 def test_unknown_policies(policy: str) -> None:
     with pytest.raises(Invalid, match="unknown pull policy"):
         max_age(policy)
