@@ -155,7 +155,7 @@ async def lead(context: LeaderContext, leadership: Leadership) -> bool:
     }
     writers = {name: partial(write, records) for name, write in context.writers.items()}
     try:
-        await migrate(store, leadership.fence, context.sealer)
+        await migrate(store, leadership.fence, context.sealer, context.clock.now())
         async with asyncio.TaskGroup() as group:
             group.create_task(controller.run())
             await controller.loaded.wait()

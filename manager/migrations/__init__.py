@@ -17,19 +17,20 @@ from collections.abc import Callable, Iterable, Sequence
 from dataclasses import replace
 
 from manager.migrations import secrets
+from manager.migrations.old_state import OldState
 from manager.state import State, View
-from manager.store import Fence, Put, Records
+from manager.store import Change, Delete, Fence, Put, Records
 from manager.store.etcd import Seal
 from manager.store.layout import in_parts
-from pyswarm import __version__
 from pyswarm.clock import RandomIds
 from pyswarm.objects import Cluster, Node, Object, kind_of
+from pyswarm.protocol import PROTOCOL, number_of
 from pyswarm.transport.wire import with_version
 
 log = logging.getLogger(__name__)
 
-Migration = Callable[[View, Seal], Iterable[Object]]
-"""Takes the state and the key to its secrets, and returns the changed records, each once."""
+Migration = Callable[[OldState], Iterable[Object | Delete]]
+"""Returns the records to write or delete, each once. Those that equal the stored ones are not written."""
 
 MIGRATIONS: Sequence[Migration] = (
     secrets.reserve_for_settings,  # 1
@@ -37,38 +38,47 @@ MIGRATIONS: Sequence[Migration] = (
 """A migration's number is its position. Never reorder or remove a released entry."""
 
 
-async def migrate(store: Records, fence: Fence | None, seal: Seal) -> None:
+async def migrate(store: Records, fence: Fence | None, seal: Seal, now: float) -> None:
     """Run the missing migrations. Raises Unavailable; the next leader then continues.
 
     The writes bypass the control loop, so they raise no event and keep each record's `updated_at`."""
-    cluster = next((obj for obj in (await store.list("cluster")).objects if isinstance(obj, Cluster)), None)
-    if cluster is None:
-        return
-    nodes = [obj for obj in (await store.list("node")).objects if isinstance(obj, Node)]
-    missing = _missing(cluster, nodes)
+    missing = _missing([*(await store.list("cluster")).objects, *(await store.list("node")).objects])
     if not missing:
         return
     listing, state = await store.list(), State(RandomIds())
     state.load(listing.objects, listing.revision)
-
-    async def write(changed: Sequence[Object]) -> None:
-        for part in in_parts(map(Put, changed)):
+    old = OldState(view=state.view, seal=seal.seal, unseal=seal.open, now=now)
+    for migration in (*missing, _record_count):
+        changes = _changes(state.view, migration(old))
+        for part in in_parts(changes):
             revision = await store.commit(part, fence)
-            state.settle([with_version(change.obj, revision) for change in part], revision)
-
-    for migration in missing:
-        if changed := [o for o in migration(state.view, seal) if o != state.view.get(kind_of(o), o.id)]:
-            await write(changed)
-            log.info("migration %s has changed %d records", migration.__name__, len(changed))
-    cluster = state.view.cluster
-    if cluster is not None and cluster.migrations < len(MIGRATIONS):
-        await write([replace(cluster, migrations=len(MIGRATIONS))])
+            for change in part:
+                stored = with_version(change.obj, revision) if isinstance(change, Put) else None
+                state.stage(kind_of(change.obj), change.obj.id, stored)
+        if changes:
+            log.info("migration %s has changed %d records", migration.__name__, len(changes))
 
 
-def _missing(cluster: Cluster, nodes: Iterable[Node]) -> Sequence[Migration]:
-    if cluster.migrations > len(MIGRATIONS):
-        return ()  # the next release has led, and has left its records readable for this one
+def _missing(objects: Sequence[Object]) -> Sequence[Migration]:
+    """Return the migrations to run, judging by the cluster's record and the nodes."""
+    cluster = next((obj for obj in objects if isinstance(obj, Cluster)), None)
+    # A higher count is that of the next release, which has left its records readable for this one.
+    if cluster is None or cluster.migrations > len(MIGRATIONS):
+        return ()
     # A manager of the previous release keeps the count, but may have led since, and written its own forms.
-    if any(node.manager_status and node.description.engine_version != __version__ for node in nodes):
+    managers = (obj for obj in objects if isinstance(obj, Node) and obj.manager_status is not None)
+    if any(number_of(node.description.engine_version) < PROTOCOL for node in managers):
         return MIGRATIONS
     return MIGRATIONS[cluster.migrations :]
+
+
+def _record_count(old: OldState) -> Iterable[Cluster]:
+    return [replace(cluster, migrations=len(MIGRATIONS)) for cluster in old.view.all(Cluster)]
+
+
+def _changes(view: View, results: Iterable[Object | Delete]) -> list[Change]:
+    return [
+        result if isinstance(result, Delete) else Put(result)
+        for result in results
+        if isinstance(result, Delete) or result != view.get(kind_of(result), result.id)
+    ]

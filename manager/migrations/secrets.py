@@ -5,11 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from manager.auth import reserved_secrets
-from manager.state import View
-from manager.store.etcd import Seal
+from manager.migrations.old_state import OldState
 from pyswarm.objects import Secret
 
 
-def reserve_for_settings(view: View, seal: Seal) -> Iterable[Secret]:
+def reserve_for_settings(old: OldState) -> Iterable[Secret]:
     """Before 0.6.0, a secret did not record that one of the cluster's settings uses or has used it."""
-    return reserved_secrets.newly_reserved(view, view.secrets(), seal.open)
+    return reserved_secrets.newly_reserved(old.view, old.view.secrets(), old.unseal)

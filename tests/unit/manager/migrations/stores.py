@@ -11,6 +11,7 @@ from pyswarm.transport.wire import with_version
 from tests.memory_store import MemoryStore
 
 UNSEALED = SimpleNamespace(seal=bytes, open=bytes)
+NOW = 1000.0
 
 
 async def store_with(objects: Iterable[Object]) -> MemoryStore:
@@ -29,9 +30,9 @@ async def migrated(*objects: Object) -> dict[str, Object]:
     if not any(isinstance(obj, Cluster) for obj in objects):
         objects = (Cluster(id="cluster"), *objects)
     store = await store_with(objects)
-    await migrate(store, None, UNSEALED)
+    await migrate(store, None, UNSEALED, NOW)
     once = await records(store)
     again = await store_with(replace(o, migrations=0) if isinstance(o, Cluster) else o for o in once.values())
-    await migrate(again, None, UNSEALED)
+    await migrate(again, None, UNSEALED, NOW)
     assert await records(again) == once
     return once
