@@ -86,8 +86,6 @@ def _agent_0_4(without: str) -> Reported[Node]:
 class Feature:
     """The table of features, by release."""
 
-    UPGRADE_COMMAND = Refused("0.2.0", "the node is upgraded through a privileged container", Invalid)
-
     BACKUP_SERIES = _agent_0_3("backups are not pruned, and a restore takes each volume's latest")
     BLOCK_TRANSFER = _agent_0_3("a changed file of a volume is sent whole")
     BUILD_MIRRORS = Refused("0.3.0", "the whole build context is sent as an archive", Invalid)

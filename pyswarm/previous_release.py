@@ -46,7 +46,8 @@ class ServerCheck:
             self._is_done = True
             return
         if isinstance(response, InfoResponse):
-            protocol.check("the cluster", response.version, "this client's")
+            server = "the manager" if response.cluster else "this node"
+            protocol.check(server, response.version, "this program's")
         else:
             try:
                 await call(INFO, Empty())  # whose response is checked in turn

@@ -8,10 +8,8 @@ cd /
 home=/opt/pyswarm
 state=${PYSWARM_STATE_DIR:-/var/lib/pyswarm}
 
-# Prints the path of the installed pyswarm, if there is a complete one. 0.3.0 marked an unfinished one.
-installed() {
-    [ ! -e $home/incomplete ] && { command -v pyswarm || command -v $home/bin/pyswarm; }
-}
+# Prints the path of the installed pyswarm, if there is one.
+installed() { command -v pyswarm || command -v $home/bin/pyswarm; }
 
 # Prints the directory that describes the pyswarm in $home. Unlike the program, it needs no working Python.
 installed_metadata() { ls -dt $home/lib/python3*/site-packages/pyswarm-*.dist-info 2> /dev/null | head -n 1; }
@@ -86,7 +84,7 @@ probe() {
     fact listening "$(cat /proc/net/tcp /proc/net/tcp6 2> /dev/null | awk '$4 == "0A" { printf "%s ", $2 }')"
     probe_firewall
     probe_program
-    [ ! -e $home ] || [ -e $home/pyvenv.cfg ] || [ -e $home/incomplete ] || fact occupied $home
+    [ ! -e $home ] || [ -e $home/pyvenv.cfg ] || fact occupied $home
     [ ! -e "$state/node.json" ] || fact node "$(tr -d '\n' < "$state/node.json")"
     for address in "$@"; do
         error=$(timeout 5 bash -c ': <> "/dev/tcp/${1//[][]/}/$2"' bash "${address%:*}" "${address##*:}" 2>&1)

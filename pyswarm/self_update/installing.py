@@ -39,24 +39,24 @@ _PIP = ("-m", "pip", "install", "-q", "--disable-pip-version-check", "--no-index
 """pip runs without an index, because nodes need not be able to reach one."""
 Phase = Literal["none", "installing", "trying", "done", "taken back", "failed"]
 
-_RESTART = """
-import subprocess, sys
+_ENTRY_POINT = ("-m", "pyswarm.self_update")
+_PREVIOUS_ENTRY_POINT = """
+import sys
 from pathlib import Path
-from pyswarm import daemons, nodeconfig, tmpfs
-config = nodeconfig.load(Path(sys.argv[1]))
+from pyswarm.host import daemons, nodeconfig, tmpfs
+if sys.argv[1] == "check":
+    import manager.main, node_agent.main
+    sys.exit()
+config = nodeconfig.load(Path(sys.argv[2]))
 if config.service_manager == "systemd":
-    # `daemons.stop` also removes the units, so nothing would start after a power cut.
-    units = [name for name in daemons.units(config) if (daemons.UNIT_DIR / name).exists()]
-    subprocess.run(["systemctl", "stop", *units], check=True)
+    daemons.systemctl("stop", *(name for name in daemons.units(config) if (daemons.UNIT_DIR / name).exists()))
 else:
     daemons.stop(config)
 config.session_file.unlink(missing_ok=True)
 tmpfs.ensure(config.run)
 daemons.start(config)
 """
-"""The script that restarts the daemons. It must work with the new version and, after a rollback, with any previous
-one. That is why it imports modules by their names in pyswarm 0.1.0.
-"""
+"""Stands in for the entry point after a downgrade to 0.9.0, which has none. The next release deletes it."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -195,7 +195,7 @@ def _install_wheels(wheels: Sequence[str], *, is_rollback: bool) -> None:
     try:
         with staging.replacing(real) as copy:
             _run_pip(copy, wheels, is_rollback=is_rollback)
-            _check_imports(str(copy.python))  # after a power cut, no installer is left to roll back
+            _enter(str(copy.python), "check")  # after a power cut, no installer is left to roll back
     except staging.Unsupported as reason:
         sys.stderr.write(f"installing in place, because {reason}\n")
         _run_pip(real, wheels, is_rollback=is_rollback)
@@ -210,14 +210,17 @@ def _run_pip(target: staging.Environment, wheels: Sequence[str], *, is_rollback:
     packing.keep_origin(origin, target.site_packages)
 
 
-def _check_imports(python: str) -> None:
-    _run(python, "-c", "import manager.main, node_agent.main")
+def _enter(python: str, *arguments: str) -> None:
+    """Call the entry point (see `__main__.py`) of the version that `python` has."""
+    version = _run(python, "-c", "import pyswarm; print(pyswarm.__version__)")
+    entry_point = ("-c", _PREVIOUS_ENTRY_POINT) if version.startswith("0.9.") else _ENTRY_POINT
+    _run(python, *entry_point, *arguments)
 
 
 def _restart(python: str, job: Job) -> None:
     # No daemon is stopped for a version that does not import. After a manual install, that may be the previous one too.
-    _check_imports(python)
-    _run(python, "-c", _RESTART, job.state)
+    _enter(python, "check")
+    _enter(python, "restart", job.state)
 
 
 def _wait_until_confirmed(job: Job, directory: Path) -> None:
@@ -258,8 +261,8 @@ def _wait_until_confirmed(job: Job, directory: Path) -> None:
         raise Failure(f"{problem}\n{startup.recent_logs(state, systemd=systemd, lines=2)}")
 
 
-def _run(*command: str) -> None:
-    """Run a command. Raises Failure with the last lines of its output."""
+def _run(*command: str) -> str:
+    """Run a command, and return its output. Raises Failure with the last lines of its output."""
     done = subprocess.run(
         command,
         stdin=subprocess.DEVNULL,
@@ -272,6 +275,7 @@ def _run(*command: str) -> None:
     if done.returncode:
         lines = (done.stderr.strip() or done.stdout.strip()).splitlines()
         raise Failure("\n".join(lines[-4:]) or f"{command[0]} exited with code {done.returncode}")
+    return done.stdout
 
 
 def main() -> None:

@@ -10,7 +10,6 @@ from pathlib import Path
 
 _FILES = (
     "pyswarm/self_update/__init__.py",
-    "pyswarm/self_update/legacy_launcher.py",
     "pyswarm/self_update/installing.py",
     "pyswarm/self_update/packing.py",
     "pyswarm/self_update/staging.py",
@@ -27,14 +26,11 @@ _FILES = (
 )
 
 
-def bundle(target: Path, module: str = "installing") -> None:
-    """Write the installer as a single zip application to `target`.
-
-    The application runs the `main` function of `module`.
-    """
+def bundle(target: Path) -> None:
+    """Write the installer as a single zip application to `target`."""
     root = Path(__file__).parents[2]
     with zipfile.ZipFile(target, "w") as archive:
-        archive.writestr("__main__.py", f"from pyswarm.self_update.{module} import main\nmain()\n")
+        archive.writestr("__main__.py", "from pyswarm.self_update.installing import main\nmain()\n")
         archive.writestr("pyswarm/__init__.py", "")
         for name in _FILES:
             archive.write(root / name, name)

@@ -63,6 +63,8 @@ class Installation:
         files = {
             "manager/main.py": module,
             "node_agent/main.py": module,
+            "pyswarm/__init__.py": f"__version__ = {version!r}".encode(),
+            "pyswarm/self_update/__main__.py": b"import manager.main, node_agent.main",
             "command.py": COMMAND.encode(),
             f"pyswarm-{version}.dist-info/entry_points.txt": b"[console_scripts]\npyswarm = command:main\n",
         }

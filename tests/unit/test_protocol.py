@@ -194,7 +194,7 @@ async def test_a_client_asks_a_silent_manager_for_its_version_once(tmp_path, lis
 
 async def test_a_client_refuses_a_cluster_that_is_too_old(tmp_path, list_twice):
     async with serving(tmp_path / "s", silent_manager(TOO_OLD, [])):
-        with pytest.raises(NotAdmitted, match=f"the cluster runs pyswarm {TOO_OLD}.* go through {PREVIOUS}"):
+        with pytest.raises(NotAdmitted, match=f"runs pyswarm {TOO_OLD}.* go through {PREVIOUS}"):
             await list_twice(tmp_path / "s")
 
 

@@ -50,15 +50,12 @@ async def upgrade_cluster(
         run = Upgrade(
             client, chosen, clock or SystemClock(), timeout=timeout, scratch=Path(scratch), on_event=on_event
         )
-        try:
-            steps = await run.plan(only, reinstall=reinstall)
-            planned = [step.node for step in steps]
-            on_event(UpgradePlanned(chosen.version, planned))
-            for step in () if check else steps:
-                upgraded.append(await run.upgrade_node(step))
-                on_event(upgraded[-1])
-        finally:
-            await run.clean_up()
+        steps = await run.plan(only, reinstall=reinstall)
+        planned = [step.node for step in steps]
+        on_event(UpgradePlanned(chosen.version, planned))
+        for step in () if check else steps:
+            upgraded.append(await run.upgrade_node(step))
+            on_event(upgraded[-1])
     warnings: list[str] = []
     with suppress(Unavailable):  # the upgrade itself has succeeded
         warnings += plain_text_warnings((await client.info()).cluster, await client.nodes())

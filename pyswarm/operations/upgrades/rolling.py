@@ -15,12 +15,11 @@ from pyswarm import __version__
 from pyswarm.api.node_commands import ConfirmUpgrade, DescribeProgram, TakePackage
 from pyswarm.api.node_commands import Upgrade as Install
 from pyswarm.clock import Clock
-from pyswarm.compatibility import Feature
 from pyswarm.concurrency import run_concurrently
 from pyswarm.errors import Conflict, Invalid, Locked, PermissionDenied, PyswarmError, Unavailable
 from pyswarm.objects import Node, NodeState, TaskState
 from pyswarm.operations.events import NodeUpgraded, NodeUpgrading, OnUpgradeEvent, UpgradeStage
-from pyswarm.operations.upgrades import fetching, legacy_upgrade, wheels
+from pyswarm.operations.upgrades import fetching, wheels
 from pyswarm.operations.upgrades.packages import Packages, read_chunks
 from pyswarm.protocol import mismatch, release_numbers
 from pyswarm.remote.node_client import ask
@@ -52,8 +51,6 @@ class Step:
     node: Node
     files: Sequence[Path]
     """Empty if an interrupted command has installed them, and only the confirmation is missing."""
-    legacy: bool = False
-    """Whether the node has no upgrade command."""
 
     @property
     def name(self) -> str:
@@ -139,7 +136,6 @@ class Upgrade:
         self._scratch = scratch
         self._on_event = on_event
         self._upload_slots = asyncio.Semaphore(MAX_PARALLEL_UPLOADS)
-        self._legacy_nodes: list[Node] = []
         self._unlock_key: str | None = None
 
     # ------------------------------------------------------------------------------ before any change
@@ -203,17 +199,12 @@ class Upgrade:
             await asyncio.sleep(POLL_PERIOD)
 
     async def _wait_installed(self, node: Node) -> None:
-        """Wait for another command's installation. Before 0.7.0, an upload overwrites the packages that it reads."""
+        """Wait for another command's installation. The node takes no packages meanwhile."""
         self._on_event(NodeUpgrading(node, UpgradeStage.INSTALLING))
         seconds = _TIME_LIMITS[UpgradeStage.INSTALLING] * self._timeout
         phase, text = await self._wait_settled(node, seconds, ("installing",))
         if not phase:
             raise Conflict(f"an earlier upgrade of {node.hostname_or_id} has not finished: {text}")
-
-    async def clean_up(self) -> None:
-        """Remove the temporary container image that was used to upgrade the nodes without an upgrade command."""
-        for node in self._legacy_nodes:
-            await legacy_upgrade.clean(self._client, node)
 
     async def _step_or_error(self, node: Node) -> Step | str:
         try:
@@ -228,14 +219,8 @@ class Upgrade:
 
         Only the packages that match the node's type of installation are sent, plus wheels for any missing dependencies.
         """
-        files = self._packages.files
-        installed = await self._installed(node)
-        if installed is None:
-            self._legacy_nodes.append(node)
-        else:
-            files = [
-                Path(file) for file in packing.matching_packages([str(file) for file in files], installed)
-            ]
+        names = packing.matching_packages(list(map(str, self._packages.files)), await self._installed(node))
+        files = list(map(Path, names))
         debs = [file for file in files if file.suffix != ".whl"]
         architecture = node.description.platform.architecture
         choice = wheels.WheelChoice(
@@ -244,7 +229,7 @@ class Upgrade:
         )
         sent: set[Path] = set()
         while True:
-            step = Step(node, [*debs, *choice.files], legacy=installed is None)
+            step = Step(node, [*debs, *choice.files])
             try:
                 await self._send_and_check(step, sent)
             except Invalid as error:
@@ -253,18 +238,12 @@ class Upgrade:
             else:
                 return step
 
-    async def _installed(self, node: Node) -> packing.Installed | None:
-        """Ask a node how pyswarm is installed on it. Returns None if it has no upgrade command."""
-        try:
-            program = await ask(self._client, DescribeProgram(), node=node.id)
-        except Feature.UPGRADE_COMMAND.refusal:
-            return None
+    async def _installed(self, node: Node) -> packing.Installed:
+        """Ask a node how pyswarm is installed on it."""
+        program = await ask(self._client, DescribeProgram(), node=node.id)
         return packing.Installed(*(program[field.name] for field in dataclasses.fields(packing.Installed)))
 
     async def _send_and_check(self, step: Step, sent: set[Path]) -> None:
-        if step.legacy:
-            await legacy_upgrade.prepare(self._client, step.node, step.files, self._timeout)
-            return
         for file in step.files:
             if file not in sent:
                 request = TakePackage(name=file.name, digest=await asyncio.to_thread(_digest, file))
@@ -280,9 +259,7 @@ class Upgrade:
         started_at = self._clock.monotonic()
         running = await self._running_tasks(step.node)
         self._on_event(NodeUpgrading(step.node, UpgradeStage.INSTALLING))
-        if step.legacy:
-            await legacy_upgrade.begin(self._client, step.node, self._timeout)
-        elif names := tuple(file.name for file in step.files):
+        if names := tuple(file.name for file in step.files):
             await ask(self._client, Install(packages=names, patience=self._timeout), node=step.node.id)
         if problem := await self._wait_healthy(step, running):
             outcome = await self._roll_back(step, problem)
@@ -395,8 +372,6 @@ class Upgrade:
         """Return the phase of the node's installer (`pyswarm.self_update.installing.Phase`), and its text."""
         try:
             program = await ask(self._client, DescribeProgram(), node=node.id)
-        except Feature.UPGRADE_COMMAND.refusal:
-            return "none", ""
         except Locked:  # the upgrade or its rollback has restarted the manager that this client uses
             if self._unlock_key:
                 await self._client.unlock(self._unlock_key)

@@ -1,0 +1,111 @@
+"""The installer of one release restarts the daemons of another, in both directions."""
+
+from __future__ import annotations
+
+import ast
+import importlib.util
+import os
+import subprocess
+import sys
+import tarfile
+from dataclasses import replace
+from pathlib import Path
+
+import pytest
+
+from pyswarm.host import nodeconfig
+from pyswarm.objects import Node, NodeDescription
+from pyswarm.protocol import PROTOCOL, release_of
+from pyswarm.self_update import installing
+from tests.e2e.versions import PREVIOUS_CODE, ROOT
+from tests.unit.cli_manager import CliManager
+
+STAND_INS = """
+import sys
+try:
+    from pyswarm.host import daemons, tmpfs
+except ImportError as error:  # Python would go on, and start real daemons
+    sys.exit(error)
+
+def recorder(name):
+    def record(_):
+        with open(sys.argv[-1] + "/steps", "a") as file:
+            print(name, file=file)
+    return record
+
+daemons.stop, tmpfs.ensure, daemons.start = map(recorder, ("stop", "mount", "start"))
+"""
+"""Every Python process of a test loads this as `sitecustomize`, so that it only records what it would do."""
+
+
+@pytest.fixture(scope="module")
+def previous(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    directory = tmp_path_factory.mktemp("previous")
+    with tarfile.open(PREVIOUS_CODE) as archive:
+        archive.extractall(directory, filter="data")
+    return directory
+
+
+class Machine:
+    """A node's directories, with the code of one release."""
+
+    def __init__(self, directory: Path, code: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+        self.state = directory
+        config = nodeconfig.NodeConfig(node_id="n", cluster_id="c")
+        nodeconfig.save(replace(config, state_dir=str(directory), run_dir=str(directory)))
+        (directory / "sitecustomize.py").write_text(STAND_INS)
+        (directory / "steps").touch()
+        monkeypatch.setenv("PYTHONPATH", os.pathsep.join(map(str, (directory, code))))
+
+    def steps(self) -> list[str]:
+        return (self.state / "steps").read_text().split()
+
+    def run_installer_of(self, release: Path) -> subprocess.CompletedProcess[str]:
+        """Run the script with which that release's installer restarts the daemons."""
+        module = ast.parse((release / "pyswarm/self_update/installing.py").read_text())
+        assignments = (each for each in module.body if isinstance(each, ast.Assign))
+        (script,) = (each.value.value for each in assignments if each.targets[0].id == "_RESTART")
+        command = [sys.executable, "-c", script, self.state]
+        return subprocess.run(command, cwd="/", capture_output=True, text=True, check=False)
+
+
+@pytest.mark.parametrize("is_downgrade", [False, True])
+def test_this_installer_restarts_either_release(is_downgrade, previous, tmp_path, monkeypatch):
+    machine = Machine(tmp_path, previous if is_downgrade else ROOT, monkeypatch)
+    installing._restart(sys.executable, installing.Job(str(tmp_path), str(tmp_path), ()))
+    assert machine.steps() == ["stop", "mount", "start"]
+
+
+def test_the_previous_installer_restarts_this_release(previous, tmp_path, monkeypatch):
+    machine = Machine(tmp_path, ROOT, monkeypatch)
+    done = machine.run_installer_of(previous)
+    assert (done.returncode, machine.steps()) == (0, ["stop", "mount", "start"]), done.stderr
+
+
+def test_the_previous_installer_stops_no_daemon_while_a_node_is_too_old(previous, tmp_path, monkeypatch):
+    machine = Machine(tmp_path, ROOT, monkeypatch)
+    forgotten = Node(
+        id="w", description=NodeDescription(hostname="w", engine_version=release_of(PROTOCOL - 2))
+    )
+    with CliManager(tmp_path, objects=[forgotten]):
+        done = machine.run_installer_of(previous)
+    assert (done.returncode, machine.steps()) == (1, [])
+    assert f"go through {release_of(PROTOCOL - 1)}" in done.stderr
+
+
+@pytest.mark.parametrize(
+    "module",
+    [
+        "manager.main",  # systemd units, the supervisor and the installer
+        "node_agent.main",
+        "node_agent.after_stop",  # the agent's unit, when the old agent stops
+        "node_agent.dns_stand_in",  # a shell that the old agent leaves behind
+        "pyswarm.host.tmpfs",  # the units, after a power cut during an upgrade
+        "pyswarm.host.supervisor",  # an old daemon whose supervisor has exited
+        "pyswarm.self_update.__main__",  # the installer
+        "pyswarm.contexts.ssh.relay",  # /opt/pyswarm/bin/docker
+        "cli.main",  # the `pyswarm` script
+    ],
+)
+def test_a_module_that_another_release_runs_keeps_its_name(module):
+    assert importlib.util.find_spec(module) is not None
