@@ -53,7 +53,7 @@ from pyswarm.specs import (
 )
 from pyswarm.stack_names import member_name, stack_labels
 from pyswarm.status.note_codes import NoteCode
-from pyswarm.validation import docker_socket, lan_networks
+from pyswarm.validation import capabilities, docker_socket, lan_networks
 from pyswarm.validation.log_drivers import problem
 from pyswarm.validation.mount_options import tmpfs
 from pyswarm.validation.validate import IMAGE, JOINING, MAX_CONFIG, MAX_SECRET
@@ -373,8 +373,8 @@ class _Converter:
             dns_nameservers=tuple(service.dns),
             dns_search=tuple(service.dns_search),
             dns_options=tuple(service.dns_opt),
-            cap_add=tuple(convert_fields.capability(name) for name in service.cap_add),
-            cap_drop=tuple(convert_fields.capability(name) for name in service.cap_drop),
+            cap_add=tuple(capabilities.spelled(name) for name in service.cap_add),
+            cap_drop=tuple(capabilities.spelled(name) for name in service.cap_drop),
             privileged=service.privileged,
             no_new_privileges=no_new_privileges,
             security_opt=security_opt,

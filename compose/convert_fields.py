@@ -31,7 +31,6 @@ from pyswarm.specs import (
     UpdateConfig,
     VolumeSpec,
 )
-from pyswarm.validation import capabilities
 
 
 def count(service: model.Service) -> int:
@@ -232,9 +231,6 @@ def healthcheck(said: model.Healthcheck | None) -> Healthcheck | None:
 def host(entry: str) -> str:
     name, _, address = entry.partition("=")
     return f"{address} {name}"
-
-
-capability = capabilities.spelled
 
 
 def security(options: Sequence[str]) -> tuple[bool, tuple[str, ...]]:

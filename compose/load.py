@@ -30,12 +30,16 @@ from compose.read import decode, documents
 from compose.schema import canonical
 from compose.selection import is_enabled, read_profiles, select
 from compose.short_syntax import count_ports
-from compose.start import DISK, Files, begin, decrypt_secret, shown_path
-from compose.start import find_files as find_files
-from compose.start import load_environment as load_environment
-from compose.start import read_bytes as read_bytes
-from compose.start import read_env_file as read_env_file
-from compose.start import read_file as read_file
+from compose.start import (
+    DISK,
+    Files,
+    begin,
+    decrypt_secret,
+    read_bytes,
+    read_env_file,
+    read_file,
+    shown_path,
+)
 from compose.tree import Node, below, child_path, mapping, plain, sequence
 from compose.typed import Typed
 from pyswarm import sops

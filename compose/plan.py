@@ -16,7 +16,6 @@ from compose.convert import StackSpecs
 from pyswarm.api import DeployRequest, DeployResponse, PlannedRecords
 from pyswarm.diagnosis.dns import by_type
 from pyswarm.errors import Invalid
-from pyswarm.moved import moved_names
 from pyswarm.objects import Config, Network, Secret, Service, Volume
 from pyswarm.printable import escaped
 from pyswarm.rules.change_sentences import sentences
@@ -591,7 +590,3 @@ def render_graph(plan: StackPlan) -> str:
                 branch = "└─" if index == len(wanted) - 1 else "├─"
                 lines.append(f"      {branch} {needed}")
     return "\n".join(lines) + "\n"
-
-
-if not TYPE_CHECKING:  # a module-level __getattr__ would hide misspelled imports from the type checker
-    __getattr__ = moved_names(__name__)

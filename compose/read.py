@@ -14,9 +14,7 @@ from typing import Any, cast
 
 import yaml
 
-from compose.budget import MAX_PROJECT_NODES as MAX_PROJECT_NODES
-from compose.budget import Budget as Budget
-from compose.budget import byte_size
+from compose.budget import Budget, byte_size
 from compose.errors import ComposeErrors, Position, Problem, Source, refusal
 from compose.tree import Node, Scalar
 

@@ -669,12 +669,3 @@ class BoolOrObj(NumberOrObj[bool, B]):
 
     def __init__(self, inner: Shape[B]) -> None:
         super().__init__(Bool(), inner)
-
-
-class Anything(Shape[Any]):
-    """Accepts any YAML value unchanged."""
-
-    expected = "anything"
-
-    def read(self, node: Node, path: str, report: Report) -> Node:
-        return node

@@ -133,14 +133,6 @@ _HOOK_ATTRIBUTES = Rules(
 """For the container attributes that the Compose Specification allows in a hook, beyond those of `PreStart`."""
 
 
-def warned(root: Node) -> Iterator[tuple[str, Node, Node, str]]:
-    """Yield each Compose attribute in the project that causes a warning, because pyswarm ignores it or treats it
-    differently. Each item is (attribute path, parent mapping, value, warning text)."""
-    for path, parent, node, support in without_effect(root):
-        if support.kind == "warned":
-            yield path, parent, node, support.text
-
-
 def without_effect(root: Node) -> Iterator[tuple[str, Node, Node, Support]]:
     """Yield each Compose attribute in the project that pyswarm warns about or refuses. Each item is (attribute path,
     parent mapping, value, the attribute's entry in the table `SUPPORT`)."""

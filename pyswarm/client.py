@@ -952,9 +952,6 @@ class Client:
             self._notifiers[filters] = ChangeNotifier(lambda: self.events(filters, snapshot=True, brief=True))
         await self._notifiers[filters].wait()
 
-    news = wait_for_change
-    """The name of `wait_for_change` in release 0.2.0."""
-
     def figures(self, services: Sequence[str] = ()) -> AsyncIterator[api.FiguresResponse]:
         """Stream the tasks' resource usage every few seconds, starting with the last hour's history. See
         FiguresRequest."""
@@ -1035,9 +1032,6 @@ async def whole_lines(messages: AsyncIterator[api.LogMessage]) -> AsyncIterator[
             fragments[key] = message
     for message in fragments.values():
         yield message
-
-
-Connect = Callable[[], Client]
 
 
 def _build_variable_change(

@@ -17,10 +17,9 @@ from collections.abc import (
     Iterable,
 )
 from contextlib import AbstractAsyncContextManager, aclosing, asynccontextmanager
-from typing import TYPE_CHECKING, Any, Generic, Protocol, TypeVar, overload
+from typing import Any, Generic, Protocol, TypeVar, overload
 
 from pyswarm.errors import PyswarmError
-from pyswarm.moved import moved_names
 
 log = logging.getLogger(__name__)
 
@@ -311,10 +310,3 @@ async def filled(stream: Readable, size: int) -> AsyncGenerator[bytes]:
     except asyncio.IncompleteReadError as end:
         if end.partial:
             yield end.partial
-
-
-# Aliases for the names that earlier releases used.
-beside = run_concurrently
-apart = run_isolated
-if not TYPE_CHECKING:  # a module-level __getattr__ would hide misspelled imports from the type checker
-    __getattr__ = moved_names(__name__)

@@ -1,6 +1,6 @@
 """Declares the public Python API. docs/reference/python-api.md is generated from these tables.
 
-Any other name is internal. Those that `pyswarm` and `compose` had in release 0.3.0 keep working all the same."""
+Any other name is internal, and may change in any release."""
 
 from __future__ import annotations
 

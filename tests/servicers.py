@@ -2,12 +2,18 @@
 
 from __future__ import annotations
 
+import re
 from functools import partial
 
 from pyswarm.api.methods import METHODS, of_service
 from pyswarm.errors import NotFound
 from pyswarm.transport.handlers import Handlers, bind
-from pyswarm.transport.rpc import snake
+
+
+def snake(name):
+    """`RemoveStack` -> `remove_stack`, `GetRootCA` -> `get_root_ca`."""
+    return re.sub(r"(?<=[a-z])(?=[A-Z])", "_", name).lower()
+
 
 _METHODS = {snake(method.name): method for method in METHODS}
 

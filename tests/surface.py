@@ -1,8 +1,8 @@
 """What programs and scripts can use of pyswarm: commands with their flags, routes of the Engine API, gRPC methods, and
-the Python names that `pyswarm/public.py` declares. The records up to 0.3.0 hold every name of `compose` and `pyswarm`.
+the Python names that `pyswarm/public.py` declares.
 
-`python -m tests.surface FILE` records this once for each release, and tests/unit/test_released.py checks later versions
-against it. Modules are imported by their original names, which work in every release.
+`python -m tests.surface FILE` records this for a release, and tests/unit/test_released.py checks the next one against
+it. test_wire.py does the same for field numbers.
 """
 
 from __future__ import annotations
@@ -15,23 +15,21 @@ import json
 import pkgutil
 import sys
 from collections.abc import Iterator, Mapping, Sequence
-from types import ModuleType
+from enum import Enum
 from typing import Any
 
 import click
 
+from cli.main import cli
+from engine_api.app import ROUTES
 from pyswarm import public
-
-PACKAGES = ("compose", "deployer", "pyswarm")
-INNER = ("pyswarm.v1", "pyswarm.cli")
-"""Packages that are not public: code generated from proto/, and the command line's internals."""
-FACADES = ("pyswarm.objects", "pyswarm.api.node_commands")
-"""Packages that re-export the names of their modules. Programs import those names from the package."""
+from pyswarm.api import METHODS
+from pyswarm.client import Client
+from pyswarm.message import Message
 
 
 def commands() -> Mapping[str, Sequence[str]]:
     """Return every command by its full name, with its options."""
-    root: click.Group = importlib.import_module("pyswarm.cli.main").cli
     found: dict[str, Sequence[str]] = {}
 
     def walk(command: click.Command, name: str) -> None:
@@ -47,85 +45,53 @@ def commands() -> Mapping[str, Sequence[str]]:
                 if below := command.get_command(context, each):
                     walk(below, f"{name} {each}")
 
-    walk(root, "pyswarm")
+    walk(cli, "pyswarm")
     return found
 
 
 def routes() -> Sequence[str]:
-    table = importlib.import_module("manager.rest.app").ROUTES
-    return sorted(f"{route.method} {route.path}" for route in table)
+    return sorted(f"{route.method} {route.path}" for route in ROUTES)
 
 
 def methods() -> Sequence[str]:
-    return sorted(
-        f"{method.service}.{method.name}" for method in importlib.import_module("pyswarm.api").METHODS
-    )
+    return sorted(method.full_name for method in METHODS)
 
 
-def functions() -> Mapping[str, Sequence[str] | None]:
-    """Return the public functions, classes and methods by import path, with their parameters. `*` marks variadic
-    parameters and `!` marks required ones. The value is None for anything that is not a plain function."""
-    found: dict[str, Sequence[str] | None] = {}
-    for module in _modules():
-        path = module.__package__ if module.__package__ in FACADES else module.__name__
-        for name, value in vars(module).items():
-            if name.startswith("_") or getattr(value, "__module__", None) != module.__name__:
-                continue
-            if not hasattr(sys.modules[path], name):  # its package does not re-export it
-                continue
-            if inspect.isfunction(value) or inspect.isclass(value):
-                found[f"{path}:{name}"] = parameters(value)
-            if inspect.isclass(value):
-                for member, inner in vars(value).items():
-                    if not member.startswith("_") and isinstance(
-                        inner, (property, classmethod, staticmethod, type(parameters))
-                    ):
-                        found[f"{path}:{name}.{member}"] = parameters(inner)
+def python_names() -> Mapping[str, Sequence[str] | None]:
+    """Return the public classes, functions and methods by their documented paths, with their parameters."""
+    found = {path: parameters(pkgutil.resolve_name(path)) for path in public.NAMES}
+    for name in public.CLIENT_METHODS:
+        found[f"pyswarm.client.Client.{name}"] = parameters(getattr(Client, name))
+    for module in public.DATA_MODULES:
+        found |= {f"{module}.{name}": parameters(cls) for name, cls in _classes_of(module)}
     return found
 
 
-def _modules() -> Iterator[ModuleType]:
-    for package in map(importlib.import_module, PACKAGES):
-        yield package
-        for each in pkgutil.walk_packages(package.__path__, f"{package.__name__}."):
-            if ".".join(each.name.split(".")[:2]) not in INNER:
-                yield importlib.import_module(each.name)
+def _classes_of(module: str) -> Iterator[tuple[str, type]]:
+    """Yield the classes that a module or package offers, without those that it only imports for its own use."""
+    for name, cls in inspect.getmembers(importlib.import_module(module), inspect.isclass):
+        if not name.startswith("_") and f"{cls.__module__}.".startswith(f"{module}."):
+            yield name, cls
 
 
 def parameters(value: Any) -> Sequence[str] | None:
-    if inspect.isclass(value) and issubclass(value, importlib.import_module("pyswarm.message").Message):
+    """Return the names of the parameters that are not variadic. `!` marks the required ones."""
+    if inspect.isclass(value) and issubclass(value, Message):
         # A message class gets its real __init__ only when its first instance is created.
         return [
-            each.name + ("!" if each.default is each.default_factory is dataclasses.MISSING else "")
-            for each in dataclasses.fields(value)
+            field.name + ("!" if field.default is field.default_factory is dataclasses.MISSING else "")
+            for field in dataclasses.fields(value)
         ]
-    try:
-        signature = inspect.signature(value)
-    except (TypeError, ValueError):
-        return None
-    caught = (inspect.Parameter.VAR_POSITIONAL, inspect.Parameter.VAR_KEYWORD)
+    if inspect.isclass(value) and (issubclass(value, Enum) or not inspect.isfunction(value.__init__)):
+        return None  # an enum, or an exception with the built-in constructor
     return [
-        ("*" if each.kind in caught else "")
-        + each.name
-        + ("!" if each.default is inspect.Parameter.empty and each.kind not in caught else "")
-        for each in signature.parameters.values()
+        parameter.name + ("!" if parameter.default is parameter.empty else "")
+        for parameter in inspect.signature(value).parameters.values()
+        if parameter.kind not in (parameter.VAR_POSITIONAL, parameter.VAR_KEYWORD)
     ]
 
 
-def is_public(path: str) -> bool:
-    module, _, name = path.partition(":")
-    owner, _, member = name.partition(".")
-    if (module, owner) == ("pyswarm.client", "Client") and member:
-        return member in public.CLIENT_METHODS
-    in_data_module = any(f"{module}.".startswith(f"{data}.") for data in public.DATA_MODULES)
-    return in_data_module or any(f"{listed}.".startswith(f"{module}.{owner}.") for listed in public.NAMES)
-
-
-def everything() -> Mapping[str, Any]:
-    promised = {path: signature for path, signature in functions().items() if is_public(path)}
-    return {"commands": commands(), "routes": routes(), "methods": methods(), "functions": promised}
-
-
 if __name__ == "__main__":
+    surface = {"commands": commands(), "routes": routes(), "methods": methods(), "python": python_names()}
     with gzip.GzipFile(sys.argv[1], "wb", mtime=0) as file:
-        file.write(json.dumps(everything(), sort_keys=True).encode())
+        file.write(json.dumps(surface, sort_keys=True).encode())

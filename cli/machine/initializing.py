@@ -19,7 +19,7 @@ import time
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field, replace
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from cli.machine import disk, leaving
 from cli.machine.privileges import ALTERNATIVES, missing_privilege
@@ -31,7 +31,6 @@ from pyswarm.host import daemons, manager_findings, nodeconfig, tmpfs
 from pyswarm.host.addresses import can_listen, family, is_local, source_towards
 from pyswarm.host.daemons import choose_service_manager, last_log_lines, start, stop
 from pyswarm.host.nodeconfig import CgroupDriver, NodeConfig, Ports
-from pyswarm.moved import moved_names
 from pyswarm.objects import Cluster, Node, NodeState
 from pyswarm.specs import ClusterSpec, EncryptionMode, ExternalCA, NodeSpec, RaftSettings
 
@@ -477,10 +476,3 @@ async def _result_if_ready(config: NodeConfig) -> InitResult | None:
         cluster = (await client.info()).cluster
         pools = cluster.spec.default_address_pool if cluster is not None else ()
         return InitResult(config.node_id, tokens.worker, tokens.manager, tokens.addresses[0], key, pools)
-
-
-# An alias for the name that 0.1.0 used.
-split_port = hostport.split
-
-if not TYPE_CHECKING:
-    __getattr__ = moved_names(__name__)

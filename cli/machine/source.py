@@ -10,7 +10,6 @@ from typing import Any
 
 from pyswarm.self_update import packing
 
-PACKAGED = packing.PACKAGED
 _PACKAGE = "apt install ./pyswarm_{version}*.deb"
 _PIP = "python3 -m venv /opt/pyswarm && /opt/pyswarm/bin/pip install {what} && /opt/pyswarm/bin/pyswarm setup"
 
@@ -34,7 +33,7 @@ def install_hint(version: str, prefix: str, origin: Mapping[str, Any]) -> str:
     direct_url.json), or {} if it came from a package index or `--find-links`.
     """
     url = str(origin.get("url", ""))
-    if prefix == PACKAGED:
+    if prefix == packing.PACKAGED:
         return _PACKAGE.format(version=version)
     if not url:
         # A requirement by name would install the unrelated pyswarm from PyPI.

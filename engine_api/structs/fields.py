@@ -101,10 +101,6 @@ def written(value: object, table: Table) -> dict[str, Any]:
     return {name: plain(attribute, getattr(value, attribute)) for attribute, name in table}
 
 
-extras = written
-"""An alias for `written`, which had this name in 0.1.0."""
-
-
 def read(cls: type[Any], body: Json, table: Table, where: str) -> dict[str, Any]:
     """Parse fields of the JSON object `body` into keyword arguments for the dataclass `cls`. `table` lists the fields
     as (attribute, JSON name) pairs. Raises Invalid.

@@ -428,8 +428,3 @@ METHOD: Mapping[str, AnyMethod] = {method.full_name: method for method in METHOD
 
 def of_service(service: str) -> tuple[AnyMethod, ...]:
     return tuple(method for method in METHODS if method.service == service)
-
-
-def resolve(method: AnyMethod | str) -> AnyMethod:
-    """Return the method, which programs written for releases before 0.5.0 pass by its full name."""
-    return METHOD[method] if isinstance(method, str) else method

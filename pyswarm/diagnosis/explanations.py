@@ -1054,7 +1054,3 @@ def _restore_advice(found: Volume, cluster: Snapshot) -> str:
         "" if has_current_backup(found) else ", before its data was replaced"
     )
     return f"`pyswarm volume restore --node NODE {found.spec.name}` restores its backup from {age}."
-
-
-Cluster = Snapshot
-"""The name of `Snapshot` up to release 0.5.0."""

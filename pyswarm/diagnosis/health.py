@@ -168,11 +168,6 @@ def missed_runs(service: Service) -> Reason | None:
     return service.job_status.missed if scheduled and service.job_status is not None else None
 
 
-def last_run_failure(service: Service, tasks: Sequence[Task]) -> Reason | None:
-    """Return why a cron job's last run failed, or None. New code should use `jobs.with_outcome`, which names nodes."""
-    return jobs.with_outcome(service, tasks, Known().node).failure
-
-
 def of_task(task: Task, node: Node | None) -> Health:
     status = task.status
     if node is not None and node.status.state == NodeState.DOWN and not terminal(status.state):

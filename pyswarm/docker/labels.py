@@ -44,9 +44,6 @@ def project_of(task: Task) -> str:
     return stack_names.stack_of(task) or task.spec.container.labels.get(PROJECT_LABEL, "")
 
 
-stack_of = project_of  # its name in earlier releases
-
-
 def carries(labels: Mapping[str, str], wanted: str) -> bool:
     """Return whether the labels match a filter's `key` or `key=value`."""
     key, equals, value = wanted.partition("=")

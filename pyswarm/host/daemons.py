@@ -240,10 +240,6 @@ def delete(path: Path) -> None:
         path.unlink(missing_ok=True)
 
 
-# Aliases for the names that earlier releases used.
-last_words = last_log_lines
-
-
 def bring_back(state: Path) -> bool:
     """Start this node's daemons after a reboot on a machine without systemd, and wait for them.
 

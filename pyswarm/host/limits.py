@@ -116,7 +116,3 @@ async def restart_after_thread_exhaustion() -> None:
                 log.warning("the machine can start new processes again: restarting this daemon")
                 logging.shutdown()
                 os._exit(os.EX_TEMPFAIL)
-
-
-outlive_lack_of_threads = restart_after_thread_exhaustion
-"""An alias for the function's name in release 0.2.0."""

@@ -361,9 +361,3 @@ def _text(config: NodeConfig) -> bytes:
 def write_private(path: Path, data: bytes) -> None:
     """Write a file that only root can read: atomically, and synced to disk before this returns."""
     durable.write(path, data)
-
-
-# Aliases for the names that earlier releases used.
-Trouble = RegistrationProblem
-trouble = registration_problem
-keep_trouble = record_registration_problem

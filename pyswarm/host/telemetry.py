@@ -1,8 +1,7 @@
-"""Logs of the daemons: text or JSON lines on standard error, with node, service and task ids bound to them."""
+"""Logs of the daemons: text or JSON lines on standard error."""
 
 from __future__ import annotations
 
-import contextvars
 import json
 import logging
 import sys
@@ -14,22 +13,13 @@ from pyswarm.errors import PyswarmError
 from pyswarm.host.log_writer import LogWriter
 from pyswarm.printable import escaped
 
-bound: contextvars.ContextVar[dict[str, str] | None] = contextvars.ContextVar("bound", default=None)
-"""Ids that every log line of the current asyncio task carries."""
-
-
-def bind(**ids: str) -> None:
-    """Add ids to the log lines of the current asyncio task."""
-    bound.set({**(bound.get() or {}), **ids})
-
 
 class _Text(logging.Formatter):
     """Writes one line per entry, and a traceback indented below it. Messages and errors quote text from commits, images
     and requests, which must not pass for another entry or control a terminal."""
 
     def format(self, record: logging.LogRecord) -> str:
-        ids = "".join(f" {key}={value}" for key, value in (bound.get() or {}).items())
-        text = f"{rfc3339(record.created)[:23]}Z {record.levelname.lower()} {record.getMessage()}{ids}"
+        text = f"{rfc3339(record.created)[:23]}Z {record.levelname.lower()} {record.getMessage()}"
         traceback = self.formatException(record.exc_info).split("\n") if record.exc_info else []
         return "\n  | ".join(map(escaped, (text, *traceback)))
 
@@ -41,7 +31,6 @@ class _Json(logging.Formatter):
             "level": record.levelname.lower(),
             "logger": record.name,
             "message": record.getMessage(),
-            **(bound.get() or {}),
         }
         if record.exc_info:
             line["exception"] = self.formatException(record.exc_info)

@@ -20,12 +20,10 @@ from __future__ import annotations
 import hashlib
 import json
 import os
-import posixpath
-import re
 import stat
 import struct
 import zlib
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping
 from typing import Literal, NamedTuple
 
 from pyswarm.host import listed_files
@@ -39,9 +37,6 @@ FRAME = struct.Struct("!I")
 MAIN = "context"
 """The directory, within a node's cached copy (mirror) of a build's files, that holds the main build context."""
 _READ = 1024 * 1024
-_UNPREDICTABLE = re.compile(r"[\[\\$]|\*\*|(^|/)\.\.(/|$)")
-"""Matches a COPY source pattern that is too complex to resolve to files here, so that the whole build context counts as
-its input."""
 
 
 class Entry(NamedTuple):
@@ -112,49 +107,3 @@ def split(listing: Listing) -> list[dict[str, Entry]]:
 
 def part_digest(part: Listing) -> bytes:
     return hashlib.sha256(json.dumps(part, sort_keys=True).encode()).digest()[:PART_DIGEST_SIZE]
-
-
-def sources_digest(listing: Listing, folder: str, sources: Sequence[str]) -> str:
-    """Return a cache key for a Dockerfile's COPY of `sources`: a digest that changes whenever the copied files could
-    differ. As in Docker, modification times do not count. Builds no longer use this; it remains as a released name.
-
-    The sources are relative to `folder`, a directory in the listing ("" for its root). If a source leads through a
-    symbolic link, or is a pattern that is too complex to resolve here, the digest covers the whole folder."""
-    prefix = f"{folder}/" if folder else ""
-    paths = [path for path in listing if path.startswith(prefix)]
-    patterns = [_components(source) for source in sources]
-    if all(patterns) and not any(map(_UNPREDICTABLE.search, sources)):
-        reached = re.compile("|".join(_regex(each, "(?:/.*)?") for each in patterns), re.DOTALL)
-        followed = re.compile("|".join(_regex(each, "") for each in patterns), re.DOTALL)
-        chosen = [path for path in paths if reached.fullmatch(path, len(prefix))]
-        if not any(
-            listing[path].kind == "symlink" and followed.fullmatch(path, len(prefix)) for path in chosen
-        ):
-            paths = chosen
-    digest = hashlib.sha256()
-    for path in sorted(paths):
-        kind, mode, _, content, link = listing[path]
-        link = link.removeprefix(prefix) if kind == "hardlink" else link
-        digest.update(
-            f"{path[len(prefix) :]}\0{kind}\0{mode}\0{content}\0{link}\0".encode(errors="surrogateescape")
-        )
-    return digest.hexdigest()
-
-
-def _components(source: str) -> Sequence[str]:
-    return [name for name in posixpath.normpath(f"/{source}").split("/") if name]
-
-
-def _regex(components: Sequence[str], below: str) -> str:
-    """Return a regular expression that matches the paths selected by a COPY source pattern, and their parent
-    directories.
-
-    In each path component, everything from the first wildcard to the last is treated as a single `*`. The result may
-    therefore match too many paths, but never too few.
-    """
-    tail = below
-    for component in reversed(components):
-        first, *rest = map(re.escape, re.split("[*?]", component))
-        name = f"{first}[^/]*{rest[-1]}" if rest else first
-        tail = f"(?:/{name}{tail})?"
-    return f"(?:{tail.removeprefix('(?:/').removesuffix('?')}"

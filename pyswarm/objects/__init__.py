@@ -4,9 +4,6 @@ Each field has one writer. Users write `spec` through the control API. For a tas
 `desired_state`, the allocator writes the addresses and ports, the scheduler writes `node_id`, and the agent writes
 `status`. Both the desired and the observed state of a task only move forward, in the order of `TaskState`."""
 
-from typing import TYPE_CHECKING
-
-from pyswarm.moved import moved_names
 from pyswarm.objects.assignments import *
 from pyswarm.objects.bundles import *
 from pyswarm.objects.certificates import *
@@ -26,6 +23,3 @@ from pyswarm.objects.secrets import *
 from pyswarm.objects.services import *
 from pyswarm.objects.tasks import *
 from pyswarm.objects.volumes import *
-
-if not TYPE_CHECKING:  # a module-level __getattr__ would hide misspelled imports from the type checker
-    __getattr__ = moved_names(__name__)

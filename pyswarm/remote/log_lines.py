@@ -93,12 +93,6 @@ class LogSources:
         )
 
 
-async def chosen(client: Client, names: Sequence[str]) -> tuple[list[Service], list[Task]]:
-    """Return the services and tasks of `log_sources`."""
-    sources = await log_sources(client, names)
-    return sources.services, sources.tasks
-
-
 async def log_sources(client: Client, names: Sequence[str]) -> LogSources:
     """Resolve names of stacks, services and tasks. Raises Conflict if a named service or task has the log driver
     `none`."""

@@ -6,10 +6,10 @@ from __future__ import annotations
 
 import base64
 import json
-from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Iterable, Mapping
+from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Iterable
 from contextlib import aclosing, suppress
 from dataclasses import replace
-from typing import TYPE_CHECKING, Any, overload
+from typing import TYPE_CHECKING, Any
 
 from google.protobuf.message import DecodeError
 
@@ -37,49 +37,23 @@ def _ignore_progress(text: str) -> None:
     del text
 
 
-@overload
 async def ask(
     client: Client,
-    verb: NodeRequest[Answer],
-    args: None = None,
+    request: NodeRequest[Answer],
     *,
     node: str = "",
     data: AsyncIterator[bytes] | None = None,
     say: ProgressCallback = _ignore_progress,
     on_layers: ProgressCallback = _ignore_progress,
     on_build: BuildCallback | None = None,
-) -> Answer: ...
-@overload
-async def ask(
-    client: Client,
-    verb: str,
-    args: Mapping[str, Any],
-    *,
-    node: str = "",
-    data: AsyncIterator[bytes] | None = None,
-    say: ProgressCallback = _ignore_progress,
-    on_layers: ProgressCallback = _ignore_progress,
-    on_build: BuildCallback | None = None,
-) -> Any: ...
-async def ask(
-    client: Client,
-    verb: NodeRequest[Any] | str,
-    args: Mapping[str, Any] | None = None,
-    *,
-    node: str = "",
-    data: AsyncIterator[bytes] | None = None,
-    say: ProgressCallback = _ignore_progress,
-    on_layers: ProgressCallback = _ignore_progress,
-    on_build: BuildCallback | None = None,
-) -> Any:
+) -> Answer:
     """Send a command to a node's agent and return the result. Raises the agent's error.
 
-    `verb` is a request object from `pyswarm.api.node_commands`, or a command name whose arguments are in `args`. `node`
-    is a node id, or "" for the node of the manager that the client is connected to. `data` is streamed after the
+    `node` is a node id, or "" for the node of the manager that the client is connected to. `data` is streamed after the
     request, `say` receives progress lines, and `on_layers` the `layers` replies of a build. `on_build` receives a
     build's progress as events.
     """
-    command = _command(node, verb, args, eof=data is None)
+    command = request.command(node, eof=data is None)
     async with aclosing(_replies(client, command, data, on_build)) as replies:
         async for reply in replies:
             if reply.kind == "progress":
@@ -102,7 +76,7 @@ async def remove_images(client: Client, request: RemoveImages, *, node: str = ""
                     steps.extend(json.loads(reply.text))
         return Empty()
 
-    command = _command(node, request)
+    command = request.command(node)
     await (client.consent.send(command, send, client.check_risks) if client.consent else send(command))
     return steps
 
@@ -194,7 +168,7 @@ async def pieces(
     client: Client, asked: NodeRequest[Any], *, node: str = "", data: AsyncIterator[bytes] | None = None
 ) -> AsyncGenerator[bytes]:
     """Stream the data that a node's agent responds with, while sending it `data`. Raises the agent's error."""
-    async with aclosing(_data(client, _command(node, asked, eof=data is None), data)) as chunks:
+    async with aclosing(_data(client, asked.command(node, eof=data is None), data)) as chunks:
         async for chunk in chunks:
             yield chunk
 
@@ -204,19 +178,10 @@ async def named_pieces(
 ) -> AsyncGenerator[tuple[str, bytes]]:
     """Stream the data that a node's agent responds with, as (name, chunk) pairs. The name says which file or part the
     chunk belongs to."""
-    async with aclosing(_replies(client, _command(node, request))) as replies:
+    async with aclosing(_replies(client, request.command(node))) as replies:
         async for reply in replies:
             if reply.kind == "data":
                 yield reply.text, reply.data
-
-
-async def receive(
-    client: Client, verb: str, args: dict[str, Any], write: Callable[[bytes], object], *, node: str = ""
-) -> None:
-    """Pass each chunk of the data that a node's agent responds with to `write`. Raises the agent's error."""
-    async with aclosing(_data(client, _command(node, verb, args))) as data:
-        async for chunk in data:
-            write(chunk)
 
 
 async def _data(
@@ -226,14 +191,6 @@ async def _data(
         async for reply in replies:
             if reply.kind == "data":
                 yield reply.data
-
-
-def _command(
-    node: str, request: NodeRequest[Any] | str, args: Mapping[str, Any] | None = None, *, eof: bool = True
-) -> NodeCommand:
-    if isinstance(request, str):
-        return NodeCommand(node=node, verb=request, args=json.dumps(args), eof=eof)
-    return request.command(node, eof=eof)
 
 
 async def _replies(
@@ -307,7 +264,3 @@ async def chosen(client: Client, name: str) -> str:
 async def ready(client: Client) -> list[Node]:
     """Return all nodes that are ready."""
     return [node for node in await client.nodes() if node.status.state == NodeState.READY]
-
-
-# Aliases for the names that earlier releases used.
-Say = ProgressCallback

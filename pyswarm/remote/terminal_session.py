@@ -102,7 +102,3 @@ async def running_task(client: Client, name: str, *, or_finishing: bool = False)
 
 async def _running_tasks(client: Client, filters: list[tuple[str, str]]) -> list[Task]:
     return [task for task in await client.tasks(filters) if state(task) in ("running", "paused")]
-
-
-# Aliases for the names that earlier releases used.
-Person = TerminalUser

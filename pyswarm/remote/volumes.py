@@ -12,7 +12,6 @@ from pyswarm.backups.volume_state import move_outcome
 from pyswarm.docker.labels import KEPT_OF
 from pyswarm.docker.time_parsing import parse_rfc3339
 from pyswarm.errors import Conflict, PyswarmError
-from pyswarm.moved import moved_names
 from pyswarm.objects import Node, NodeState, Volume
 from pyswarm.remote import node_client
 from pyswarm.remote.resuming import outlast_outages
@@ -170,7 +169,3 @@ async def replaced_data(client: Client, volume: Volume, before: Sequence[Volume]
         and kept.meta.created_at >= move.since
         and (old := group.get(kept.spec.labels[KEPT_OF]))
     ]
-
-
-if not TYPE_CHECKING:  # a module-level __getattr__ would hide misspelled imports from the type checker
-    __getattr__ = moved_names(__name__)

@@ -373,7 +373,3 @@ def closing_lines(found: Sequence[Progress]) -> list[str]:
     """Return the lines to print after a successful wait: any remarks on the services (such as a skipped node), then one
     `converged` line per service."""
     return [*notes(found), *(f"verify: Service {each.name} converged" for each in found)]
-
-
-# Aliases for the names that earlier releases used.
-last_words = closing_lines

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from pyswarm.objects import Reason, Task, TaskState
 from pyswarm.rules.tasks import in_preflight
-from pyswarm.status import released, wording
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason, task_error, task_waiting
 
@@ -63,41 +62,3 @@ def change_key(found: Reason | None) -> tuple[object, ...]:
         )
         for each in (found.walk() if found is not None else ())
     )
-
-
-# The text-based API of 0.2.0.
-
-
-def hindrance(task: Task, now: float) -> str:
-    """Return why the task failed or cannot start yet, as text (see `blocking_reason`); "" if nothing blocks it."""
-    return str(blocking_reason(task, now) or "")
-
-
-def waits_for(task: Task, now: float) -> str:
-    """Return what the task is waiting for or working on, as text (see `pending_reason`); "" if there is nothing."""
-    return str(pending_reason(task, now) or "")
-
-
-def why_ended(task: Task) -> str:
-    """Return why a finished task stopped, as text (see `end_reason`)."""
-    return end_reason(task).text
-
-
-def steady(text: str) -> str:
-    """Return a task's status text without the countdown to its next restart. New code should use `change_key` to detect
-    changes of status."""
-    return released.without_countdown(text)
-
-
-def way_out(error: str) -> str:
-    """Return advice for a task that is waiting for the node that stores its volume. `error` is the task's error text.
-
-    New code should use `wording.advice`.
-    """
-    return wording.advice(released.task_error(error).find(Code.WAITING_FOR_VOLUME_NODE))
-
-
-def advice(trouble: str, name: str) -> str:
-    """Return advice for a task of the service `name`, given the task's error text. New code should use
-    `wording.advice`."""
-    return wording.advice(released.task_error(trouble), name=name)

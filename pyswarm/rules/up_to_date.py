@@ -165,7 +165,3 @@ def _same_host_ports(actual: tuple[PortConfig, ...], desired: tuple[PortConfig, 
         current == other or (not other.published_port and replace(current, published_port=0) == other)
         for current, other in zip(current_host, wanted_host, strict=True)
     )
-
-
-Cluster = Lookup
-"""The name of `Lookup` up to release 0.5.0."""

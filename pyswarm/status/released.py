@@ -115,10 +115,6 @@ def failed_image(text: str) -> str:
     return found[1] if found else ""
 
 
-def without_countdown(text: str) -> str:
-    return re.sub(r"(?<=restarts in )\d+ s", "", text)
-
-
 _DEPENDENCIES: _Patterns = (
     (Code.DEPENDENCY_NOT_DEPLOYED, r"(?P<service>\S+) \(not deployed\)"),
     (Code.DEPENDENCY_UNMET, r"(?P<service>\S+) \((?P<condition>.*)\)"),

@@ -46,7 +46,3 @@ class ChangeNotifier:
 
     async def close(self) -> None:
         await self._listening.end()
-
-
-# Aliases for the names that earlier releases used.
-News = ChangeNotifier

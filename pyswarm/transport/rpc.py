@@ -42,7 +42,6 @@ from pyswarm.api.methods import (
     ServerStream,
     Unary,
     of_service,
-    resolve,
 )
 from pyswarm.errors import (
     Conflict,
@@ -432,38 +431,13 @@ def add_servicer(server: grpc.aio.Server, service: str, servicer: Servicer, iden
         assert isinstance(method, Duplex)
         return partial(servicer.duplex, method)
 
-    _register(server, service, handler_of, identify)
-
-
-def _register(
-    server: grpc.aio.Server,
-    service: str,
-    handler_of: Callable[[AnyMethod], Callable[..., Any] | None],
-    identify: Identify,
-) -> None:
     handlers = {
-        method.name: (_stream if method.server_stream else _unary)(method, handler, identify)
+        method.name: (_stream if method.server_stream else _unary)(method, handler_of(method), identify)
         for method in of_service(service)
-        if (handler := handler_of(method)) is not None
     }
     server.add_generic_rpc_handlers(
         (grpc.method_handlers_generic_handler(f"pyswarm.v1.{service}", handlers),)
     )
-
-
-class Handler(Protocol):
-    """What `add_service` takes: one coroutine or async generator per method, named in snake case."""
-
-
-def add_service(server: grpc.aio.Server, service: str, handler: object, identify: Identify) -> None:
-    """Like `add_servicer`, but finds each method's handler by name, without type checks. It is kept, with `Handler` and
-    `snake`, for programs written for releases before 0.5.0. Methods that a handler lacks stay unimplemented."""
-    _register(server, service, lambda method: getattr(handler, snake(method.name), None), identify)
-
-
-def snake(name: str) -> str:
-    """`RemoveStack` -> `remove_stack`, `GetRootCA` -> `get_root_ca`."""
-    return re.sub(r"(?<=[a-z])(?=[A-Z])", "_", name).lower()
 
 
 _CONNECT_FAILURE = re.compile(
@@ -556,8 +530,7 @@ class Stub:
         caller = origin or self._origin
         return (*self._metadata, *(_caller_metadata(caller) if caller else _stating(protocol.PROTOCOL)))
 
-    def _call(self, name: AnyMethod) -> Any:
-        method = resolve(name)
+    def _call(self, method: AnyMethod) -> Any:
         call = self._calls.get(method.path)
         if call is None:
             kind = ("stream_" if method.client_stream else "unary_") + (
@@ -574,7 +547,7 @@ class Stub:
 
     async def unary(
         self,
-        name: Unary[RequestT, ResponseT],
+        method: Unary[RequestT, ResponseT],
         request: RequestT,
         *,
         timeout: float | None = None,
@@ -587,28 +560,28 @@ class Stub:
 
         async def call() -> ResponseT:
             with _translate_errors():
-                pending = self._call(name)(
+                pending = self._call(method)(
                     request, timeout=timeout or self._timeout, wait_for_ready=wait, metadata=metadata
                 )
                 response = await pending
-                if self._server_check and self._server_check.is_due(name, request):
+                if self._server_check and self._server_check.is_due(method, request):
                     trailers = dict(tuple(await pending.trailing_metadata()))
                     await self._server_check.run(response, trailers, self.unary)
                 return response
 
         if self._started_work is None:
             return await call()
-        return await self._started_work.record(resolve(name), request, call())
+        return await self._started_work.record(method, request, call())
 
     async def close(self, grace: float | None = None) -> None:
         """Close the channel. Its calls end immediately, or after `grace` seconds."""
         await self._channel.close(grace)
 
     async def stream(
-        self, name: ServerStream[RequestT, ResponseT], request: RequestT, *, origin: Peer | None = None
+        self, method: ServerStream[RequestT, ResponseT], request: RequestT, *, origin: Peer | None = None
     ) -> AsyncGenerator[ResponseT]:
         """Make a server-streaming call."""
-        call = self._call(name)(request, metadata=self._call_metadata(origin))
+        call = self._call(method)(request, metadata=self._call_metadata(origin))
         try:
             with _translate_errors():
                 async for message in call:
@@ -618,7 +591,7 @@ class Stub:
 
     async def duplex(
         self,
-        name: Duplex[RequestT, ResponseT],
+        method: Duplex[RequestT, ResponseT],
         requests: AsyncIterator[RequestT],
         *,
         origin: Peer | None = None,
@@ -626,7 +599,7 @@ class Stub:
         """Make a bidirectional streaming call: send `requests` and yield the responses. Reading from `requests` stops
         when the call ends."""
         sending = _Requests(requests)
-        call = self._call(name)(sending, metadata=self._call_metadata(origin))
+        call = self._call(method)(sending, metadata=self._call_metadata(origin))
         status = ServerStatus(call)
         try:
             with _translate_errors():

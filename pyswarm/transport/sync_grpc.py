@@ -18,7 +18,7 @@ from urllib.parse import unquote
 from google.protobuf.message import DecodeError
 
 from pyswarm import protocol
-from pyswarm.api.methods import Duplex, Method, RequestT, ResponseT, ServerStream, Unary, resolve
+from pyswarm.api.methods import Duplex, Method, RequestT, ResponseT, ServerStream, Unary
 from pyswarm.errors import DEADLINE_EXCEEDED, Disconnected, Unreachable, of_status
 from pyswarm.previous_release import ServerCheck
 from pyswarm.transport import error_metadata, wire
@@ -56,25 +56,25 @@ class LocalStub:
         self._server_check = ServerCheck()
 
     async def unary(
-        self, name: Unary[RequestT, ResponseT], request: RequestT, *, timeout: float | None = None
+        self, method: Unary[RequestT, ResponseT], request: RequestT, *, timeout: float | None = None
     ) -> ResponseT:
-        answers = [*self._call(name, [request], timeout or self._timeout)]
+        answers = [*self._call(method, [request], timeout or self._timeout)]
         if len(answers) != 1:
             raise NotUnderstood(f"the manager sent {len(answers)} responses to one request")
-        if self._server_check.is_due(name, request):
+        if self._server_check.is_due(method, request):
             await self._server_check.run(answers[0], self._trailers, self.unary)
         return answers[0]
 
     async def stream(
-        self, name: ServerStream[RequestT, ResponseT], request: RequestT
+        self, method: ServerStream[RequestT, ResponseT], request: RequestT
     ) -> AsyncGenerator[ResponseT]:
-        for message in self._call(name, [request], None):
+        for message in self._call(method, [request], None):
             yield message
 
     async def duplex(
-        self, name: Duplex[RequestT, ResponseT], requests: AsyncIterator[RequestT]
+        self, method: Duplex[RequestT, ResponseT], requests: AsyncIterator[RequestT]
     ) -> AsyncGenerator[ResponseT]:
-        for message in self._call(name, [request async for request in requests], None):
+        for message in self._call(method, [request async for request in requests], None):
             yield message
 
     async def close(self, grace: float | None = None) -> None:
@@ -97,9 +97,8 @@ class LocalStub:
         return _Connection(opened)
 
     def _call(
-        self, name: Method[RequestT, ResponseT], requests: Iterable[RequestT], timeout: float | None
+        self, method: Method[RequestT, ResponseT], requests: Iterable[RequestT], timeout: float | None
     ) -> Iterator[ResponseT]:
-        method = resolve(name)
         packed = (wire.to_bytes(request) for request in requests)
         data = b"".join(struct.pack(">BI", 0, len(each)) + each for each in packed)
         if len(data) > LARGEST_REQUEST:

@@ -34,11 +34,6 @@ def lan_of(driver: Driver) -> Lan | None:
     return Lan(driver.name, mode, driver.options.get(PARENT, ""))
 
 
-def problems(spec: NetworkSpec) -> Iterator[str]:
-    """Yield a message for each invalid or missing setting of a macvlan or ipvlan network (see `invalid_fields`)."""
-    return map(str, invalid_fields(spec))
-
-
 def invalid_fields(spec: NetworkSpec) -> Iterator[FieldProblem]:
     """Yield the invalid or missing settings of a macvlan or ipvlan network."""
     lan = lan_of(spec.driver)

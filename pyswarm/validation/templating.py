@@ -119,11 +119,6 @@ def _is_template(variable: str, labels: Mapping[str, str]) -> bool:
     )
 
 
-def problems(spec: ServiceSpec) -> Sequence[str]:
-    """Return the problems that `invalid_fields` finds in a service spec's templates, as messages."""
-    return [str(problem) for problem in invalid_fields(spec)]
-
-
 def invalid_fields(spec: ServiceSpec) -> Sequence[FieldProblem]:
     """Check the Go templates in a service spec, and return the problem with the first invalid one, if any.
 

@@ -102,11 +102,6 @@ def invalid_service_fields(spec: ServiceSpec) -> Sequence[FieldProblem]:
     return list(_service(spec))
 
 
-def service_problems(spec: ServiceSpec) -> Sequence[str]:
-    """Return a message for every invalid field of a service."""
-    return [str(problem) for problem in _service(spec)]
-
-
 def service(spec: ServiceSpec, stored: ServiceSpec | None = None) -> None:
     """Raise Invalid unless the service spec is valid. For an existing service, `stored` is its current spec.
 

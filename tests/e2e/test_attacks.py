@@ -37,6 +37,7 @@ from pyswarm.api import (
     SessionMessage,
     SessionRequest,
     UpdateStatusRequest,
+    methods,
 )
 from pyswarm.errors import Invalid, NotFound, PermissionDenied
 from pyswarm.host.nodeconfig import NodeConfig, Ports
@@ -217,7 +218,7 @@ class Insider:
         request = IssueRequest(
             csr=pki.create_request(self.key).decode(), token=token.strip(), addr="127.0.0.1"
         )
-        answer: IssueResponse = await stub.unary("CA.Issue", request, wait=True)
+        answer: IssueResponse = await stub.unary(methods.ISSUE, request, wait=True)
         await stub.close()
         self.id = answer.node_id
         self.tls = TLS(ca, answer.cert.encode(), self.key)
@@ -234,7 +235,7 @@ class Insider:
         return SessionRequest(description=description, addr="127.0.0.1", data_path_addr="127.0.0.1")
 
     async def register(self, stub: Stub) -> tuple[AsyncIterator[SessionMessage], str]:
-        stream: AsyncIterator[SessionMessage] = stub.stream("Dispatcher.Session", self.registration())
+        stream: AsyncIterator[SessionMessage] = stub.stream(methods.SESSION, self.registration())
         return stream, (await anext(stream)).session_id
 
 
@@ -262,7 +263,7 @@ async def test_another_nodes_secrets_and_sessions(target: Cluster) -> None:
         await asyncio.to_thread(target.cli, *create, "--no-resolve-image", *place)
         try:
             assigned: AsyncIterator[Assignments] = theirs.stream(
-                "Dispatcher.WatchAssignments", AssignmentsRequest(session_id=other)
+                methods.WATCH_ASSIGNMENTS, AssignmentsRequest(session_id=other)
             )
             async with asyncio.timeout(DEADLINE):
                 while not (assignments := await anext(assigned)).secrets:
@@ -271,27 +272,27 @@ async def test_another_nodes_secrets_and_sessions(target: Cluster) -> None:
             task = assignments.tasks[0]
 
             with pytest.raises(NotFound, match="session has ended"):
-                await anext(ours.stream("Dispatcher.WatchAssignments", AssignmentsRequest(session_id=other)))
+                await anext(ours.stream(methods.WATCH_ASSIGNMENTS, AssignmentsRequest(session_id=other)))
             mine: Assignments = await anext(
-                ours.stream("Dispatcher.WatchAssignments", AssignmentsRequest(session_id=own))
+                ours.stream(methods.WATCH_ASSIGNMENTS, AssignmentsRequest(session_id=own))
             )
             assert (mine.tasks, mine.secrets) == ((), ())
-            for name, request in (
-                ("Dispatcher.Heartbeat", HeartbeatRequest(session_id=other)),
-                ("Dispatcher.UpdateStatus", UpdateStatusRequest(session_id=other)),
+            for method, request in (
+                (methods.HEARTBEAT, HeartbeatRequest(session_id=other)),
+                (methods.UPDATE_STATUS, UpdateStatusRequest(session_id=other)),
             ):
                 with pytest.raises(NotFound, match="session has ended"):
-                    await ours.unary(name, request)
+                    await ours.unary(method, request)
             forged = TaskStatusUpdate(
                 task_id=task.id, status=TaskStatus(state=TaskState.FAILED, err="forged")
             )
             with pytest.raises(PermissionDenied, match="not assigned to node"):
                 await ours.unary(
-                    "Dispatcher.UpdateStatus", UpdateStatusRequest(session_id=own, updates=(forged,))
+                    methods.UPDATE_STATUS, UpdateStatusRequest(session_id=own, updates=(forged,))
                 )
             for kind, ref in (("secret", "needle"), ("cluster", "")):
                 with pytest.raises(PermissionDenied):
-                    await ours.unary("Control.Get", GetRequest(kind=kind, ref=ref))
+                    await ours.unary(methods.GET, GetRequest(kind=kind, ref=ref))
         finally:
             await asyncio.to_thread(target.cli, "service", "rm", "holder")
             for stub in (ours, theirs):
@@ -353,7 +354,7 @@ async def test_a_replayed_heartbeat_keeps_no_node_alive(target: Cluster) -> None
     async with insiders(target, "ghost") as (ghost,):
         stub = ghost.stub()
         first, old = await ghost.register(stub)
-        await stub.unary("Dispatcher.Heartbeat", HeartbeatRequest(session_id=old))
+        await stub.unary(methods.HEARTBEAT, HeartbeatRequest(session_id=old))
         second, now = await ghost.register(stub)
         assert now != old
         down = asyncio.create_task(
@@ -361,7 +362,7 @@ async def test_a_replayed_heartbeat_keeps_no_node_alive(target: Cluster) -> None
         )
         while not down.done():
             with pytest.raises(NotFound, match="session has ended"):
-                await stub.unary("Dispatcher.Heartbeat", HeartbeatRequest(session_id=old))
+                await stub.unary(methods.HEARTBEAT, HeartbeatRequest(session_id=old))
             await asyncio.wait({down}, timeout=0.2)
         await down
         for each in (first, second):
@@ -520,7 +521,7 @@ def _descriptors(target: Cluster) -> int:
 async def _root_of(target: Cluster) -> None:
     config = target.config
     stub = Stub(channel(f"ipv4:127.0.0.1:{config.ports.join}", tls=TLS(config.cert("ca.pem"))), 10.0)
-    assert (await stub.unary("CA.GetRootCA", Empty(), wait=True)).cert.encode() == config.cert("ca.pem")
+    assert (await stub.unary(methods.GET_ROOT_CA, Empty(), wait=True)).cert.encode() == config.cert("ca.pem")
     await stub.close()
 
 

@@ -17,7 +17,7 @@ from typing import TypeVar
 import pytest
 
 from cli.machine.lab import Machine
-from pyswarm.api import Empty
+from pyswarm.api import Empty, methods
 from pyswarm.client import Client
 from pyswarm.errors import PermissionDenied, PyswarmError, Unavailable
 from pyswarm.host import nodeconfig, supervisor
@@ -318,7 +318,7 @@ def _refused(machine: Machine, tls: TLS) -> bool:
     async def go() -> bool:
         stub = Stub(channel(f"ipv4:{machine.address}:2378", tls=tls))
         try:
-            await stub.unary("Control.Info", Empty())
+            await stub.unary(methods.INFO, Empty())
         except PermissionDenied:
             return True
         finally:

@@ -23,14 +23,15 @@ from manager.raft.membership import Membership
 from manager.raft.role_manager import RoleManager
 from manager.store import Put, StaleWrite
 from manager.store.etcd import EtcdStore
-from pyswarm.api import JoinRaftRequest, JoinRaftResponse
+from pyswarm.api import JoinRaftRequest, JoinRaftResponse, methods
 from pyswarm.clock import SystemClock
 from pyswarm.errors import Conflict, Invalid, PermissionDenied, Unavailable
 from pyswarm.objects import ManagerStatus, Node
 from pyswarm.specs import NodeSpec
 from pyswarm.transport.pki import Subject, issue
-from pyswarm.transport.rpc import TLS, Stub, add_service, channel, identify_tls
+from pyswarm.transport.rpc import TLS, Stub, add_servicer, channel, identify_tls
 from tests.etcd_rig import CLUSTER, Group, Member, free_port, manager_tls, new_root
+from tests.servicers import faked
 from tests.store_contract import task, within
 from tests.unit.timing import DEADLINE
 
@@ -69,8 +70,8 @@ class Cluster:
     def ask(self, member: Member) -> joining.CallManager:
         stub = self.stub(member.tls)
 
-        async def ask(name: str, request: object) -> Any:
-            return await stub.unary(name, request, wait=True)
+        async def ask(method: methods.AnyMethod, request: object) -> Any:
+            return await stub.unary(method, request, wait=True)
 
         return ask
 
@@ -144,7 +145,7 @@ async def cluster(tmp_path: Path) -> AsyncGenerator[Cluster, None]:
             period=0.2,
         )
         managing = asyncio.create_task(cluster.role_manager.run())
-        add_service(server, "Raft", cluster.role_manager, identify_tls)
+        add_servicer(server, "Raft", faked("Raft", cluster.role_manager), identify_tls)
         tls = first.tls
         credentials = grpc.ssl_server_credentials([(tls.key, tls.cert)], tls.ca, require_client_auth=True)
         port = server.add_secure_port(f"127.0.0.1:{free_port()}", credentials)
@@ -188,7 +189,7 @@ async def test_a_sole_manager_is_notified_before_a_second_one_joins(cluster: Clu
         while cluster.sole_manager_reports != [True]:  # noqa: ASYNC110
             await asyncio.sleep(0.02)
     member = await cluster.new()
-    answer = await cluster.ask(member)("Raft.Join", JoinRaftRequest(peer_url=member.config.peer_url))
+    answer = await cluster.ask(member)(methods.JOIN, JoinRaftRequest(peer_url=member.config.peer_url))
     assert cluster.sole_manager_reports == [True, False]
     cluster.expire_learner(answer.member_id)
     async with asyncio.timeout(DEADLINE):
@@ -205,9 +206,9 @@ async def test_an_interrupted_join_resumes(cluster: Cluster, monkeypatch: pytest
     ask = cluster.ask(member)
     request = JoinRaftRequest(peer_url=member.config.peer_url)
     # Killed after it was added as a learner.
-    answer: JoinRaftResponse = await ask("Raft.Join", request)
+    answer: JoinRaftResponse = await ask(methods.JOIN, request)
     assert {m.name for m in answer.members} == {"m1", "m2"}
-    again: JoinRaftResponse = await ask("Raft.Join", request)
+    again: JoinRaftResponse = await ask(methods.JOIN, request)
     assert again.member_id == answer.member_id
     # Killed after its etcd had started but before it became a voter. It then loses its data.
     peers = {m.name: m.peer_url for m in answer.members}
@@ -234,11 +235,11 @@ async def test_only_managers_with_a_record_may_join(cluster: Cluster) -> None:
     pair = issue(root, Subject("w1", "worker", CLUSTER), time.time())
     stub = cluster.stub(TLS(root.cert, pair.cert, pair.key))
     with pytest.raises(PermissionDenied, match="not allowed for the role 'worker'"):
-        await stub.unary("Raft.Join", JoinRaftRequest(peer_url="https://127.0.0.99:1"))
+        await stub.unary(methods.JOIN, JoinRaftRequest(peer_url="https://127.0.0.99:1"))
     member = await cluster.new()
     for url in ("", "http://127.0.0.1:1", "https://127.0.0.1", "nonsense"):
         with pytest.raises(Invalid, match="is not an address for etcd"):
-            await cluster.ask(member)("Raft.Join", JoinRaftRequest(peer_url=url))
+            await cluster.ask(member)(methods.JOIN, JoinRaftRequest(peer_url=url))
     assert len(await Membership(cluster.store.client).members()) == 1
 
 
@@ -248,7 +249,7 @@ async def test_a_manager_cannot_join_with_an_address_in_use(cluster: Cluster) ->
     await cluster.store.commit([Put(manager_node("m7"))])
     rival = cluster.stub(manager_tls(cluster.group.root, "m7", "127.0.0.1"))
     with pytest.raises(Conflict, match="belongs to the cluster already"):
-        await rival.unary("Raft.Join", JoinRaftRequest(peer_url=member.config.peer_url))
+        await rival.unary(methods.JOIN, JoinRaftRequest(peer_url=member.config.peer_url))
 
 
 async def test_the_leader_removes_demoted_members_and_keeps_the_node_records_current(
@@ -312,7 +313,7 @@ async def test_a_manager_whose_data_are_lost_gets_a_new_member(cluster: Cluster)
 async def test_an_unused_learner_is_replaced_by_the_next_joining_manager(cluster: Cluster) -> None:
     """A manager that dies after it was added, but before it started etcd, leaves a learner without a name."""
     lost = await cluster.new()
-    answer = await cluster.ask(lost)("Raft.Join", JoinRaftRequest(peer_url=lost.config.peer_url))
+    answer = await cluster.ask(lost)(methods.JOIN, JoinRaftRequest(peer_url=lost.config.peer_url))
     cluster.expire_learner(answer.member_id)
     await cluster.join(await cluster.new())
     assert await voters(cluster.store) == ["m1", "m3"]

@@ -15,7 +15,7 @@ from engine_api.containers.view import Container
 from pyswarm.errors import Invalid
 from pyswarm.objects import Service
 from pyswarm.specs import ServiceSpec
-from pyswarm.validation.validate import service_problems
+from pyswarm.validation.validate import invalid_service_fields
 from tests.unit.docker_forms import FORMS
 
 WORD = st.text("abcxyz019-", min_size=1, max_size=8).map(lambda text: f"w{text}")
@@ -218,7 +218,7 @@ def _outcome(name: str, form: str, *, host: bool) -> str:
         )
     except NoSuchExample:
         return "take effect" if name in ELSEWHERE else "are only shown by `inspect`"
-    return "are refused" if service_problems(spec({name: value})) else "take effect"
+    return "are refused" if invalid_service_fields(spec({name: value})) else "take effect"
 
 
 def test_the_documentation_says_which_fields_take_effect() -> None:

@@ -1,24 +1,24 @@
-"""Everything that a release offered to programs and scripts works in every later release. tests/surface.py records
-it."""
+"""What the previous release offered to programs and scripts still works. tests/surface.py records it."""
 
 from __future__ import annotations
 
 import gzip
-import importlib
-import inspect
 import json
+import re
 from pathlib import Path
 
 import pytest
 
+from pyswarm import __version__
 from tests import surface
 
-RELEASES = sorted((Path(__file__).parents[1] / "fixtures").glob("surface-*.json.gz"))
+ROOT = Path(__file__).parents[2]
 
 
-@pytest.fixture(params=RELEASES, ids=lambda path: path.name.removesuffix(".json.gz"))
-def release(request):
-    return json.loads(gzip.decompress(request.param.read_bytes()))
+@pytest.fixture(scope="module")
+def release():
+    (recorded,) = (ROOT / "tests/fixtures").glob("surface-*.json.gz")
+    return json.loads(gzip.decompress(recorded.read_bytes()))
 
 
 def test_commands_and_their_flags(release):
@@ -34,41 +34,37 @@ def test_routes_and_methods(release):
     assert set(release["methods"]) <= set(surface.methods())
 
 
-def resolved(path):
-    module, _, name = path.partition(":")
-    value = importlib.import_module(module)
-    for part in name.split("."):
-        value = inspect.getattr_static(value, part) if inspect.isclass(value) else getattr(value, part)
-    return value
+def broken_names(before, now):
+    """Yield (name,) for a name that is gone, and (name, parameter) for a parameter that is gone or newly required."""
+    for path, parameters in before.items():
+        name = path.rpartition(".")[2]
+        if path not in now:
+            yield (name,)
+        elif parameters is not None:
+            yield from ((name, parameter) for parameter in broken_parameters(parameters, now[path] or ()))
 
 
-def takes(now, before):
-    """Return whether every call that was valid for the old signature is still valid."""
-    if now is None or before is None:
-        return True
-    names = {each.strip("*!") for each in now}
-    # a Protocol's implicit parameters are ignored
-    known = {each.strip("!") for each in before if not each.startswith("*")}
-    rest = any(each.startswith("*") for each in now)
-    return (rest or known <= names) and not any(
-        each.endswith("!") and each.strip("!") not in known for each in now
-    )
+def broken_parameters(before, now):
+    gone = {name.strip("!") for name in before} - {name.strip("!") for name in now}
+    newly_required = {name.strip("!") for name in now if name.endswith("!") and name not in before}
+    return sorted(gone | newly_required)
 
 
-def test_functions_and_classes(release):
-    broken = []
-    for path, parameters in release["functions"].items():
-        try:
-            if not takes(surface.parameters(resolved(path)), parameters):
-                broken.append(f"{path} takes other arguments")
-        except (ImportError, AttributeError) as error:
-            broken.append(f"{path}: {error}")
-    assert broken == []
+def test_a_python_name_works_as_before_or_has_an_upgrade_step(release):
+    section = (ROOT / "CHANGELOG.md").read_text().partition(f"\n## {__version__}\n")[2].partition("\n## ")[0]
+    quoted = set(re.findall(r"\w+", " ".join(re.findall(r"`[^`]*`", section))))
+    broken = broken_names(release["python"], surface.python_names())
+    assert [names for names in broken if not quoted.issuperset(names)] == []
 
 
-def test_the_check_detects_incompatible_signatures():
-    assert takes(["a!", "b"], ["a!"])
-    assert not takes(["a!", "b!"], ["a!"])
-    assert not takes(["a!"], ["a!", "b"])
-    assert takes(["*values"], ["a!", "b"])
-    assert takes([], ["*args", "**kwargs"])
+@pytest.mark.parametrize(
+    ("now", "broken"),
+    [
+        ({"m.f": ["a", "b", "c"]}, []),
+        ({"m.f": ["a!", "b!", "c!"]}, [("f", "b"), ("f", "c")]),
+        ({"m.f": ["a!"]}, [("f", "b")]),
+        ({"moved.f": ["a!", "b"]}, [("f",)]),
+    ],
+)
+def test_the_check_detects_incompatible_changes(now, broken):
+    assert list(broken_names({"m.f": ["a!", "b"]}, now)) == broken

@@ -12,7 +12,6 @@ from manager.orchestrator.tasks import blank_task
 from pyswarm.abridged import abridged
 from pyswarm.objects import Service
 from pyswarm.one_off import one_off
-from pyswarm.rules import standalone
 from pyswarm.workloads import COMPOSE, ONE_OFF, RUN, STACK, SWARM, workload_of
 from tests.golden.stage import Stage
 
@@ -35,12 +34,6 @@ def assert_kind(service, kind):
     assert {
         workload_of(subject) for subject in (service.spec, abridged(service).spec, task, abridged(task))
     } == {kind}
-    assert standalone.is_standalone(task) is (kind is RUN)
-    assert (
-        standalone.follows_availability(task)
-        is standalone.stops_with_network_owner(task)
-        is (kind is not RUN)
-    )
 
 
 BUILDERS = {

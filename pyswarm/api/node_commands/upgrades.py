@@ -61,7 +61,3 @@ class ConfirmUpgrade(NodeRequest[Nothing]):
     verb = "node.judge"
     good: bool
     text: str = ""
-
-
-# Aliases for the names that earlier releases used.
-Judge = ConfirmUpgrade

@@ -156,7 +156,3 @@ def _deadline(service: Service) -> float:
 
 def _canary_time(service: Service) -> float:
     return service.spec.canary.duration if service.spec.canary is not None else 0.0
-
-
-# Aliases for the names that earlier releases used.
-Patience = ProgressDeadline

@@ -24,7 +24,7 @@ from node_agent.images.builds.mirrors import Mirrors
 from pyswarm.api.node_commands import BuildImage
 from pyswarm.clock import SystemClock
 from pyswarm.errors import Invalid, Unavailable
-from pyswarm.images.context_listing import Entry, hash_file, part_of, sources_digest
+from pyswarm.images.context_listing import Entry, hash_file, part_of
 from tests.unit.node_link import EndlessBudget, NodeLink, NoOwnership
 
 
@@ -251,36 +251,6 @@ def test_a_listing_that_is_not_a_tree_of_files_is_refused(listing: dict[str, Any
     messages = [json.dumps([part_of(path), {path: entry}]).encode() for path, entry in listing.items()]
     with pytest.raises(Invalid, match="listing of the build context"):
         MirrorUpdate(tmp_path, {}, [read_part(message)[1] for message in messages])
-
-
-@pytest.mark.parametrize(
-    ("source", "covered"),
-    [
-        ("src", {"src/a.py", "src/sub/b.py"}),
-        ("/src/./sub/", {"src/sub/b.py"}),
-        ("src/*.py", {"src/a.py"}),
-        ("s?c*/a.py", {"src/a.py", "src2/a.py"}),
-        ("missing", set()),
-        *((source, None) for source in (".", "link", "link/a.py", "l*", "[s]rc", "src/../top", "**/b.py")),
-    ],
-)
-def test_a_copy_source_covers_only_its_matching_files(source: str, covered: set[str] | None) -> None:
-    files = {"top", "src/a.py", "src/sub/b.py", "src2/a.py"}
-    listing = {
-        "link": Entry("symlink", 0o777, 0, link="src"),
-        **dict.fromkeys(("src", "src/sub", "src2"), Entry("directory", 0o755, 0)),
-        **dict.fromkeys(files, Entry("file", 0o644, 0, "1")),
-    }
-
-    def noticed(**change: Any) -> set[str]:
-        changed = {
-            path: sources_digest({**listing, path: listing[path]._replace(**change)}, "", [source])
-            for path in files
-        }
-        return {path for path in files if changed[path] != sources_digest(listing, "", [source])}
-
-    assert noticed(digest="2") == noticed(mode=0o755) == (files if covered is None else covered)
-    assert not noticed(mtime_ns=1)
 
 
 def _build(image: str, text: str, **more: Any) -> Build:

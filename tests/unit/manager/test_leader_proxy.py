@@ -35,7 +35,7 @@ from pyswarm.api import (
 )
 from pyswarm.errors import NotFound, Unavailable
 from pyswarm.objects import Node, Task
-from pyswarm.transport.rpc import SERVER_OPTIONS, Peer, Stub, add_service, channel, identify_local
+from pyswarm.transport.rpc import SERVER_OPTIONS, Peer, Stub, add_servicer, channel, identify_local
 from tests.servicers import Calls, faked
 from tests.unit.leader import FACTS
 from tests.unit.timing import DEADLINE, NEVER
@@ -93,7 +93,7 @@ async def elsewhere(tmp_path: Path) -> AsyncGenerator[tuple[str, Handler]]:
     handler = Handler("other")
     server = grpc.aio.server(options=SERVER_OPTIONS)
     server.add_insecure_port(f"unix:{tmp_path}/other")
-    add_service(server, "Control", handler, identify_local)
+    add_servicer(server, "Control", faked("Control", handler), identify_local)
     await server.start()
     yield f"unix:{tmp_path}/other", handler
     await server.stop(None)

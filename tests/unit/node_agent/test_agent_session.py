@@ -39,7 +39,8 @@ from pyswarm.api import (
 from pyswarm.clock import SystemClock
 from pyswarm.errors import NotFound, PyswarmError, Unavailable
 from pyswarm.objects import Assignments, NodeDescription, TaskState, TaskStatus, TaskStatusUpdate
-from pyswarm.transport.rpc import SERVER_OPTIONS, TLS, Peer, add_service, channel
+from pyswarm.transport.rpc import SERVER_OPTIONS, TLS, Peer, add_servicer, channel
+from tests.servicers import faked
 from tests.unit.timing import DEADLINE, NEVER
 
 
@@ -211,7 +212,9 @@ async def agent(
     address responds."""
     server = grpc.aio.server(options=SERVER_OPTIONS)
     server.add_insecure_port(f"unix:{path}/manager")
-    add_service(server, "Dispatcher", manager, lambda context: Peer("worker", "w1", "c1"))
+    add_servicer(
+        server, "Dispatcher", faked("Dispatcher", manager), lambda context: Peer("worker", "w1", "c1")
+    )
     await server.start()
 
     def local(target: str, tls: TLS) -> grpc.aio.Channel:

@@ -188,7 +188,7 @@ async def test_a_forwarded_renewal_keeps_the_callers_identity(ca: Ca) -> None:
         forger = connect(f"127.0.0.1:{port}")
         forger._metadata = ((FORWARDED_KEY, "1"), (FOR_KEY, "root m2 c1"))  # pyright: ignore[reportPrivateUsage]
         with pytest.raises(PermissionDenied, match="cannot be forwarded"):
-            await forger.unary("CA.Renew", request)
+            await forger.unary(methods.RENEW, request)
         for stub in (*stubs, own):
             await stub.close()
 

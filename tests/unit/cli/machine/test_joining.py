@@ -17,7 +17,8 @@ from pyswarm.errors import PermissionDenied, Unavailable
 from pyswarm.host.nodeconfig import NodeConfig, Ports
 from pyswarm.transport import pki
 from pyswarm.transport.pki import Subject
-from pyswarm.transport.rpc import JOIN_OPTIONS, Peer, add_service, identify_tls
+from pyswarm.transport.rpc import JOIN_OPTIONS, Peer, add_servicer, identify_tls
+from tests.servicers import faked
 
 ROOT = pki.create_root(time.time())
 
@@ -47,7 +48,7 @@ async def admitted(manager: Manager) -> IssueResponse:
     pair = pki.issue(ROOT, Subject("m1", "manager", "c1"), time.time())
     server = grpc.aio.server(options=JOIN_OPTIONS)
     port = server.add_secure_port("127.0.0.1:0", grpc.ssl_server_credentials([(pair.key, pair.cert)]))
-    add_service(server, "CA", manager, identify_tls)
+    add_servicer(server, "CA", faked("CA", manager), identify_tls)
     await server.start()
     try:
         token = pki.join_token(ROOT.cert.decode(), pki.new_token_secret())

@@ -8,8 +8,8 @@ from pathlib import Path
 import pytest
 
 from cli.machine import initializing, setup, source
-from cli.machine.source import PACKAGED
 from cli.main import run
+from pyswarm.self_update.packing import PACKAGED
 
 GIT = {"url": "https://git.example.org/pyswarm", "vcs_info": {"vcs": "git", "commit_id": "c"}}
 

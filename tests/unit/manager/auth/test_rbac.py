@@ -61,7 +61,8 @@ from pyswarm.specs import (
     VolumeSpec,
 )
 from pyswarm.transport import wire
-from pyswarm.transport.rpc import Peer, snake
+from pyswarm.transport.rpc import Peer
+from tests.servicers import snake
 from tests.unit.leader import node, task
 from tests.unit.manager.auth.rbac_cluster import ROOT, SHOP, cluster, messages, of, service
 from tests.unit.timing import DEADLINE

@@ -16,6 +16,7 @@ from pyswarm.objects import (
     NodeStatus,
     PathReport,
     PeerPath,
+    Reason,
     Service,
     Task,
     TaskState,
@@ -25,7 +26,6 @@ from pyswarm.objects import (
     VolumeCopy,
 )
 from pyswarm.remote.failures import by_cause, describe_group
-from pyswarm.rules.pending_reasons import advice
 from pyswarm.rules.up_to_date import Known
 from pyswarm.specs import (
     STACK_LABEL,
@@ -37,6 +37,10 @@ from pyswarm.specs import (
     TaskSpec,
     VolumeSpec,
 )
+from pyswarm.status import external
+from pyswarm.status.codes import Code
+from pyswarm.status.reasons import no_suitable_node, reason
+from pyswarm.status.wording import advice
 from tests.unit.pyswarm.diagnosis.sample_services import COMPLETE, FAILED, NODES, RUNNING, service, task
 
 ONE = service(ServiceMode(replicas=1))
@@ -103,23 +107,26 @@ def test_a_pending_task_does_not_suggest_checking_another_service() -> None:
     assert not any("pyswarm why" in each for each in found.todo)
 
 
+UNMATCHED = reason(Code.CONSTRAINT_UNMET, constraint="node.hostname==n1")
+
+
 @pytest.mark.parametrize(
     ("problem", "way"),
     [
-        ("no suitable node (2 nodes: 2 insufficient memory)", "reservations"),
-        ("no suitable node (1 node: 1 not matching node.labels.disk==ssd)", "placement constraint"),
-        ("no suitable node (1 node: 1 drained)", "--availability active"),
-        ("no suitable node (1 node: 1 unwell (disk))", "pyswarm doctor --all"),
-        ("cannot pull image x: manifest unknown", "image name and tag"),
-        ("task: non-zero exit (137): OOM killed", "limits.memory"),
-        ("task: unhealthy container (probe exited 127): x", "not in the image"),
-        ("no suitable node (2 nodes: 1 not matching node.hostname==n1, 1 down)", "is down, start it"),
-        ("no suitable node (2 nodes: 1 not matching node.hostname==n1, 1 drained)", "activate it"),
-        ("nobody knows", ""),
+        (no_suitable_node({reason(Code.INSUFFICIENT_MEMORY): 2}), "reservations"),
+        (no_suitable_node({UNMATCHED: 1}), "placement constraint"),
+        (no_suitable_node({reason(Code.NODE_DRAINED): 1}), "--availability active"),
+        (no_suitable_node({reason(Code.NODE_UNHEALTHY, check="disk"): 1}), "pyswarm doctor --all"),
+        (reason(external.pull_error("manifest unknown"), detail="cannot pull image x"), "image name and tag"),
+        (reason(Code.OOM_KILLED, exit_code=137), "limits.memory"),
+        (reason(Code.UNHEALTHY, exit_code=127, output="x"), "not in the image"),
+        (no_suitable_node({UNMATCHED: 1, reason(Code.NODE_DOWN): 1}), "is down, start it"),
+        (no_suitable_node({UNMATCHED: 1, reason(Code.NODE_DRAINED): 1}), "activate it"),
+        (reason(Code.ERROR, detail="nobody knows"), ""),
     ],
 )
-def test_each_problem_has_its_advice(problem: str, way: str) -> None:
-    found = advice(problem, "web")
+def test_each_problem_has_its_advice(problem: Reason, way: str) -> None:
+    found = advice(problem, name="web")
     assert way in found
     assert bool(found) == bool(way)
 

@@ -14,7 +14,6 @@ from pyswarm.host import telemetry
 
 log_format, text = sys.argv[1:]
 telemetry.setup("daemon", log_format)
-telemetry.bind(task=text)
 logging.info("commit: %s", text)
 logging.error("failed", exc_info=ValueError(text))
 warnings.warn(text)
@@ -37,5 +36,5 @@ def test_each_entry_has_one_line_at_the_margin_and_no_control_characters(log_for
     if log_format == "json":
         assert json.loads(entries[0])["message"] == f"commit: {TEXT}"
     else:
-        assert rf"info commit: café\n{FORGED}\r{FORGED}\x1b[2K\x85\u2028\u202e task=" in entries[0]
+        assert rf"info commit: café\n{FORGED}\r{FORGED}\x1b[2K\x85\u2028\u202e" in entries[0]
         assert "  | Traceback (most recent call last):" in lines

@@ -55,22 +55,3 @@ def test_nothing_is_extracted_outside_the_target(
     with pytest.raises(tarfile.TarError):
         unpacking.unpack(archive(*members), tmp_path / "in")
     assert not (tmp_path / "b").exists()
-
-
-@pytest.mark.usefixtures("python")
-@pytest.mark.parametrize(
-    "fields",
-    [
-        {"type": tarfile.SYMTYPE, "linkname": "/etc/hostname"},
-        {"type": tarfile.LNKTYPE, "linkname": "../x"},
-        {"type": tarfile.FIFOTYPE},
-    ],
-    ids=["link", "hard link", "pipe"],
-)
-def test_data_archives_may_hold_only_files_and_links_that_stay_inside(
-    tmp_path: Path, fields: dict[str, object]
-) -> None:
-    tar = archive(("a", fields))
-    with pytest.raises(tarfile.TarError):
-        unpacking.unpack_data(tar, tar.getmembers()[0], tmp_path)
-    assert list(tmp_path.iterdir()) == []

@@ -10,9 +10,10 @@ from typing import Any
 import grpc.aio
 import pytest
 
-from pyswarm.api import ExecInputMessage, ExecOutputMessage
+from pyswarm.api import ExecInputMessage, ExecOutputMessage, methods
 from pyswarm.errors import Unavailable
-from pyswarm.transport.rpc import SERVER_OPTIONS, Peer, Stub, add_service, channel, identify_local
+from pyswarm.transport.rpc import SERVER_OPTIONS, Peer, Stub, add_servicer, channel, identify_local
+from tests.servicers import faked
 from tests.unit.timing import DEADLINE, NEVER
 
 
@@ -49,7 +50,7 @@ class Requests:
 async def served() -> AsyncGenerator[tuple[grpc.aio.Server, Stub]]:
     server = grpc.aio.server(options=SERVER_OPTIONS)
     port = server.add_insecure_port("127.0.0.1:0")
-    add_service(server, "Control", Handler(), identify_local)
+    add_servicer(server, "Control", faked("Control", Handler()), identify_local)
     await server.start()
     opened = channel(f"ipv4:127.0.0.1:{port}")
     try:
@@ -65,7 +66,7 @@ async def test_requests_end_with_their_call(lost: bool) -> None:
     is lost."""
     requests = Requests()
     async with served() as (server, stub):
-        async with aclosing(stub.duplex("Control.Exec", requests())) as answers:
+        async with aclosing(stub.duplex(methods.EXEC, requests())) as answers:
             await anext(answers)
             if lost:
                 await server.stop(None)
@@ -87,7 +88,7 @@ async def test_cleanup_after_the_last_request_runs_although_the_call_has_ended(m
         done.set()
 
     async with served() as (_, stub), asyncio.timeout(DEADLINE):
-        async for _ in stub.duplex("Control.Exec", requests()):
+        async for _ in stub.duplex(methods.EXEC, requests()):
             pass
         over.set()
         await done.wait()

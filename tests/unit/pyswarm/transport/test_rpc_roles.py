@@ -16,7 +16,7 @@ import grpc.aio
 import pytest
 
 from pyswarm import errors
-from pyswarm.api import METHODS, Empty, EventsRequest, GetRequest, Method, NodeCommand, Role
+from pyswarm.api import METHODS, Empty, EventsRequest, GetRequest, Method, NodeCommand, Role, methods
 from pyswarm.errors import (
     Conflict,
     Fatal,
@@ -37,12 +37,12 @@ from pyswarm.transport.rpc import (
     TLS,
     Peer,
     Stub,
-    add_service,
+    add_servicer,
     channel,
     identify_local,
     identify_tls,
-    snake,
 )
+from tests.servicers import faked, snake
 from tests.unit.timing import DEADLINE
 
 NOW = time.time()
@@ -117,12 +117,12 @@ async def rig(tmp_path: Any) -> AsyncGenerator[Rig]:
         )
         ports.append(server.add_secure_port("127.0.0.1:0", credentials))
         for service in SERVICES:
-            add_service(server, service, recorder, identify_tls)
+            add_servicer(server, service, faked(service, recorder), identify_tls)
         servers.append(server)
     local = grpc.aio.server(options=SERVER_OPTIONS)
     local.add_insecure_port(f"unix:{tmp_path}/sock")
     for service in SERVICES:
-        add_service(local, service, recorder, identify_local)
+        add_servicer(local, service, faked(service, recorder), identify_local)
     servers.append(local)
     for server in servers:
         await server.start()
@@ -133,7 +133,6 @@ async def rig(tmp_path: Any) -> AsyncGenerator[Rig]:
 
 async def outcome(stub: Stub, method: Method) -> object:
     """Return a call's response, or the class of its error."""
-    name = f"{method.service}.{method.name}"
     request = wire.from_bytes(method.request, b"")
 
     async def requests() -> AsyncIterator[Any]:
@@ -141,8 +140,8 @@ async def outcome(stub: Stub, method: Method) -> object:
 
     try:
         if not method.server_stream:
-            return await stub.unary(name, request)
-        stream = stub.duplex(name, requests()) if method.client_stream else stub.stream(name, request)
+            return await stub.unary(method, request)
+        stream = stub.duplex(method, requests()) if method.client_stream else stub.stream(method, request)
         answers = [answer async for answer in stream]
         assert len(answers) == 1
         return answers[0]
@@ -177,7 +176,7 @@ async def test_a_client_that_is_refused_while_sending_gets_the_error(rig: Rig) -
 
     for _ in range(40):
         with pytest.raises(Conflict, match="no room for it"):
-            async for _ in stub.duplex("Control.Command", pieces()):
+            async for _ in stub.duplex(methods.COMMAND, pieces()):
                 pass
     await opened.close(None)
 
@@ -196,9 +195,7 @@ async def test_an_invalid_certificate_can_call_nothing(rig: Rig, certificate: st
     stub, opened = rig.stub(certificate)
     for method in METHODS[:2]:
         with pytest.raises(Unavailable):
-            await stub.unary(
-                f"{method.service}.{method.name}", wire.from_bytes(method.request, b""), timeout=2
-            )
+            await stub.unary(method, wire.from_bytes(method.request, b""), timeout=2)
     assert rig.recorder.calls == []
     await opened.close(None)
 
@@ -208,9 +205,9 @@ async def test_a_certificate_on_the_join_listener_gives_no_role(rig: Rig, certif
     """That listener does not request a client certificate, so it never verifies one that a client offers."""
     stub, opened = rig.stub(certificate, rig.join)
     with pytest.raises(PermissionDenied):
-        await stub.unary("Control.Info", Empty())
+        await stub.unary(methods.INFO, Empty())
     with pytest.raises(PermissionDenied):
-        await stub.unary("CA.Renew", wire.from_bytes(METHODS_BY_NAME["CA.Renew"].request, b""))
+        await stub.unary(methods.RENEW, wire.from_bytes(METHODS_BY_NAME["CA.Renew"].request, b""))
     await opened.close(None)
 
 
@@ -228,7 +225,7 @@ async def test_the_local_socket_has_the_admin_role(rig: Rig) -> None:
 async def test_a_manager_forwards_the_end_of_a_limited_context(rig: Rig) -> None:
     _, opened = rig.stub("manager")
     origin = Peer("user", "u1", "c1", limited_until=1234)
-    await Stub(opened, forwards=True).unary("Control.Info", Empty(), origin=origin)
+    await Stub(opened, forwards=True).unary(methods.INFO, Empty(), origin=origin)
     assert rig.recorder.calls[-1][1].limited_until == 1234
     await opened.close(None)
 
@@ -247,14 +244,14 @@ async def test_a_manager_forwards_the_callers_identity(rig: Rig, origin: Peer) -
     """This holds for calls and streams, and for the manager's own processes on their private socket."""
     _, opened = rig.stub("manager")
     stub = Stub(opened, forwards=True)
-    await stub.unary("Control.Info", Empty(), origin=origin)
-    async for _ in stub.stream("Control.Events", EventsRequest(), origin=origin):
+    await stub.unary(methods.INFO, Empty(), origin=origin)
+    async for _ in stub.stream(methods.EVENTS, EventsRequest(), origin=origin):
         pass
     for _, peer in rig.recorder.calls:
         assert replace(peer, forwarded=False, serial="") == origin and peer.forwarded
     await opened.close(None)
     opened = channel(rig.local)
-    await Stub(opened).speaking_for(origin).unary("Control.Info", Empty())
+    await Stub(opened).speaking_for(origin).unary(methods.INFO, Empty())
     assert rig.recorder.calls[-1][1] == origin
     await opened.close(None)
 
@@ -266,7 +263,7 @@ async def test_users_on_the_local_socket_are_identified_by_the_kernel(rig: Rig, 
     local = LocalSocket(tmp_path / "people", tmp_path / "sock", "no such group")
     await local.start()
     opened = channel(f"unix:{tmp_path}/people")
-    await Stub(opened).speaking_for(Peer("user", "u1", "c1")).unary("Control.Info", Empty())
+    await Stub(opened).speaking_for(Peer("user", "u1", "c1")).unary(methods.INFO, Empty())
     assert rig.recorder.calls[-1][1] == Peer("admin", by=account_of(os.getuid()))
     await opened.close(None)
     await local.stop()
@@ -274,7 +271,7 @@ async def test_users_on_the_local_socket_are_identified_by_the_kernel(rig: Rig, 
 
 async def test_a_user_cannot_impersonate_another(rig: Rig) -> None:
     stub, opened = rig.stub("user")
-    await stub.speaking_for(Peer("admin", by="root")).unary("Control.Info", Empty())
+    await stub.speaking_for(Peer("admin", by="root")).unary(methods.INFO, Empty())
     assert rig.recorder.calls[-1][1].role == "user"
     await opened.close(None)
 
@@ -316,9 +313,9 @@ async def test_the_class_and_text_of_an_error_reach_the_caller(
     rig.recorder.error = raised
     stub, opened = rig.stub("admin")
     with pytest.raises(PyswarmError) as unary:
-        await stub.unary("Control.Get", GetRequest(kind="service", ref="x"))
+        await stub.unary(methods.GET, GetRequest(kind="service", ref="x"))
     with pytest.raises(PyswarmError) as stream:
-        async for _ in stub.stream("Control.Events", EventsRequest()):
+        async for _ in stub.stream(methods.EVENTS, EventsRequest()):
             pass
     for found in (unary.value, stream.value):
         assert type(found) is arrives
@@ -331,7 +328,7 @@ async def test_a_long_error_is_truncated_and_not_lost(rig: Rig, text: str) -> No
     rig.recorder.error = Invalid(text)
     stub, opened = rig.stub("admin")
     with pytest.raises(Invalid) as found:
-        await stub.unary("Control.Info", Empty())
+        await stub.unary(methods.INFO, Empty())
     assert str(found.value).startswith(text[:MAX_TEXT])
     assert "characters more" in str(found.value)
     await opened.close(None)
@@ -340,7 +337,7 @@ async def test_a_long_error_is_truncated_and_not_lost(rig: Rig, text: str) -> No
 async def test_an_unreachable_manager_is_unavailable(rig: Rig) -> None:
     opened = channel("unix:/nonexistent/socket")
     with pytest.raises(Unavailable):
-        await Stub(opened, DEADLINE).unary("Control.Info", Empty())
+        await Stub(opened, DEADLINE).unary(methods.INFO, Empty())
     await opened.close(None)
 
 
@@ -372,7 +369,7 @@ async def test_a_malformed_request_is_a_client_error(rig: Rig, caplog: pytest.Lo
 async def test_a_server_of_another_root_is_untrusted(rig: Rig) -> None:
     opened = channel(f"ipv4:127.0.0.1:{rig.join}", tls=TLS(FOREIGN.cert))
     with pytest.raises(Untrusted):
-        await Stub(opened, DEADLINE).unary("CA.GetRootCA", Empty())
+        await Stub(opened, DEADLINE).unary(methods.GET_ROOT_CA, Empty())
     await opened.close(None)
 
 
@@ -391,10 +388,10 @@ async def test_a_reader_that_disconnects_ends_the_handlers_stream(rig: Rig) -> N
     port = server.add_insecure_port("127.0.0.1:0")
     handler = Recorder()
     handler.events = events  # type: ignore[attr-defined]
-    add_service(server, "Control", handler, identify_local)
+    add_servicer(server, "Control", faked("Control", handler), identify_local)
     await server.start()
     opened = channel(f"ipv4:127.0.0.1:{port}")
-    stream: Any = Stub(opened).stream("Control.Events", EventsRequest())
+    stream: Any = Stub(opened).stream(methods.EVENTS, EventsRequest())
     await anext(stream)
     await stream.aclose()
     async with asyncio.timeout(DEADLINE):
@@ -418,15 +415,6 @@ def test_any_error_name_gives_an_error_instance(name: str, cls: type[PyswarmErro
     assert str(error) == "text"
 
 
-def test_names_in_snake_case() -> None:
-    assert [snake(n) for n in ("Get", "RemoveStack", "GetRootCA", "UpdateStatus")] == [
-        "get",
-        "remove_stack",
-        "get_root_ca",
-        "update_status",
-    ]
-
-
 @pytest.mark.parametrize("streamed", [False, True])
 async def test_a_caller_on_a_closed_channel_gets_an_error_instead_of_being_cancelled(streamed: bool) -> None:
     """gRPC cancels the waiting task, which then ends silently. This once kept a node from taking its new role."""
@@ -436,9 +424,9 @@ async def test_a_caller_on_a_closed_channel_gets_an_error_instead_of_being_cance
 
         async def call() -> None:
             if streamed:
-                await anext(stub.stream("Control.Events", EventsRequest()))
+                await anext(stub.stream(methods.EVENTS, EventsRequest()))
             else:
-                await stub.unary("Control.Info", Empty())
+                await stub.unary(methods.INFO, Empty())
 
         waiting, cancelled = asyncio.create_task(call()), asyncio.create_task(call())
         connection, _ = await asyncio.get_running_loop().sock_accept(server)
@@ -455,5 +443,5 @@ async def test_a_timeout_has_a_readable_message() -> None:
     with socket.create_server(("127.0.0.1", 0)) as server:
         stub = Stub(channel(f"ipv4:127.0.0.1:{server.getsockname()[1]}"), 0.2)
         with pytest.raises(Unavailable, match="the request timed out"):
-            await stub.unary("Control.Info", Empty(), wait=True)
+            await stub.unary(methods.INFO, Empty(), wait=True)
         await stub.close()

@@ -12,7 +12,8 @@ from typing import Any
 import pytest
 
 from cli.app import App
-from pyswarm.api import ListResponse
+from pyswarm.api import ListResponse, methods
+from pyswarm.api.node_commands import DiskUse
 from pyswarm.client import Client
 from pyswarm.errors import Conflict, NoSuchObject, PyswarmError, Unavailable
 from pyswarm.objects import Config, Meta, Service
@@ -69,9 +70,9 @@ def test_errors_keep_their_class_and_message(manager: CliManager) -> None:
 
 def test_node_commands_work(manager: CliManager) -> None:
     manager.played.answers["system.df"] = {"images": {"total": 7}}
-    assert both(manager, lambda client: node_client.ask(client, "system.df", {})) == {"images": {"total": 7}}
+    assert both(manager, lambda client: node_client.ask(client, DiskUse())) == {"images": {"total": 7}}
     manager.played.answers["system.df"] = Conflict("not now")
-    assert both(manager, lambda client: node_client.ask(client, "system.df", {})) == (Conflict, "not now")
+    assert both(manager, lambda client: node_client.ask(client, DiskUse())) == (Conflict, "not now")
 
 
 def test_a_request_that_is_too_large_goes_through_grpc(manager: CliManager) -> None:
@@ -110,6 +111,6 @@ def test_unexpected_responses_raise_the_matching_error(
         thread.start()
         with pytest.raises(error):
             LocalStub(tmp_path / "s", DEADLINE).unary(
-                "Control.Info", Config(id="", spec=ConfigSpec(name=""))
+                methods.INFO, Config(id="", spec=ConfigSpec(name=""))
             ).send(None)
         thread.join()

@@ -257,8 +257,8 @@ def test_addresses_that_nodes_pass_to_the_kernel_are_validated() -> None:
     place = NetworkAttachmentSpec(target="n", mac_address="02:42", link_local=("near",), interface_name="a b")
     task = replace(GOOD.task, networks=(place,))
     ports = (PortConfig(target_port=80, host_ip="10.0.0.1 }\n"), PortConfig(target_port=81, host_ip="::1"))
-    found = validate.service_problems(replace(GOOD, task=task, endpoint=EndpointSpec(ports=ports)))
-    assert [each.partition(":")[0] for each in found] == [
+    found = validate.invalid_service_fields(replace(GOOD, task=task, endpoint=EndpointSpec(ports=ports)))
+    assert [str(problem).partition(":")[0] for problem in found] == [
         "ports[0].host_ip",
         *(f"networks[0].{name}" for name in ("mac_address", "link_local_ips", "interface_name")),
     ]
