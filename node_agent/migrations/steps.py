@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Callable, Sequence
 from pathlib import Path
 
@@ -37,6 +38,16 @@ def mark_old_layers_as_synced(state: Path) -> None:
     durable.sync_all(layers)
 
 
+def repair_docker_script(state: Path) -> None:
+    """0.3.0's script for `docker -H ssh://...` imports a module that has moved, and no upgrade replaces it."""
+    del state  # the script belongs to the installation
+    script = Path(sys.prefix, "bin/docker")
+    old_import = b"\nfrom cli.ssh import relay\n"
+    text = script.read_bytes() if script.is_file() and not script.is_symlink() else b""
+    if old_import in text:
+        durable.write(script, text.replace(old_import, b"\nfrom pyswarm.contexts.ssh import relay\n"), 0o755)
+
+
 def _delete(directory: Path, pattern: str) -> None:
     for path in directory.glob(pattern):
         remove_tree(path)
@@ -49,5 +60,6 @@ MIGRATIONS: Sequence[Callable[[Path], None]] = (
     delete_shared_preview_sandboxes,  # 1
     delete_step_index,  # 2
     mark_old_layers_as_synced,  # 3
+    repair_docker_script,  # 4
 )
 """A migration's number is its position. Never reorder or remove a released entry."""

@@ -99,6 +99,16 @@ def test_a_full_disk_still_loses_its_obsolete_files(tmp_path: Path, monkeypatch)
     assert files(tmp_path) == MIGRATED
 
 
+def test_the_docker_script_of_an_early_installation_becomes_todays(tmp_path: Path, monkeypatch) -> None:
+    today = (Path(__file__).parents[3] / "cli/ssh/docker.sh").read_text()
+    script = tmp_path / "bin/docker"
+    script.parent.mkdir()
+    script.write_text(today.replace("from pyswarm.contexts.ssh import", "from cli.ssh import"))
+    monkeypatch.setattr(sys, "prefix", str(tmp_path))
+    migrate(old_state(tmp_path / "state"))
+    assert script.read_text() == today and os.access(script, os.X_OK)
+
+
 def is_killed_in_migration(state: Path, step: int) -> bool:
     """Migrate in a child process, which is killed before its `step`th access to a file, if it makes that many."""
     if child := os.fork():
