@@ -28,7 +28,8 @@ from pathlib import Path
 sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
 
 from pyswarm.api import EventMessage
-from pyswarm.client import Client, unbox
+from pyswarm.api.control import unbox
+from pyswarm.client import Client
 from pyswarm.docker.time_parsing import duration
 from pyswarm.errors import PyswarmError
 from pyswarm.objects import Node, NodeState, Service, Task, TaskState

@@ -17,9 +17,10 @@ from pyswarm.errors import Invalid
 from pyswarm.objects import Service
 from pyswarm.rules.change_sentences import STOP, is_implied, sentences
 from pyswarm.rules.outside_changes import changes
-from pyswarm.rules.revisions import files_revision, recorded_stack
+from pyswarm.rules.revisions import files_revision
 from pyswarm.specs import Route, ServiceSpec, UpdateConfig, overlapping_updates, update_config
 from pyswarm.stack_names import member_key
+from pyswarm.workloads import recorded_stack
 
 if TYPE_CHECKING:
     from pyswarm.client import Client

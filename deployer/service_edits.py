@@ -10,8 +10,8 @@ from typing import TYPE_CHECKING
 from deployer.rollout import assess_stack
 from pyswarm.diagnosis.convergence.progress import Progress
 from pyswarm.objects import Service, StackRevision
-from pyswarm.rules.revisions import recorded_stack
 from pyswarm.stack_names import stack_filter
+from pyswarm.workloads import recorded_stack
 
 if TYPE_CHECKING:
     from pyswarm.client import Client

@@ -24,6 +24,7 @@ from pyswarm.message import Message, own_fields
 from pyswarm.objects import (
     Config,
     Network,
+    Node,
     Object,
     Reason,
     Secret,
@@ -33,6 +34,7 @@ from pyswarm.objects import (
     Task,
     Volume,
     kind_of,
+    unique_name,
 )
 from pyswarm.transport.wire import fields_of
 from pyswarm.validation import constraints
@@ -253,3 +255,12 @@ def _hide_in_reason(reason: Reason, parts: set[str]) -> Reason:
         ),
         causes=tuple(_hide_in_reason(cause, parts) for cause in reason.causes),
     )
+
+
+def display_name(obj: Object) -> str:
+    """Return the name by which users know the object."""
+    if isinstance(obj, Node):
+        return obj.spec.name or obj.description.hostname
+    if isinstance(obj, Task):
+        return f"{obj.service_name}.{obj.slot or obj.node_id}"
+    return unique_name(obj) or obj.id

@@ -10,16 +10,18 @@ from dataclasses import replace
 from itertools import accumulate, chain
 
 from manager import replica_volumes, shared_volumes
+from manager.names import display_name
 from manager.state import View
 from pyswarm.api import Filter, StackSize, TaskCounts
 from pyswarm.backups.volume_state import move_outcome
 from pyswarm.docker.labels import KEPT_OF, carries
 from pyswarm.docker.names import did_you_mean, part_of
-from pyswarm.errors import Conflict, Invalid, NoSuchObject
+from pyswarm.errors import Conflict, Invalid, NoSuchObject, NotFound
 from pyswarm.objects import (
     INTERNAL_KINDS,
     KINDS,
     SLOT_OF_LABEL,
+    Cluster,
     Kind,
     Network,
     Node,
@@ -31,7 +33,6 @@ from pyswarm.objects import (
     TaskState,
     Volume,
     alive,
-    unique_name,
     volume_name,
 )
 from pyswarm.objects.anonymous_volumes import mounts_of
@@ -60,15 +61,6 @@ def removed(obj: Object) -> bool:
     """Return whether the object was removed, and its record remains only until the nodes have cleaned up. Lookups and
     lists skip such objects."""
     return isinstance(obj, (Service, Network)) and obj.pending_delete
-
-
-def display_name(obj: Object) -> str:
-    """Return the name by which users know the object."""
-    if isinstance(obj, Node):
-        return obj.spec.name or obj.description.hostname
-    if isinstance(obj, Task):
-        return f"{obj.service_name}.{obj.slot or obj.node_id}"
-    return unique_name(obj) or obj.id
 
 
 def find(view: View, kind: Kind, ref: str, visible: Callable[[Object], bool] = lambda obj: True) -> Object:
@@ -454,3 +446,9 @@ def _order(obj: Object) -> tuple[str, int, float, str]:
     if isinstance(obj, Task):
         return (obj.service_name, obj.slot, -obj.meta.created_at, obj.id)
     return (display_name(obj), 0, 0.0, obj.id)
+
+
+def cluster_of(view: View) -> Cluster:
+    if view.cluster is None:
+        raise NotFound("the cluster is still initializing: try again in a moment")
+    return view.cluster

@@ -19,6 +19,7 @@ from pyswarm.api import (
     EventMessage,
     methods,
 )
+from pyswarm.api.control import unbox
 from pyswarm.container_ids import task_reference
 from pyswarm.errors import Conflict, Invalid, PermissionDenied, PyswarmError, Unavailable, Unconfirmed
 from pyswarm.objects import (
@@ -113,17 +114,6 @@ def _after_autoscaling(
     if spec is not None and spec.mode == read.spec.mode:
         request = replace(request, spec=box(with_replicas(spec, count)))
     return replace(read, spec=with_replicas(read.spec, count)), request
-
-
-def unbox(answer: api.ObjectBox) -> Object:
-    """Return the single object in an ObjectBox."""
-    for name in _KIND.values():
-        obj = getattr(answer, name)
-        if obj is not None:
-            return cast("Object", obj)
-    raise Unavailable(
-        "the manager sent an empty response: check that its version and this client's are at most one release apart"
-    )
 
 
 def _connect(target: str, tls: TLS | None, timeout: float) -> Stub:

@@ -13,6 +13,7 @@ from pyswarm.objects import Service, Task
 from pyswarm.objects.anonymous_volumes import DISCARD_LABEL, HAND_OVER_LABEL
 from pyswarm.one_off import ONE_OFF_LABEL
 from pyswarm.specs import PROJECT_LABEL, ServiceSpec
+from pyswarm.stack_names import stack_of
 
 DEFAULTS_LABEL = "pyswarm.defaults"
 """Marks the services of a Compose-style stack."""
@@ -199,3 +200,9 @@ def describe_container(service: Service) -> Task:
     return Task(
         id=id, layer=id, service_id=id, service_name=spec.name, service_labels=spec.labels, spec=spec.task
     )
+
+
+def recorded_stack(spec: ServiceSpec) -> str:
+    """Return the stack whose revisions record this service. Returns "" for services outside stacks, for one-off jobs,
+    and for the containers of `compose up`."""
+    return stack_of(spec) if HAS_REVISIONS.holds(spec) else ""

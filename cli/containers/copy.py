@@ -35,8 +35,8 @@ from pyswarm.host import listed_files
 from pyswarm.host.spooling import spool_directory
 from pyswarm.remote import node_client
 from pyswarm.remote.terminal_session import running_task
-from pyswarm.rules.revisions import recorded_stack
 from pyswarm.stack_names import member_key
+from pyswarm.workloads import recorded_stack
 
 if TYPE_CHECKING:
     from pyswarm.client import Client

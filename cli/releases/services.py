@@ -9,9 +9,9 @@ from cli.commands.stack import suggestion
 from pyswarm.docker.names import did_you_mean
 from pyswarm.errors import NoSuchObject, NotFound
 from pyswarm.objects import Service
-from pyswarm.rules.revisions import recorded_stack
 from pyswarm.stack_names import member_key, member_name, stack_filter
 from pyswarm.validation.stacks import check_name
+from pyswarm.workloads import recorded_stack
 
 if TYPE_CHECKING:
     from pyswarm.client import Client

@@ -33,13 +33,13 @@ from pyswarm.objects import (
 )
 from pyswarm.objects.anonymous_volumes import SLOT, mounts_of
 from pyswarm.one_off import REMOVE_ON_EXIT_LABEL
-from pyswarm.remote import node_client
 from pyswarm.rules.restarts import followed
 from pyswarm.rules.tasks import last_made, last_runs
 from pyswarm.specs import OWN_NETWORKS, Mount, NetworkAttachmentSpec, PortConfig, TaskSpec
 from pyswarm.stack_names import has_stack_label, stack_of
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import task_error
+from pyswarm.transport.packed_tasks import packed
 from pyswarm.validation.label_registry import inheritable
 from pyswarm.workloads import COMPOSE, RUN, describe_container, workload_of
 
@@ -165,7 +165,7 @@ class Container:
         """Return the value that identifies this container in commands sent to its node's agent."""
         if self.service is None or self.is_legacy:
             return {"task": self.task.id if self.task is not None else self.id}
-        return {"container": node_client.packed(describe_container(self.service))}
+        return {"container": packed(describe_container(self.service))}
 
 
 def containers(services: Iterable[Service], tasks: Iterable[Task]) -> list[Container]:

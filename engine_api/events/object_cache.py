@@ -7,7 +7,8 @@ from dataclasses import replace
 from engine_api.containers.view import Container
 from engine_api.events.to_json import NOUNS, Message, Watched, message, messages, watched
 from pyswarm.api import EventMessage
-from pyswarm.client import Client, unbox
+from pyswarm.api.control import unbox
+from pyswarm.client import Client
 from pyswarm.objects import Network, Object, Service, Task
 from pyswarm.workloads import RUN, workload_of
 

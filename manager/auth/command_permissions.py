@@ -18,9 +18,9 @@ from pyswarm.api import NodeCommand
 from pyswarm.api.node_commands import BuildImage
 from pyswarm.errors import Invalid, PermissionDenied
 from pyswarm.objects import PersonRole, Service, Task, Volume
-from pyswarm.remote.node_client import packed, unpacked
 from pyswarm.stack_kinds import IS_ALWAYS_CONFINED
 from pyswarm.stack_names import is_member_name, read_stack_label, stack_of
+from pyswarm.transport.packed_tasks import packed, unpacked
 from pyswarm.workloads import RUN, describe_container, workload_of
 
 Arguments = Mapping[str, Any]  # `Any`: JSON, checked by the agent

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterable
 
-from manager.query import display_name
+from manager.names import display_name
 from manager.state import Changed, View
 from pyswarm.errors import Invalid
 from pyswarm.objects import (

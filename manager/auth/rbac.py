@@ -18,9 +18,8 @@ from dataclasses import dataclass, field, replace
 
 from manager.auth import counts, previews, privileges, quotas, reserved_hosts, reserved_secrets
 from manager.auth.claims import ClaimCheck
-from manager.changes.desired import DEFAULT_NETWORK
-from manager.changes.domains import new_host_proxy_ports
-from manager.orchestrator.volumes.replication import meant_for_backups
+from manager.built_in import DEFAULT_NETWORK
+from manager.changes.backup_secrets import meant_for_backups
 from manager.state import Changed, View, named_volumes
 from pyswarm.api import DeployRequest
 from pyswarm.docker.labels import LENT_TO, is_lent_to
@@ -47,7 +46,7 @@ from pyswarm.objects.cluster import RANK
 from pyswarm.specs import Route, ServiceSpec, TaskSpec, VolumeSpec, with_container
 from pyswarm.stack_names import is_member_name, stack_of
 from pyswarm.transport.rpc import Peer
-from pyswarm.validation.domains import hosts_overlap
+from pyswarm.validation.domains import hosts_overlap, new_host_proxy_ports
 from pyswarm.validation.lan_networks import lan_of
 from pyswarm.workloads import RUN, workload_of
 

@@ -6,13 +6,15 @@ changes."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import replace
 
-from manager import mounted_volumes, one_offs, query
+from manager import mounted_volumes, one_offs
 from manager.allocator import check_ports
+from manager.built_in import DEFAULT_NETWORK
 from manager.changes import handover
 from manager.changes.domains import check_domains
+from manager.changes.free_names import RemovalPending, check_free
 from manager.changes.holds import start_on_command, start_project_service
 from manager.changes.retry import retry_failed
 from manager.orchestrator.autoscale import carried_status
@@ -21,34 +23,29 @@ from manager.orchestrator.rollouts.canary import promoted
 from manager.planner import Transaction
 from manager.routing.previews import read_routed_specs
 from manager.state import View
-from pyswarm.errors import AlreadyExists, Conflict, Invalid, NotFound
+from pyswarm.errors import Conflict, Invalid, NotFound
 from pyswarm.images.references import registry_of
 from pyswarm.objects import (
-    Cluster,
     Config,
     JobStatus,
     Network,
     Secret,
     Service,
     UpdateStatus,
-    Verification,
-    Volume,
 )
 from pyswarm.one_off import without_logging
 from pyswarm.risks.private_domains import describe_kept_guards
 from pyswarm.rules import canary
 from pyswarm.rules.exposure import keep_in_rollback, keep_in_service
 from pyswarm.rules.rollback import restored_spec
-from pyswarm.rules.tasks import holds_resources, lost
 from pyswarm.specs import (
     JOB_KINDS,
-    ClusterSpec,
     FileReference,
     NetworkAttachmentSpec,
     ServiceSpec,
     domain_secrets,
 )
-from pyswarm.stack_names import has_stack_label, stack_of
+from pyswarm.stack_names import stack_of
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason, with_update_reason
 from pyswarm.validation import validate
@@ -59,10 +56,6 @@ from pyswarm.workloads import (
     keeps_replica_containers,
     workload_of,
 )
-
-DEFAULT_NETWORK = "bridge"
-"""The network for services that specify none, which gives them outbound access as in Docker."""
-
 
 # ---------------------------------------------------------------------------------------------- services
 
@@ -118,19 +111,6 @@ def _resolve_networks(view: View, spec: ServiceSpec, missing: list[str]) -> tupl
         else:
             out.append(replace(attachment, target=network.id))
     return tuple(out)
-
-
-class RemovalPending(Conflict):
-    """Raised when an object with the requested name is still being removed. The same request succeeds once the object
-    is gone."""
-
-    def __init__(self, message: str, removed: Service | Network) -> None:
-        super().__init__(message)
-        self._removed = removed
-
-    def is_gone(self, view: View) -> bool:
-        found = view.get(type(self._removed), self._removed.id)
-        return found is None or not found.pending_delete
 
 
 def check_addresses(tx: Transaction, service: Service, leftovers: Mapping[str, str] | None = None) -> None:
@@ -362,76 +342,3 @@ def rollback_service(tx: Transaction, service: Service) -> Service:
 
 
 # ---------------------------------------------------------------------------------------------- others
-
-
-def check_free(view: View, cls: type[Service | Network | Volume | Secret | Config], name: str) -> None:
-    taken = view.by_name(cls, name)
-    if taken is None:
-        return
-    kind_name = cls.__name__.lower()
-    if isinstance(taken, (Service, Network)) and taken.pending_delete:
-        left = ", ".join(_not_stopped(view, taken))
-        raise RemovalPending(
-            f"{kind_name} {name} is still being removed{left and f': {left}'}: try again when it is gone",
-            taken,
-        )
-    raise AlreadyExists(f"{kind_name} {name} already exists")
-
-
-def _not_stopped(view: View, removed: Service | Network) -> list[str]:
-    """Describe the tasks that a removal is waiting for, each with its node."""
-    service = isinstance(removed, Service)
-    tasks = view.tasks_of_service(removed.id) if service else view.tasks_of_network(removed.id)
-    blocking = [(task, view.node(task.node_id)) for task in tasks if holds_resources(task)]
-    return sorted(
-        f"task {task.name} has not stopped on node {query.display_name(node)}"
-        for task, node in blocking
-        if node is not None and not lost(node)
-    )
-
-
-def update_labels(
-    tx: Transaction, obj: Secret | Config, labels: Mapping[str, str], same: bool
-) -> Secret | Config:
-    """Update the labels of a secret or config, which is the only change that Swarm allows. `same` says whether the
-    request leaves all other fields unchanged."""
-    if not same:
-        kind_name = type(obj).__name__.lower()
-        raise Invalid(
-            f"{kind_name} {obj.spec.name}: only updates to Labels are allowed: "
-            f"to change the content, create a new {kind_name}"
-        )
-    changed = replace(obj, spec=replace(obj.spec, labels=labels))
-    tx.put(changed)
-    return changed
-
-
-def backup_secret(view: View, name: str) -> Secret:
-    """Return the secret for the cluster's backups. Raises Invalid if it is missing or unsuitable."""
-    secret = view.by_name(Secret, name)
-    if secret is None or has_stack_label(secret.spec.labels):  # a stack's users could replace it
-        raise Invalid(
-            f"the backups' secret {name} does not exist, or belongs to a stack: "
-            "create one with `pyswarm secret create`"
-        )
-    return secret
-
-
-def update_cluster(
-    tx: Transaction, cluster: Cluster, spec: ClusterSpec, locked: Callable[[Cluster], Cluster]
-) -> Cluster:
-    """Update the cluster's settings. The `locked` callback adds or removes the unlock key to match the spec's autolock
-    setting."""
-    backup, data = spec.backup or cluster.spec.backup, spec.data_backup or cluster.spec.data_backup
-    enabled = backup is not None and backup.to and data is not None and data.every
-    spec = replace(spec, backup=backup, data_backup=data if enabled else None)
-    validate.cluster(spec)
-    if spec.backup is not None and spec.backup.to and spec.backup != cluster.spec.backup:
-        backup_secret(tx.view, spec.backup.secret)
-    if spec.backup is not None and (cluster.spec.backup is None or spec.backup.to != cluster.spec.backup.to):
-        cluster = replace(
-            cluster, new_backup_repository=bool(spec.backup.to), state_verification=Verification()
-        )
-    changed = locked(replace(cluster, spec=spec))
-    tx.put(changed)
-    return changed

@@ -9,12 +9,12 @@ from manager.state import View
 from pyswarm.compatibility import Feature, manager_without, supports
 from pyswarm.errors import Conflict
 from pyswarm.objects import Service
-from pyswarm.rules.revisions import recorded_stack
 from pyswarm.specs import ServiceSpec
 from pyswarm.status import wording
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
-from pyswarm.validation.domains import HTTP_PORT, HTTPS_PORT
+from pyswarm.validation.domains import HTTP_PORT, HTTPS_PORT, new_host_proxy_ports, published_proxy_ports
+from pyswarm.workloads import recorded_stack
 
 
 def check_domains(tx: Transaction, service: Service, leftovers: Mapping[str, str]) -> None:
@@ -138,19 +138,5 @@ def _staying(services: Iterable[Service]) -> Iterable[Service]:
     return {service.id: service for service in services if not service.pending_delete}.values()
 
 
-def new_host_proxy_ports(before: ServiceSpec | None, after: ServiceSpec) -> list[int]:
-    """Return those of the proxy's ports that `after` publishes in host mode and `before` did not."""
-    held = _proxy_ports(before, "host") if before is not None else set[int]()
-    return sorted(_proxy_ports(after, "host") - held)
-
-
 def _proxy_port(spec: ServiceSpec, mode: str = "") -> int:
-    return min(_proxy_ports(spec, mode), default=0)
-
-
-def _proxy_ports(spec: ServiceSpec, mode: str) -> set[int]:
-    """Return which of the TCP ports 80 and 443 the service publishes in this mode ("" for either)."""
-    ports = (
-        port for port in spec.endpoint.ports if port.protocol == "tcp" and mode in ("", port.publish_mode)
-    )
-    return {port.published_port for port in ports} & {HTTP_PORT, HTTPS_PORT}
+    return min(published_proxy_ports(spec, mode), default=0)

@@ -5,9 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import replace
 
-from manager.changes.desired import (
-    check_free,
-)
+from manager.changes.free_names import check_free
 from manager.planner import Transaction
 from manager.state import View
 from pyswarm.objects import (

@@ -8,13 +8,13 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 
-from manager.changes import leftovers
 from manager.planner import Transaction
+from pyswarm.data.mounts import share_data
 from pyswarm.objects import Service
 from pyswarm.rules.exposure import MAX_NEW_ADDRESSES, match_routes, narrow_route
-from pyswarm.rules.revisions import recorded_stack
 from pyswarm.rules.route_ports import published_port
 from pyswarm.specs import Route, ServiceSpec
+from pyswarm.workloads import recorded_stack
 
 
 def begin(tx: Transaction, requested: Sequence[Service], stack: str = "") -> list[str]:
@@ -125,4 +125,4 @@ def _with_outgoing(old: Service, routes: tuple[Route, ...], requested: Sequence[
 
 def _exclude_each_other(old: ServiceSpec, new: ServiceSpec) -> bool:
     held = {port.published_port for port in old.endpoint.ports if port.publish_mode == "host"} - {0}
-    return leftovers.share_data(old, new) or any(port.published_port in held for port in new.endpoint.ports)
+    return share_data(old, new) or any(port.published_port in held for port in new.endpoint.ports)

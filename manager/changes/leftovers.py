@@ -10,8 +10,8 @@ from pyswarm.api import DeployRequest
 from pyswarm.data.mounts import share_data, written_sources
 from pyswarm.errors import Invalid
 from pyswarm.objects import Service
-from pyswarm.rules.revisions import recorded_stack
 from pyswarm.specs import ServiceSpec
+from pyswarm.workloads import recorded_stack
 
 
 def refuse_shared_volumes(

@@ -7,9 +7,9 @@ from contextlib import suppress
 from dataclasses import replace
 from ipaddress import ip_address
 
-from manager import query
 from manager.data_path import admission
 from manager.keys import trust
+from manager.names import display_name
 from manager.planner import Transaction
 from manager.raft.addresses import check_promotion, voters
 from manager.state import View
@@ -30,8 +30,8 @@ def update_node(tx: Transaction, node: Node, spec: NodeSpec) -> Node:
     if node.spec.role == "manager" and spec.role != "manager":
         check_quorum_without(tx.view, node)
     if node.spec.role != "manager" and spec.role == "manager":
-        protocol.check(f"node {query.display_name(node)}", node.description.engine_version)
-        check_promotion(query.display_name(node), node, tx.view.nodes())
+        protocol.check(f"node {display_name(node)}", node.description.engine_version)
+        check_promotion(display_name(node), node, tx.view.nodes())
         admission.check_promotion(tx.view, node)
     changed = replace(node, spec=spec)
     tx.put(changed)
@@ -47,7 +47,7 @@ def with_external_addrs(view: View, node: Node, addrs: Sequence[str]) -> Node:
     if in_use not in ("", node.status.addr, *hosts) and len(voters(view.nodes())) > 1:
         # Its next certificate would lack the address, and the others' etcd would reject it.
         raise Conflict(
-            f"the other managers reach node {query.display_name(node)} at {in_use}: "
+            f"the other managers reach node {display_name(node)} at {in_use}: "
             "keep that address, or demote the node first"
         )
     return replace(node, external_addrs=hosts, learned_addrs=())
@@ -70,12 +70,12 @@ def volumes_held_by(view: View, node_id: str) -> HeldVolumesResponse:
 
 
 def remove_node(tx: Transaction, node: Node, *, force: bool) -> None:
-    name = query.display_name(node)
+    name = display_name(node)
     if not force and node.status.state != NodeState.READY:  # first, because the other refusals advise --force
         check_removal(volumes_held_by(tx.view, node.id))
     if (node.spec.role == "manager" or node.manager_status is not None) and not force:
         # After a reinstallation, the name would select the new node.
-        is_shared = sum(query.display_name(other) == name for other in tx.view.nodes()) > 1
+        is_shared = sum(display_name(other) == name for other in tx.view.nodes()) > 1
         ref = node.id if is_shared else name
         raise Conflict(
             f"node {name} is a manager: demote it first (`pyswarm node demote {ref}`), or remove it with --force"
@@ -99,7 +99,7 @@ def remove_node(tx: Transaction, node: Node, *, force: bool) -> None:
 
 def check_quorum_without(view: View, leaving: Node) -> None:
     """Raise Conflict if demoting this manager would leave no manager or no quorum."""
-    name = query.display_name(leaving)
+    name = display_name(leaving)
     others = [n for n in view.nodes() if n.spec.role == "manager" and n.id != leaving.id]
     remaining = [n for n in others if n.manager_status is not None and n.manager_status.raft_id]
     if others and (leaving.manager_status is None or not leaving.manager_status.raft_id):
@@ -110,7 +110,7 @@ def check_quorum_without(view: View, leaving: Node) -> None:
         n for n in remaining if n.manager_status is not None and n.manager_status.reachability == "reachable"
     ]
     if 2 * len(reachable) <= len(remaining):
-        lost = ", ".join(sorted(query.display_name(n) for n in remaining if n not in reachable))
+        lost = ", ".join(sorted(display_name(n) for n in remaining if n not in reachable))
         raise Conflict(
             f"without node {name} the managers would have no quorum: of the {len(remaining)} remaining, only "
             f"{len(reachable)} can be reached (unreachable: {lost}): restart the unreachable managers, or demote "

@@ -7,13 +7,12 @@ from dataclasses import replace
 
 from manager import query
 from manager.allocator import needs_ingress
-from manager.changes.desired import DEFAULT_NETWORK
+from manager.built_in import DEFAULT_NETWORK
+from manager.changes import secrets
 from manager.changes.nodes import remove_node
 from manager.changes.volumes import forget_copies
-from manager.orchestrator.volumes.replication import backup_secret
 from manager.planner import Transaction
 from manager.removed_volumes import record_removal
-from manager.scheduler.volume_affinity import writers
 from manager.state import View
 from pyswarm.errors import Conflict, InUse, Invalid
 from pyswarm.objects import (
@@ -50,12 +49,10 @@ def remove(tx: Transaction, kind: Kind, ref: str, *, force: bool) -> None:
             raise Invalid(
                 "the cluster cannot be removed directly: run `pyswarm leave --force` on its last manager"
             )
-        case Secret() | Config() | Volume():
-            _refuse_in_use(tx, obj)
-            tx.delete(obj)
-            if isinstance(obj, Volume):
-                record_removal(tx, obj)
-                forget_copies(tx, obj.spec.name)
+        case Secret() | Config():
+            secrets.remove(tx, obj)
+        case Volume():
+            _remove_volume(tx, obj)
         case _:
             raise Invalid(f"a {kind} cannot be removed directly")
 
@@ -77,35 +74,23 @@ def users_of(view: View, obj: Object) -> list[str]:
     return sorted({s.spec.name for s in services if not s.pending_delete})
 
 
-def _refuse_in_use(tx: Transaction, obj: Secret | Config | Volume | Network) -> None:
-    view, users = tx.view, users_of(tx.view, obj)
-    if users:
+def _refuse_in_use(view: View, obj: Volume | Network) -> None:
+    if users := ", ".join(users_of(view, obj)):
         kind_name = type(obj).__name__.lower()
-        if isinstance(obj, Secret | Config):  # Docker's wording, which its clients show unchanged
-            services = "services" if len(users) > 1 else "service"
-            raise InUse(
-                f"{kind_name} '{obj.spec.name}' is in use by the following {services}: {', '.join(users)}"
-            )
-        raise InUse(f"{kind_name} {obj.spec.name} is in use by the following service(s): {', '.join(users)}")
-    if isinstance(obj, Volume) and (operation := query.operation_on(view, obj)):
-        raise InUse(f"volume {obj.spec.name} is in use: {operation}. Wait for that to finish")
-    if isinstance(obj, Secret):
-        backup = view.settings.backup
-        if backup is not None and backup.to and backup.secret == obj.spec.name:
-            raise InUse(f"secret {obj.spec.name} is in use by the backups of the cluster's state")
-        if view.settings.dns is not None and view.settings.dns.secret == obj.spec.name:
-            raise InUse(f"secret {obj.spec.name} is in use by the DNS provider: see `pyswarm domain dns`")
-        if view.settings.sso is not None and view.settings.sso.provider.secret == obj.spec.name:
-            raise InUse(f"secret {obj.spec.name} is in use by single sign-on: see `pyswarm user sso`")
-        needed = (v for v in view.volumes() if backup_secret(view, v) == obj and writers(view, v.spec.name))
-        if names := ", ".join(volume.spec.name for volume in needed):
-            raise InUse(
-                f"secret {obj.spec.name} is in use by the backups of the following volume(s): {names}"
-            )
+        raise InUse(f"{kind_name} {obj.spec.name} is in use by the following service(s): {users}")
+
+
+def _remove_volume(tx: Transaction, volume: Volume) -> None:
+    _refuse_in_use(tx.view, volume)
+    if operation := query.operation_on(tx.view, volume):
+        raise InUse(f"volume {volume.spec.name} is in use: {operation}. Wait for that to finish")
+    tx.delete(volume)
+    record_removal(tx, volume)
+    forget_copies(tx, volume.spec.name)
 
 
 def _remove_network(tx: Transaction, network: Network) -> None:
     if network.spec.name == DEFAULT_NETWORK:
         raise Conflict(f"network {network.spec.name} is built in and cannot be removed")
-    _refuse_in_use(tx, network)
+    _refuse_in_use(tx.view, network)
     tx.put(replace(network, pending_delete=True))

@@ -12,9 +12,9 @@ from pyswarm.diagnosis.schedule_summary import resume_command
 from pyswarm.errors import Conflict, Invalid
 from pyswarm.objects import Service
 from pyswarm.rules.jobs import cannot_run
-from pyswarm.rules.revisions import recorded_stack
 from pyswarm.rules.up_to_date import Known
 from pyswarm.status.wording import advice
+from pyswarm.workloads import recorded_stack
 
 
 def set_paused(tx: Transaction, service: Service, paused: bool) -> Service:

@@ -8,28 +8,25 @@ from dataclasses import replace
 
 from manager import query, replica_volumes
 from manager.changes import handover, holds, leftovers, notes
+from manager.changes.backup_secrets import meant_for_backups
 from manager.changes.data_warnings import (
     notes_on_named_volumes,
 )
-from manager.changes.desired import (
-    RemovalPending,
-    changed_service,
-    check_addresses,
-    new_service,
-    update_labels,
-)
+from manager.changes.desired import changed_service, check_addresses, new_service
 from manager.changes.factory import ObjectFactory
+from manager.changes.free_names import RemovalPending
 from manager.changes.removal import users_of
 from manager.changes.retry import retry_failed
 from manager.changes.risks import openings
 from manager.changes.risks.staged import Staged
 from manager.changes.scaling import with_stored_count
 from manager.changes.schedules import ended_pauses, schedule_warnings
+from manager.changes.secrets import update_labels
 from manager.changes.volume_notes import volume_warnings
 from manager.changes.volumes import with_new_spec
+from manager.names import display_name
 from manager.orchestrator.config_gc import versions
 from manager.orchestrator.slots import group
-from manager.orchestrator.volumes.replication import meant_for_backups
 from manager.planner import Transaction
 from manager.state import View, base_name
 from pyswarm.api import DeployAction, DeployRequest, DeployResponse
@@ -440,7 +437,7 @@ def _remove_stack_objects(
     actions: list[DeployAction] = []
     needed = _referenced(tx.view)
     for obj in _of_stack(tx.view, kind, stack):
-        name = query.display_name(obj)
+        name = display_name(obj)
         if name in keep:
             continue
         if users := users_of(tx.view, obj):

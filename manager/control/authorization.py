@@ -17,6 +17,7 @@ from manager.auth import command_permissions, counts
 from manager.auth.rbac import Access, access_of
 from manager.auth.visibility import filter_error, filter_response
 from manager.controller import Controller, requested_by
+from manager.names import display_name
 from manager.state import Changed, View
 from pyswarm.api import ExecInputMessage, NodeCommand, methods
 from pyswarm.api.methods import AnyMethod, Duplex, RequestT, ResponseT, ServerStream, Unary
@@ -137,7 +138,7 @@ class Authorizer:
         task = query.find(view, "task", first.start.task, access.sees)
         if not isinstance(task, Task) or not command_permissions.may_enter(access, view, task):
             raise PermissionDenied(
-                f"{access.name} may not exec in or attach to {query.display_name(task)}: this requires the "
+                f"{access.name} may not exec in or attach to {display_name(task)}: this requires the "
                 "operator role for its stack, "
                 "or the admin role if the container has privileges on its node or a reserved secret or host"
             )

@@ -11,15 +11,16 @@ from manager.auth import reserved_hosts, reserved_secrets
 from manager.auth.redaction import has_password
 from manager.backups.checks import Candidate, prepare_destination, shares_disk
 from manager.backups.cluster_verifier import with_failures_due
-from manager.changes import desired
+from manager.changes.backup_secrets import cluster_backup_secret
 from manager.changes.factory import ObjectFactory
 from manager.changes.setting_secrets import BACKUP_SECRET, secret_with
-from manager.control.cluster import cluster_of
+from manager.control.cluster_settings import update_cluster
 from manager.control.manager_info import ManagerInfo
 from manager.control.permissions import Permissions
 from manager.controller import Controller
 from manager.dispatcher.broker import LogBroker
 from manager.planner import Transaction
+from manager.query import cluster_of
 from manager.state import View
 from pyswarm.api import Empty, SetUpBackupsRequest, SetUpBackupsResponse
 from pyswarm.backups import rehearsal
@@ -120,7 +121,7 @@ class BackupService:
         if request.secret_data:
             secret = secret_with(view, self.factory, request.secret_data, state.secret, BACKUP_SECRET)
         else:
-            existing = desired.backup_secret(view, request.secret if request.to else state.secret)
+            existing = cluster_backup_secret(view, request.secret if request.to else state.secret)
             secret = replace(existing.spec, data=self.factory.content(existing))
         state = replace(state, to=to, secret=secret.name)
         keep = request.schedule.keep or schedule.keep
@@ -160,7 +161,7 @@ class BackupService:
             cluster = replace(cluster, new_backup_repository=True)
         if created or cluster.spec.backup is None or cluster.spec.backup.to != setting.state.to:
             cluster = replace(cluster, image_backups=())
-        desired.update_cluster(tx, cluster, setting.spec, lambda unchanged: unchanged)
+        update_cluster(tx, cluster, setting.spec, lambda unchanged: unchanged)
         for volume in list(tx.view.volumes()):
             if created and volume.backups.destination == data_location(setting.state.to):
                 lost = replace(volume.backups, at=0.0, snapshot="", asked=tx.now)

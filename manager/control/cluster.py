@@ -20,6 +20,7 @@ from manager.control.users import redacted_user, users_of
 from manager.controller import Controller
 from manager.keys.trust import signer_of
 from manager.planner import Transaction
+from manager.query import cluster_of
 from manager.state import View
 from pyswarm.api import (
     Empty,
@@ -35,7 +36,7 @@ from pyswarm.api import (
 from pyswarm.backups.image_rules import service_images
 from pyswarm.contexts import context_expiry
 from pyswarm.docker.container_state import is_up
-from pyswarm.errors import Conflict, NotFound, PermissionDenied
+from pyswarm.errors import Conflict, PermissionDenied
 from pyswarm.objects import Cluster, User
 from pyswarm.transport.rpc import Peer
 from pyswarm.validation import validate
@@ -182,9 +183,3 @@ class ClusterService:
         except OSError as error:
             return UnlockKeyResponse(key=key, write_error=str(error))
         return UnlockKeyResponse(key=key)
-
-
-def cluster_of(view: View) -> Cluster:
-    if view.cluster is None:
-        raise NotFound("the cluster is still initializing: try again in a moment")
-    return view.cluster

@@ -15,8 +15,8 @@ from pyswarm.api.control import CommandAction
 from pyswarm.api.node_commands import DumpDatabase, PruneImages, ReadFiles, RemoveImages, WriteFiles
 from pyswarm.errors import Invalid
 from pyswarm.objects import Task
-from pyswarm.remote.node_client import unpacked
 from pyswarm.stack_names import stack_of
+from pyswarm.transport.packed_tasks import unpacked
 
 COMMAND_KINDS = ("container", "image")
 """The kinds of these events. No stored object has them, so a leader before 0.6.0 skips them in the history."""

@@ -2,19 +2,18 @@
 
 from __future__ import annotations
 
-from contextlib import suppress
 from dataclasses import dataclass, replace
 
 from manager.auth import reserved_secrets
-from manager.changes import removal
 from manager.changes.factory import ObjectFactory
+from manager.changes.secrets import remove_if_unused
 from manager.changes.setting_secrets import DNS_SECRET, DNS_SECRET_LABEL, secret_with
-from manager.control.cluster import cluster_of
 from manager.control.permissions import Permissions
 from manager.controller import Controller
 from manager.dns_records import access_check, provider
 from manager.dns_records.provider import Account, Connect
 from manager.planner import Transaction
+from manager.query import cluster_of
 from manager.routing.dns_names import choose_record_name, map_record_names
 from manager.state import View
 from pyswarm.api import DnsResponse, Empty, SetUpDnsRequest, TakeOverDnsNameRequest
@@ -22,7 +21,7 @@ from pyswarm.backups import rehearsal
 from pyswarm.clock import Clock
 from pyswarm.compatibility import Feature, manager_without
 from pyswarm.docker.names import did_you_mean
-from pyswarm.errors import Conflict, InUse, NoSuchObject
+from pyswarm.errors import Conflict, NoSuchObject
 from pyswarm.objects import DnsAddress, DnsName, Secret
 from pyswarm.rules import dns_providers
 from pyswarm.specs import ClusterSpec, SecretSpec
@@ -69,7 +68,7 @@ class DnsService:
             previous = tx.view.settings.dns
             tx.put(replace(cluster_of(tx.view), spec=spec, dns_stop=None))
             if previous is not None:
-                _remove_if_unused(tx, tx.view.by_name(Secret, previous.secret))
+                _remove_own_secret(tx, tx.view.by_name(Secret, previous.secret))
 
         await self.controller.submit(self.permissions.authorized(peer, write))
         return await self.status(Empty(), peer)
@@ -113,10 +112,9 @@ class DnsService:
         return Empty()
 
 
-def _remove_if_unused(tx: Transaction, secret: Secret | None) -> None:
+def _remove_own_secret(tx: Transaction, secret: Secret | None) -> None:
     if secret is not None and DNS_SECRET_LABEL in secret.spec.labels:
-        with suppress(InUse):
-            removal.remove(tx, "secret", secret.id, force=False)
+        remove_if_unused(tx, secret)
 
 
 def _check_consent(view: View, request: SetUpDnsRequest) -> None:

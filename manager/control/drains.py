@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
+from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 
-from manager.dispatcher.service import Dispatcher
 from manager.release_images.keeper import ImageKeeper
 from pyswarm.api import ConfirmRoutesResponse, Empty, HeldImagesResponse, NodeImagesRequest
 from pyswarm.transport.rpc import Peer
@@ -12,11 +12,12 @@ from pyswarm.transport.rpc import Peer
 
 @dataclass(frozen=True)
 class DrainService:
-    dispatcher: Dispatcher
+    list_unconfirmed: Callable[[], Awaitable[tuple[str, ...]]]
+    """`Dispatcher.confirm_routes`"""
     image_keeper: ImageKeeper
 
     async def confirm_routes(self, request: Empty, peer: Peer) -> ConfirmRoutesResponse:
-        return ConfirmRoutesResponse(unconfirmed=await self.dispatcher.confirm_routes())
+        return ConfirmRoutesResponse(unconfirmed=await self.list_unconfirmed())
 
     async def node_images(self, request: NodeImagesRequest, peer: Peer) -> HeldImagesResponse:
         return await self.image_keeper.list_held(request.node_id)

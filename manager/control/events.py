@@ -18,6 +18,7 @@ from manager.auth.redaction import box, redacted
 from manager.control.command_events import COMMAND_KINDS
 from manager.controller import Controller
 from manager.history.events import EventHistory
+from manager.names import display_name
 from manager.state import Changed, View
 from pyswarm.api import (
     EventMessage,
@@ -25,7 +26,7 @@ from pyswarm.api import (
     Filter,
     ListResponse,
 )
-from pyswarm.client import unbox
+from pyswarm.api.control import unbox
 from pyswarm.clock import Clock
 from pyswarm.errors import Invalid, Unavailable
 from pyswarm.objects import (
@@ -242,7 +243,7 @@ class Events:
                 revision=revision,
                 kind=kind_of(o),
                 id=o.id,
-                name=query.display_name(o),
+                name=display_name(o),
                 object=box(o),
             )
             for o in found
@@ -379,6 +380,6 @@ def _without_object(changed: Changed, revision: int, time: float) -> EventMessag
         revision=revision,
         kind=kind_of(obj),
         id=obj.id,
-        name=query.display_name(obj),
+        name=display_name(obj),
         by=changed.by,
     )

@@ -9,25 +9,24 @@ from functools import partial
 from typing import Generic, TypeVar
 
 from manager import one_offs, query
-from manager.auth import reserved_hosts, reserved_secrets
 from manager.auth.redaction import box, redacted
 from manager.backup_series import end_restore, request_state_backup
 from manager.bundles.references import claim_bundles
-from manager.changes import desired, holds, nodes, removal, scaling, schedules, volumes
+from manager.changes import desired, nodes, removal
 from manager.changes.factory import ObjectFactory
 from manager.changes.refills import stage_refill
-from manager.changes.ui_certificate import with_ui_key
-from manager.changes.ui_domain import with_ui_link
-from manager.changes.volume_copy import copy_volume
-from manager.control.cluster import cluster_of
+from manager.changes.secrets import update_labels
+from manager.control import services, volumes
+from manager.control.cluster_settings import change_settings
 from manager.control.disk_survey import DiskSurvey
 from manager.control.manager_info import ManagerInfo
 from manager.control.permissions import Permissions
 from manager.control.pinning import ImagePinning
 from manager.control.writes import dry_run, when_free
 from manager.controller import Controller
-from manager.data_path import steps as encryption_steps
+from manager.names import display_name
 from manager.planner import Transaction
+from manager.query import cluster_of
 from manager.release_images.inventory import Inventory
 from manager.releases import edits
 from manager.state import View
@@ -46,12 +45,10 @@ from pyswarm.api import (
     UpdateRequest,
     Write,
 )
-from pyswarm.backups.reference import BackupReference
 from pyswarm.clock import Clock, encode_id
 from pyswarm.errors import Conflict, Fatal, Invalid, PermissionDenied
 from pyswarm.objects import Cluster, Config, Kind, Node, Object, Reason, Secret, Service, Volume
 from pyswarm.rules.tasks import last_made
-from pyswarm.specs import ClusterSpec
 from pyswarm.transport.rpc import Peer
 from pyswarm.validation import validate
 from pyswarm.workloads import RUN, workload_of
@@ -186,13 +183,13 @@ class ObjectService:
         access.authorize_change(tx.view, obj)  # before its content is compared with the request
         if request.version and request.version != obj.meta.version:
             raise Conflict(
-                f"{request.kind} {query.display_name(obj)} was changed meanwhile by another request: read it "
+                f"{request.kind} {display_name(obj)} was changed meanwhile by another request: read it "
                 "again and retry"
             )
         spec = request.spec
         match obj:
             case Service():
-                return self._update_service(tx, obj, request)
+                return services.stage_update(tx, obj, request)
             case Node() if spec.node is not None:
                 if request.external_addrs is not None:
                     obj = nodes.with_external_addrs(tx.view, obj, request.external_addrs)
@@ -204,76 +201,19 @@ class ObjectService:
                     tx, obj, take_over=request.take_over, new_repository=request.new_repository
                 )
             case Cluster() if spec.cluster is not None:
-                return self._update_cluster(tx, obj, spec.cluster)
-            case Volume() if request.copy_to:
-                return copy_volume(tx, obj, request.copy_to, access.sees)
-            case Volume() if request.back_up:
-                return volumes.request_backup(
-                    tx, obj, take_over=request.take_over, new_repository=request.new_repository
-                )
-            case Volume() if request.snapshot:
-                if source := BackupReference.parse(request.snapshot).volume:
-                    access.authorize_backups(tx.view, source)
-                return volumes.restore_volume(
-                    tx,
-                    obj,
-                    request.snapshot,
-                    request.node or "",
-                    only=request.only,
-                    admin=access.everything,
-                    backup_time=request.backup_time,
-                    backup_group=request.backup_group,
-                )
-            case Volume() if request.node and request.loaded:
-                return volumes.record_loaded_volume(tx, obj, request.node)
-            case Volume() if request.node is not None:
-                if request.move:
-                    return volumes.move_volume(tx, obj, request.node)
-                return volumes.bind_volume(tx, obj, request.node)
-            case Volume() if spec.volume is not None:
-                return volumes.relabel_volume(tx, obj, spec.volume)
+                return change_settings(tx, obj, spec.cluster, self.factory, self.manager)
+            case Volume():
+                return volumes.stage_update(tx, obj, request, access)
             case Secret() if spec.secret is not None:
                 wanted = replace(spec.secret, labels=obj.spec.labels, data=obj.spec.data)
                 same = wanted == obj.spec and spec.secret.data in (b"", self.factory.content(obj))
-                return desired.update_labels(tx, obj, spec.secret.labels, same)
+                return update_labels(tx, obj, spec.secret.labels, same)
             case Config() if spec.config is not None:
                 data = spec.config.data or obj.spec.data
                 same = replace(spec.config, labels=obj.spec.labels, data=data) == obj.spec
-                return desired.update_labels(tx, obj, spec.config.labels, same)
+                return update_labels(tx, obj, spec.config.labels, same)
             case _:
                 raise Invalid(f"a {request.kind} cannot be updated")
-
-    def _update_cluster(self, tx: Transaction, cluster: Cluster, spec: ClusterSpec) -> Cluster:
-        spec = with_ui_key(cluster.spec, spec, self.factory.seal)
-        host = cluster.spec.ui_domain if spec.ui_domain is None else spec.ui_domain
-        spec = replace(spec, proxy=spec.proxy or cluster.spec.proxy, ui_domain=host)
-        spec = replace(spec, dns=cluster.spec.dns, sso=cluster.spec.sso)
-        if spec.data_path_encryption is None:
-            spec = replace(spec, data_path_encryption=cluster.spec.data_path_encryption)
-        cluster = encryption_steps.begin(tx.view, cluster, spec.data_path_encryption)
-        cluster = with_ui_link(tx, cluster, host, self.factory.seal)
-        changed = desired.update_cluster(tx, cluster, spec, lambda c: self.manager.locked(c, False))
-        reserved_secrets.check_new(tx.view, cluster.spec, changed.spec)
-        reserved_hosts.check_new(tx.view, cluster.spec, changed.spec)
-        return changed
-
-    def _update_service(self, tx: Transaction, service: Service, request: UpdateRequest) -> Service:
-        if request.rollback:
-            return desired.rollback_service(tx, service)
-        if request.hold_task:
-            holds.hold(tx, service, request.hold_task)
-            return service
-        if request.release_task:
-            holds.release(tx, service, request.release_task, commanded=request.commanded)
-            return service
-        if request.schedule_paused is not None:
-            return schedules.set_paused(tx, service, request.schedule_paused)
-        if request.promote:
-            return desired.promote_service(tx, service)
-        if request.spec.service is None:
-            raise Invalid("the request to update the service contains no service spec")
-        service, spec = scaling.scale_by_hand(tx, service, request.spec.service)
-        return desired.update_service(tx, service, spec, force=request.force, commanded=request.commanded)
 
     async def refill(self, request: RefillRequest, peer: Peer) -> RefillResponse:
         mutation = self._recorded(peer, request, lambda tx: self.stage_refill(tx, request, peer))

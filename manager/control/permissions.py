@@ -11,15 +11,13 @@ from manager import query
 from manager.auth import authors, reserved_secrets
 from manager.auth.rbac import Access, access_of
 from manager.changes.factory import ObjectFactory
-from manager.changes.risks import table as risks
 from manager.changes.risks.staged import Disks, Staged
 from manager.controller import Controller
-from manager.notifications import protection
 from manager.planner import Transaction
 from manager.state import View
 from pyswarm.api import DeployResponse
 from pyswarm.clock import Clock
-from pyswarm.objects import Kind, Object
+from pyswarm.objects import Kind, Object, Reason
 from pyswarm.status.risks import require_accepted
 from pyswarm.transport.rpc import Peer
 
@@ -31,6 +29,9 @@ class Permissions:
     controller: Controller
     clock: Clock
     factory: ObjectFactory
+    find_risks: Callable[[Staged], tuple[Reason, ...]]
+    report_openings: Callable[[Transaction], None]
+    """Notifies the channels of what a transaction opens to strangers."""
 
     def access(self, view: View, peer: Peer) -> Access:
         return access_of(view, peer, self.clock.now())
@@ -64,14 +65,14 @@ class Permissions:
             if isinstance(result, DeployResponse):  # behind `pre_deploy`, its changes are no longer staged
                 tx.risks = result.all_risks
             else:
-                tx.risks = risks.find(Staged(tx, self.factory, disks=disks or Disks()))
+                tx.risks = self.find_risks(Staged(tx, self.factory, disks=disks or Disks()))
             require_accepted(tx.risks, accepted_risks or ())
             if access.everything:
                 reserved_secrets.record_changed(tx, self.factory.unseal)
             else:
                 reserved_secrets.record_operator(tx, access.name)
             authors.credit_git_secrets(tx, access)
-            protection.report_openings(tx)
+            self.report_openings(tx)
             return result
 
         return authorized

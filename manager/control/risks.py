@@ -10,9 +10,8 @@ from functools import partial
 
 from manager.changes.reboots import stage_reboots
 from manager.changes.risks import table
-from manager.changes.risks.drains import list_drained
 from manager.changes.risks.nodes import list_removed
-from manager.changes.risks.staged import Disks, Staged
+from manager.changes.risks.staged import Disks, Staged, list_drained
 from manager.control import users
 from manager.control.backups import BackupService
 from manager.control.deploys import DeployService

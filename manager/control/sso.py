@@ -8,25 +8,24 @@ import logging
 import secrets
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import suppress
 from dataclasses import replace
 from typing import TYPE_CHECKING, TypeVar
 
 from manager.auth import reserved_hosts, sso_users
 from manager.certificates.pem import CLUSTER_CA
-from manager.changes import removal
 from manager.changes.factory import ObjectFactory
+from manager.changes.secrets import remove_if_unused
 from manager.changes.setting_secrets import SSO_SECRET, secret_with
 from manager.control import users
-from manager.control.cluster import cluster_of
 from manager.control.permissions import Permissions
 from manager.controller import Controller
 from manager.planner import Transaction
+from manager.query import cluster_of
 from manager.state import View
 from pyswarm.api import RedirectResponse, SetUpSsoRequest, SignInResponse, SsoRequest, UsersResponse
 from pyswarm.clock import Clock
 from pyswarm.compatibility import Feature, manager_without
-from pyswarm.errors import Conflict, InUse, Invalid, PermissionDenied
+from pyswarm.errors import Conflict, Invalid, PermissionDenied
 from pyswarm.objects import Issuer, Secret, SsoAccount, User
 from pyswarm.rules.sign_in import CALLBACK_PATH
 from pyswarm.specs import ClusterSpec, SecretSpec, SsoProvider, SsoSettings
@@ -78,8 +77,7 @@ class SsoService:
             mapped = tuple(sso_users.with_roles(user, settings) for user in cluster.users)
             tx.put(replace(cluster, spec=replace(cluster.spec, sso=settings), users=mapped))
             if old_secret := previous and tx.view.by_name(Secret, previous.provider.secret):
-                with suppress(InUse):  # it is unchanged, or an administrator has mounted it
-                    removal.remove(tx, "secret", old_secret.id, force=False)
+                remove_if_unused(tx, old_secret)  # it may be unchanged, or mounted by an administrator
             return users.users_response(tx.view)
 
         endpoints: tuple[str, ...] = ()

@@ -6,7 +6,7 @@ from collections.abc import Callable
 from dataclasses import replace
 from typing import TypeVar
 
-from manager.changes.desired import RemovalPending
+from manager.changes.free_names import RemovalPending
 from manager.controller import Controller
 from manager.planner import Transaction
 from pyswarm.api import ALL_RISKS, DeployRequest, DeployResponse, RollbackStackRequest

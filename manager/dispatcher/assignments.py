@@ -16,12 +16,8 @@ from typing import TypeVar
 
 from manager.data_path import claims
 from manager.dispatcher.tables import IngressTable, Tables
-from manager.dispatcher.task_dependencies import (
-    Dependencies,
-    dependencies_of,
-    is_dispatched,
-    preflight_successors,
-)
+from manager.dispatcher.task_dependencies import Dependencies, dependencies_of, is_dispatched
+from manager.orchestrator.tasks import preflight_successors
 from manager.routing.members import ingress_network, name_ownership, serves_ingress
 from manager.routing.proxy_nodes import runs_proxy
 from manager.state import Changed, View

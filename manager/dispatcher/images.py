@@ -19,7 +19,7 @@ from dataclasses import dataclass, field, replace
 from manager.controller import Controller
 from manager.data_path.addressing import transfer_address
 from manager.dispatcher.broker import LogBroker
-from manager.dispatcher.task_dependencies import preflight_successors
+from manager.orchestrator.tasks import preflight_successors
 from manager.orchestrator.volumes.users import users
 from manager.state import View
 from pyswarm.api import Demand, ImagePiece

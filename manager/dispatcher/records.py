@@ -11,8 +11,8 @@ from manager.dispatcher import registration
 from manager.dispatcher.clones import with_clone_finding
 from manager.mount_contents import record_contents
 from manager.orchestrator.nodes.survivors import keep_survivors
-from manager.orchestrator.volumes.users import local_volumes
 from manager.planner import Transaction
+from manager.scheduler.volume_affinity import local_volumes
 from pyswarm.api import SessionRequest
 from pyswarm.data.contents import contents_of_task
 from pyswarm.errors import PermissionDenied, Removed

@@ -16,7 +16,7 @@ from pyswarm.objects import (
     TaskState,
     Volume,
 )
-from pyswarm.rules.tasks import holds_resources, live
+from pyswarm.rules.tasks import holds_resources
 from pyswarm.specs import FileReference
 
 
@@ -24,16 +24,6 @@ def is_dispatched(task: Task) -> bool:
     """Return whether the task is included in its node's assignments. A task is included from the time it reaches the
     state ASSIGNED until its record is deleted."""
     return bool(task.node_id) and task.status.state >= TaskState.ASSIGNED
-
-
-def preflight_successors(view: View, tasks: Iterable[Task]) -> list[Task]:
-    """Return the replacements of `tasks` that need a preflight check.
-
-    The check runs on the old task's node, before the old task is stopped. The node pulls the replacement's image and
-    checks its mounts, to find out whether the replacement could start.
-    """
-    named = (view.get(Task, task.preflight_for) for task in tasks if task.preflight_for and live(task))
-    return [successor for successor in named if successor is not None and live(successor)]
 
 
 @dataclass(slots=True)

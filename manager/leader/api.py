@@ -68,7 +68,7 @@ def control_handlers(parts: LeaderParts) -> Handlers:
     channels = ChannelService(controller, factory)
     usage = UsageService(controller, permissions, dispatcher.stats, dispatcher.usage_history)
     domains = DomainService(controller, clock, dispatcher.proxies, factory.seal)
-    drains = DrainService(dispatcher, parts.image_keeper)
+    drains = DrainService(dispatcher.confirm_routes, parts.image_keeper)
     dns = DnsService(controller, clock, permissions, factory)
     sso = SsoService(controller, clock, permissions, factory)
     users = UserService(controller, clock, permissions)
@@ -160,7 +160,7 @@ def dispatcher_handlers(parts: LeaderParts) -> Handlers:
         bind(methods.UPDATE_STATUS, dispatcher.update_status),
         bind(methods.LEAVE, dispatcher.leave),
         bind(methods.HELD_VOLUMES, dispatcher.held_volumes),
-        bind(methods.HELD_IMAGES, DrainService(dispatcher, parts.image_keeper).held_images),
+        bind(methods.HELD_IMAGES, DrainService(dispatcher.confirm_routes, parts.image_keeper).held_images),
         bind(methods.WITHDRAW, dispatcher.withdraw),
         bind(methods.LISTEN, dispatcher.listen),
         bind(methods.ANSWER, dispatcher.answer),

@@ -8,6 +8,7 @@ from pathlib import Path
 from manager.allocator import Allocator
 from manager.bundles.storage import BundleStorage
 from manager.changes.factory import ObjectFactory
+from manager.changes.risks import table as risks
 from manager.control.builds import BuildTracker
 from manager.control.events import Events
 from manager.control.history import HistoryService
@@ -21,6 +22,7 @@ from manager.dispatcher.service import Dispatcher
 from manager.encryption_switch import DataPathService
 from manager.git.follower import GitFollower, Workspace
 from manager.image_lookup import Images
+from manager.notifications.protection import report_openings
 from manager.orchestrator import TaskUse, reconcilers
 from manager.release_images.inventory import Inventory
 from manager.release_images.keeper import ImageKeeper
@@ -81,7 +83,7 @@ class LeaderParts:
             docker_socket,
         )
         self.reports = reports
-        self.permissions = Permissions(controller, clock, self.factory)
+        self.permissions = Permissions(controller, clock, factory, risks.find, report_openings)
         self.history = HistoryService(controller, dispatcher.broker, factory, clock, dispatcher.usage_history)
         self.events = Events(controller, clock, self.history.events)
         self.builds = BuildTracker(controller, clock)

@@ -8,9 +8,10 @@ from dataclasses import replace
 
 from manager.state import Changed, Key, Plan, View
 from pyswarm.objects import Network, Service, StackRevision, Task, alive
-from pyswarm.rules.revisions import current, dns_names, recorded_stack
+from pyswarm.rules.revisions import current, dns_names
 from pyswarm.rules.up_to_date import up_to_date
 from pyswarm.stack_names import member_key, stack_of
+from pyswarm.workloads import recorded_stack
 
 
 class NameReserver:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import hashlib
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import replace
 
 from manager import replica_volumes, shared_volumes
@@ -11,7 +11,7 @@ from manager.state import View
 from pyswarm.container_ids import hexadecimal
 from pyswarm.objects import Meta, Node, Service, Task, TaskState, TaskStatus
 from pyswarm.rules import route_ports
-from pyswarm.rules.tasks import PAUSED_UPDATE, lost
+from pyswarm.rules.tasks import PAUSED_UPDATE, live, lost
 from pyswarm.specs import TaskSpec, ports_of_slot
 from pyswarm.workloads import HAS_DOCKER_ID, KEEPS_HOSTNAME, OUTLIVES_SLOW_CHECKS, RUN, workload_of
 
@@ -121,3 +121,13 @@ def blank_task(view: View, service: Service, *, slot: int, node_id: str) -> Task
 def _with_log_driver(view: View, spec: TaskSpec) -> TaskSpec:
     default = view.settings.default_log_driver
     return replace(spec, log_driver=default) if spec.log_driver is None and default is not None else spec
+
+
+def preflight_successors(view: View, tasks: Iterable[Task]) -> list[Task]:
+    """Return the replacements of `tasks` that need a preflight check.
+
+    The check runs on the old task's node, before the old task is stopped. The node pulls the replacement's image and
+    checks its mounts, to find out whether the replacement could start.
+    """
+    named = (view.get(Task, task.preflight_for) for task in tasks if task.preflight_for and live(task))
+    return [successor for successor in named if successor is not None and live(successor)]

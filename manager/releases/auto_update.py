@@ -32,9 +32,10 @@ from pyswarm.concurrency import within
 from pyswarm.errors import Conflict, PyswarmError, Unavailable, Unconfirmed, accept_flags
 from pyswarm.grouping import group_by
 from pyswarm.objects import GitSource, Grant, ImageWatch, Service, StackRevision
-from pyswarm.rules.revisions import in_progress, recorded_stack
+from pyswarm.rules.revisions import in_progress
 from pyswarm.specs import ServiceSpec
 from pyswarm.status.risks import require_accepted
+from pyswarm.workloads import recorded_stack
 
 log = logging.getLogger(__name__)
 

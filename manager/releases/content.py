@@ -27,10 +27,10 @@ from pyswarm.objects import (
     ServiceCount,
     Volume,
 )
-from pyswarm.rules.revisions import recorded_stack
 from pyswarm.specs import ServiceSpec, VolumeSpec, domain_secrets, with_container, with_replicas
 from pyswarm.transport.wire import canonical_bytes, to_bytes
 from pyswarm.validation.group_settings import own_spec
+from pyswarm.workloads import recorded_stack
 
 MAX_SOURCES = 1 << 20
 """The most bytes of Compose files, environment files and variables that a revision keeps."""

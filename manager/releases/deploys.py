@@ -38,19 +38,13 @@ from pyswarm.objects import Config, Network, PreviewSettings, Reason, Secret, St
 from pyswarm.printable import plain
 from pyswarm.rules import outside_changes
 from pyswarm.rules.jobs import overlap_warnings
-from pyswarm.rules.revisions import (
-    current,
-    dns_names,
-    in_progress,
-    live_commit,
-    recorded_stack,
-    warnings,
-)
+from pyswarm.rules.revisions import current, dns_names, in_progress, live_commit, warnings
 from pyswarm.rules.tasks import may_be_cut_off
 from pyswarm.specs import SecretSpec, ServiceSpec
 from pyswarm.stack_names import stack_of
 from pyswarm.status.risks import name_refusing
 from pyswarm.url_passwords import mask_passwords
+from pyswarm.workloads import recorded_stack
 
 MAX_MESSAGE = 200
 """The maximum length of a revision's commit id and of its description."""

@@ -11,8 +11,8 @@ from manager.state import View
 from pyswarm.data.contents import place_of, server_contents
 from pyswarm.images.references import tagged
 from pyswarm.objects import MountContent, Service
-from pyswarm.rules.revisions import recorded_stack
 from pyswarm.specs import ServiceSpec
+from pyswarm.workloads import recorded_stack
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -14,10 +14,8 @@ from pyswarm.objects import (
     Service,
     StackRevision,
 )
-from pyswarm.rules.revisions import (
-    recorded_stack,
-)
 from pyswarm.status.risks import name_refusing
+from pyswarm.workloads import recorded_stack
 
 SAME_DEPLOY_WINDOW = 30.0
 """Changes by one user to different services of a stack are merged into one revision if they are at most this many

@@ -14,8 +14,8 @@ from manager.releases.views import RevisionProgress, updated
 from manager.state import Changed
 from pyswarm.objects import Service, StackRevision
 from pyswarm.one_off import ONE_OFF_LABEL, one_off
-from pyswarm.rules.revisions import recorded_stack
 from pyswarm.specs import Dependency, ServiceSpec
+from pyswarm.workloads import recorded_stack
 
 
 def due(changes: Iterable[Changed], specs: Sequence[ServiceSpec]) -> tuple[str, ...]:

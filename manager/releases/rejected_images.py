@@ -13,8 +13,9 @@ from manager.releases.retries import is_outage
 from manager.state import View
 from pyswarm.api import DeployRequest
 from pyswarm.objects import ImageWatch, Service, StackRevision
-from pyswarm.rules.revisions import in_progress, recorded_stack
+from pyswarm.rules.revisions import in_progress
 from pyswarm.specs import ConfigSpec, ServiceSpec
+from pyswarm.workloads import recorded_stack
 
 MAX_REJECTED = 100
 SKIPPED = (

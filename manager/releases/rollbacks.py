@@ -38,7 +38,6 @@ from pyswarm.rules.revisions import (
     good_services,
     last_good,
     live_commit,
-    recorded_stack,
     rollback_target,
     warnings,
 )
@@ -49,6 +48,7 @@ from pyswarm.stack_names import has_stack_label
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason, with_update_reason
 from pyswarm.status.risks import LEFT_DATA, RiskCode, name_refusing, require_accepted, risk_name
+from pyswarm.workloads import recorded_stack
 
 _History = list[tuple[bool, Specs]]
 """For each of several revisions: whether it is an edit of single services, and the stack's services."""

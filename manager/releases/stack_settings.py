@@ -7,8 +7,8 @@ from dataclasses import replace
 from manager.auth import privileges
 from manager.auth.rbac import Access
 from manager.changes import previews
+from manager.changes.backup_secrets import backup_secret
 from manager.changes.risks.openings import as_specs
-from manager.orchestrator.volumes.replication import backup_secret
 from manager.planner import Transaction
 from manager.releases.volume_protection import keep_volume_protection
 from manager.state import View

@@ -6,8 +6,8 @@ from collections.abc import Callable, Collection
 from dataclasses import replace
 
 from manager.auth.rbac import Access
-from manager.changes.desired import RemovalPending
 from manager.changes.factory import ObjectFactory
+from manager.changes.free_names import RemovalPending
 from manager.changes.sealed import unpack
 from manager.planner import Transaction
 from manager.release_images.plan import refuse_lost_images

@@ -15,8 +15,8 @@ from dataclasses import dataclass, replace
 from functools import partial
 
 from manager.auth.rbac import access_of
-from manager.changes.desired import RemovalPending
 from manager.changes.factory import ObjectFactory
+from manager.changes.free_names import RemovalPending
 from manager.controller import Controller, requested_by
 from manager.notifications import protection
 from manager.planner import Transaction
@@ -33,8 +33,9 @@ from pyswarm.errors import PyswarmError
 from pyswarm.logs.batches import unpacked
 from pyswarm.logs.bounded import BoundedLog
 from pyswarm.objects import StackRevision, Task
-from pyswarm.rules.revisions import in_progress, recorded_stack
+from pyswarm.rules.revisions import in_progress
 from pyswarm.transport.rpc import Peer, author_peer
+from pyswarm.workloads import recorded_stack
 
 log = logging.getLogger(__name__)
 

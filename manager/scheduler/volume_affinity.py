@@ -294,3 +294,11 @@ def exclusive_volume(view: View, service: Service) -> str:
         ):
             return mount.source
     return ""
+
+
+def local_volumes(view: View, task: Task) -> Sequence[Volume]:
+    """Return the task's volumes whose home node (the node that has their data) is the node on which the task runs."""
+    found = ((view.by_name(Volume, volume_name(task, mount)), mount) for mount in mounts_of(task))
+    return [
+        v for v, mount in found if v is not None and v.node_id == task.node_id and not is_unbound(v, mount)
+    ]

@@ -14,9 +14,9 @@ from contextlib import asynccontextmanager
 from typing import Any
 
 from manager.backup_series import series_of
+from manager.changes.backup_secrets import backup_secret
 from manager.data_path.addressing import transfer_address
 from manager.dispatcher.broker import Conversation, LogBroker
-from manager.orchestrator.volumes.replication import backup_secret
 from manager.state import View
 from pyswarm.api import AnswerInput, Demand, NodeCommand, NodeReply
 from pyswarm.api.node_commands import (

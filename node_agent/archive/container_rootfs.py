@@ -25,8 +25,8 @@ from pyswarm.api.node_commands import FilesRequest
 from pyswarm.concurrency import unbroken
 from pyswarm.errors import Conflict, Invalid, NotFound
 from pyswarm.objects import Task
-from pyswarm.remote.node_client import unpacked
 from pyswarm.stack_names import stack_of
+from pyswarm.transport.packed_tasks import unpacked
 from pyswarm.validation.templating import named_mounts
 
 KERNELS = ("/proc", "/dev", "/sys", "/etc/hosts", "/etc/hostname", "/etc/resolv.conf")

@@ -15,6 +15,7 @@ from pyswarm.objects import (
     Config,
     Network,
     Node,
+    Object,
     PreviewSettings,
     Reason,
     Secret,
@@ -68,6 +69,15 @@ class ObjectBox(Message):
     cluster: Cluster | None = None
     risks: tuple[Reason, ...] = ()
     """In the response to a write: its risks."""
+
+
+def unbox(box: ObjectBox) -> Object:
+    """Return the single object in the box."""
+    kinds = (box.service, box.task, box.node, box.network, box.volume, box.secret, box.config, box.cluster)
+    for obj in kinds:
+        if obj is not None:
+            return obj
+    raise Unavailable("the manager sent an empty response")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

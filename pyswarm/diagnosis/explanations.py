@@ -24,7 +24,7 @@ from pyswarm.diagnosis import channels, disks, dns, domains, health, serving, vo
 from pyswarm.diagnosis.convergence.causes import obstacles, root_cause
 from pyswarm.diagnosis.convergence.progress import Progress, Verb
 from pyswarm.diagnosis.drains import describe_drain
-from pyswarm.diagnosis.failed_releases import advice_for, failure_text, rollback_command
+from pyswarm.diagnosis.failed_releases import advice_for, failure_text
 from pyswarm.diagnosis.health import Health
 from pyswarm.diagnosis.lapses import Lapse, find_lapse
 from pyswarm.diagnosis.peer_paths import PathMap
@@ -63,7 +63,7 @@ from pyswarm.rules import startup
 from pyswarm.rules.generations import has_current_backup, outdated_replicas
 from pyswarm.rules.pending_reasons import end_reason
 from pyswarm.rules.restarts import STABLE, is_overcome
-from pyswarm.rules.revisions import recorded_stack
+from pyswarm.rules.rollouts import rollback_command
 from pyswarm.rules.stopping import describe_kill
 from pyswarm.rules.tasks import (
     PAUSED_UPDATE,
@@ -81,6 +81,7 @@ from pyswarm.status.codes import Code
 from pyswarm.status.reasons import is_among, reason, task_error, task_waiting, update_state
 from pyswarm.status.wording import advice, plain_text
 from pyswarm.volume_owners import display_name
+from pyswarm.workloads import recorded_stack
 
 RECENT = 3600.0
 """Seconds for which past failures of a healthy service are still mentioned."""

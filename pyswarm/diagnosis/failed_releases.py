@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from pyswarm.diagnosis.convergence.causes import Cause, recorded_cause, summary
-from pyswarm.objects import Reason, Service, StackRevision
-from pyswarm.rules.revisions import current, recorded_stack, rollback_target
+from pyswarm.objects import Reason, StackRevision
+from pyswarm.rules.revisions import current, rollback_target
 from pyswarm.stack_names import member_key
 from pyswarm.status.codes import Code
 from pyswarm.status.wording import advice, plain_text
@@ -66,12 +66,6 @@ def skip_hint(revision: StackRevision) -> str:
         f"If revision {revision.restores} can run without its step {name}, for example on a newer schema, run "
         f"`pyswarm stack rollback {options}{secrets} {revision.stack} {revision.restores}`."
     )
-
-
-def rollback_command(service: Service) -> str:
-    """Return the command that undoes a service's last update. A stack's service is rolled back with its stack."""
-    stack = recorded_stack(service.spec)
-    return f"pyswarm stack rollback {stack}" if stack else f"pyswarm service rollback {service.spec.name}"
 
 
 def rollback_hint(revision: StackRevision, history: Sequence[StackRevision]) -> str:

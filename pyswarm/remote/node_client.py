@@ -4,21 +4,17 @@ asyncio is imported only where it is needed, because `pyswarm ps` sends commands
 
 from __future__ import annotations
 
-import base64
 import json
 from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Iterable
 from contextlib import aclosing, suppress
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
-from google.protobuf.message import DecodeError
-
 from pyswarm.api import BuildEvent, Empty, NodeCommand, NodeReply
 from pyswarm.api.node_commands import Answer, AwaitRemoval, ForwardPort, NodeRequest, RemoveImages
-from pyswarm.errors import Invalid, Outage, PyswarmError
+from pyswarm.errors import Outage, PyswarmError
 from pyswarm.images.build_lines import EventReader
 from pyswarm.objects import Node, NodeState, Task
-from pyswarm.transport import wire
 
 if TYPE_CHECKING:
     from pyswarm.client import Client
@@ -238,22 +234,6 @@ async def _replies(
             if reply.kind == "result":
                 return
     raise Outage(f"the node's agent closed the stream without responding to {command.verb}")
-
-
-def packed(container: Task) -> str:
-    """Encode a standalone container as a string argument for a node command.
-
-    `container` is a `Task` that describes how the container would run, and has the container's id as its id.
-    """
-    return base64.b64encode(wire.to_bytes(container)).decode()
-
-
-def unpacked(text: str) -> Task:
-    """Decode the output of `packed`. Raises Invalid."""
-    try:
-        return wire.from_bytes(Task, base64.b64decode(text))
-    except (ValueError, DecodeError):
-        raise Invalid("cannot decode the container specification in the request to this node") from None
 
 
 async def chosen(client: Client, name: str) -> str:

@@ -7,16 +7,9 @@ from collections.abc import Iterable, Mapping, Sequence
 
 from pyswarm.objects import GitSource, StackRevision
 from pyswarm.specs import ServiceSpec
-from pyswarm.stack_names import member_key, stack_of
+from pyswarm.stack_names import member_key
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
-from pyswarm.workloads import HAS_REVISIONS
-
-
-def recorded_stack(spec: ServiceSpec) -> str:
-    """Return the stack whose revisions record this service. Returns "" for services outside stacks, for one-off jobs,
-    and for the containers of `compose up`."""
-    return stack_of(spec) if HAS_REVISIONS.holds(spec) else ""
 
 
 def dns_names(specs: Iterable[ServiceSpec]) -> tuple[str, ...]:

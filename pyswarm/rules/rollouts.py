@@ -6,6 +6,7 @@ from dataclasses import replace
 
 from pyswarm.objects import Service
 from pyswarm.specs import UpdateConfig, update_config
+from pyswarm.workloads import recorded_stack
 
 
 def rollout_config(service: Service) -> UpdateConfig:
@@ -22,3 +23,9 @@ def update_settings(service: Service) -> UpdateConfig:
         previous = update_config(service.previous_spec.update)
         return replace(update_config(service.spec.update), order=previous.order)
     return update_config(service.spec.update)
+
+
+def rollback_command(service: Service) -> str:
+    """Return the command that undoes a service's last update. A stack's service is rolled back with its stack."""
+    stack = recorded_stack(service.spec)
+    return f"pyswarm stack rollback {stack}" if stack else f"pyswarm service rollback {service.spec.name}"

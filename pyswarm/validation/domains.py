@@ -315,3 +315,17 @@ def _tls(route: Route) -> _Found:
         yield ("tls",), "`tls: secret` needs `certificate`, the name of the secret with the certificate"
     elif route.tls != "secret" and (route.certificate or route.key):
         yield ("tls",), f"`certificate` and `key` need `tls: secret`, not `{route.tls}`"
+
+
+def new_host_proxy_ports(before: ServiceSpec | None, after: ServiceSpec) -> list[int]:
+    """Return those of the proxy's ports that `after` publishes in host mode and `before` did not."""
+    held = published_proxy_ports(before, "host") if before is not None else set[int]()
+    return sorted(published_proxy_ports(after, "host") - held)
+
+
+def published_proxy_ports(spec: ServiceSpec, mode: str) -> set[int]:
+    """Return which of the TCP ports 80 and 443 the service publishes in this mode ("" for either)."""
+    ports = (
+        port for port in spec.endpoint.ports if port.protocol == "tcp" and mode in ("", port.publish_mode)
+    )
+    return {port.published_port for port in ports} & {HTTP_PORT, HTTPS_PORT}

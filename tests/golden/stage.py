@@ -17,8 +17,8 @@ from manager.changes.retry import retry_failed
 from manager.changes.schedules import set_paused
 from manager.changes.volumes import bind_volume, restore_volume
 from manager.dispatcher.records import register
-from manager.dispatcher.task_dependencies import preflight_successors
 from manager.orchestrator import TaskUse, reconcilers
+from manager.orchestrator.tasks import preflight_successors
 from manager.orchestrator.volumes.replication import with_copy
 from manager.planner import Planner, Transaction
 from manager.scheduler.scheduler import Scheduler

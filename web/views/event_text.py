@@ -12,8 +12,8 @@ from typing import Any, Literal
 
 from pyswarm.abridged import abridged
 from pyswarm.api import EventMessage, ObjectBox
+from pyswarm.api.control import unbox
 from pyswarm.backups.volume_state import failing, move_outcome, on_its_way
-from pyswarm.client import unbox
 from pyswarm.message import own_fields
 from pyswarm.objects import (
     Cluster,

@@ -16,8 +16,9 @@ from sys import intern
 from typing import Any, cast
 
 from pyswarm.api import EventMessage
+from pyswarm.api.control import unbox
 from pyswarm.backups.volume_state import with_settings
-from pyswarm.client import Client, unbox
+from pyswarm.client import Client
 from pyswarm.clock import Clock
 from pyswarm.concurrency import Background, run_concurrently
 from pyswarm.diagnosis import explanations, health, stacks

@@ -6,7 +6,7 @@ from collections import Counter
 from collections.abc import Collection, Iterator
 from dataclasses import replace
 
-from manager.changes.risks.staged import Staged
+from manager.changes.risks.staged import Staged, list_drained
 from manager.orchestrator.depends import unmet
 from manager.orchestrator.volumes.users import eligible_targets, move_group, volumes_moving_with
 from manager.raft.addresses import voters
@@ -20,15 +20,6 @@ from pyswarm.risks.held_volumes import tasks_to_drain, title
 from pyswarm.rules.tasks import age_order, live, lost, running
 from pyswarm.status.reasons import no_suitable_node
 from pyswarm.status.risks import RiskCode, new_risk
-
-
-def list_drained(staged: Staged) -> list[Node]:
-    """Return the nodes whose drain the change begins."""
-    return [
-        node
-        for before, node in staged.updated(Node)
-        if node.spec.availability == "drain" and before.spec.availability != "drain"
-    ]
 
 
 def find_last_drain(staged: Staged) -> Iterator[Reason]:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 
-from manager.changes.risks.staged import Staged
+from manager.changes.risks.staged import Staged, list_queued
 from manager.orchestrator.nodes.reboot_waits import can_move
 from manager.state import View
 from pyswarm.docker import human
@@ -66,15 +66,6 @@ def find_fenced_volumes(staged: Staged) -> Iterator[Reason]:
                     "for more than half of the volume's `failover` time"
                 )
                 yield new_risk(RiskCode.REBOOT_PAUSES_SERVICES, text, node=node.id, volume=volume.spec.name)
-
-
-def list_queued(staged: Staged) -> list[tuple[Node, NodeReboot]]:
-    """Return the nodes whose reboot the change requests."""
-    return [
-        (node, node.reboot)
-        for before, node in staged.updated(Node)
-        if node.reboot and node.reboot.phase == "queued" and node.reboot != before.reboot
-    ]
 
 
 def _pauses(view: View, service: Service, node: Node, reboot: NodeReboot) -> bool:

@@ -15,13 +15,12 @@ from pyswarm.docker.labels import is_compose_run
 from pyswarm.objects import Reason, Service, Task, Volume
 from pyswarm.risks.left_data import MountTable, outside_volumes
 from pyswarm.risks.volume_writers import added_writers, lasting_specs
-from pyswarm.rules.revisions import recorded_stack
 from pyswarm.rules.tasks import running
 from pyswarm.stack_names import stack_of
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
 from pyswarm.status.risks import RiskCode
-from pyswarm.workloads import HAS_REVISIONS, is_project_service
+from pyswarm.workloads import HAS_REVISIONS, is_project_service, recorded_stack
 
 _FIRST_WRITES = 60.0
 """Seconds for which a new task's empty mount proves nothing: it may be creating its data, and its node looks only every

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import replace
 
-from manager.changes.risks.service_data import list_contents, list_next_contents
+from manager.changes.risks.database_versions import list_contents, list_next_contents
 from manager.changes.risks.staged import Staged
 from manager.state import View
 from pyswarm.data.c_libraries import find_c_library

@@ -9,7 +9,7 @@ from typing import TypeVar, cast
 from manager.changes.factory import ObjectFactory
 from manager.planner import Transaction
 from manager.state import View
-from pyswarm.objects import Object, Service, Volume
+from pyswarm.objects import Node, NodeReboot, Object, Service, Volume
 from pyswarm.specs import ServiceSpec
 
 ObjectT = TypeVar("ObjectT", bound=Object)
@@ -69,3 +69,21 @@ class Staged:
     def updated(self, kind: type[ObjectT]) -> list[tuple[ObjectT, ObjectT]]:
         """Like `changed`, without the objects that are created or deleted."""
         return [(before, after) for before, after in self.changed(kind) if before and after]
+
+
+def list_drained(staged: Staged) -> list[Node]:
+    """Return the nodes whose drain the change begins."""
+    return [
+        node
+        for before, node in staged.updated(Node)
+        if node.spec.availability == "drain" and before.spec.availability != "drain"
+    ]
+
+
+def list_queued(staged: Staged) -> list[tuple[Node, NodeReboot]]:
+    """Return the nodes whose reboot the change requests."""
+    return [
+        (node, node.reboot)
+        for before, node in staged.updated(Node)
+        if node.reboot and node.reboot.phase == "queued" and node.reboot != before.reboot
+    ]

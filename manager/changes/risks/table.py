@@ -10,6 +10,7 @@ from dataclasses import replace
 
 from manager.changes.risks import (
     arriving_databases,
+    database_versions,
     domain_ports,
     drains,
     hidden_data,
@@ -39,7 +40,7 @@ from pyswarm.status.risks import (
 )
 
 ROWS: Sequence[Callable[[Staged], Iterable[Reason]]] = (
-    service_data.find_unreadable_databases,
+    database_versions.find_unreadable_databases,
     arriving_databases.find_unreadable_arrivals,
     sort_order.find_changed_c_libraries,
     service_data.find_discarded_data,

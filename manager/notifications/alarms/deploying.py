@@ -19,7 +19,7 @@ from pyswarm.objects import (
     Notice,
     Service,
 )
-from pyswarm.rules.revisions import recorded_stack
+from pyswarm.workloads import recorded_stack
 
 TEMPORARY_CONTEXT = 2 * 86_400.0
 """A context that is valid for fewer seconds is meant to expire, which is not reported."""

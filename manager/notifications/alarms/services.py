@@ -15,11 +15,11 @@ from pyswarm.diagnosis.stacks import Problem, ServiceVerdict, State, judge_servi
 from pyswarm.objects import Service, StackRevision
 from pyswarm.rules import jobs
 from pyswarm.rules.restarts import STABLE
-from pyswarm.rules.revisions import current, in_progress, recorded_stack
+from pyswarm.rules.revisions import current, in_progress
 from pyswarm.rules.tasks import awaited_disk, ended_at, fits_nowhere, live, running
 from pyswarm.stack_names import stack_of
 from pyswarm.status.codes import Code
-from pyswarm.workloads import REPORTS_CRASHES
+from pyswarm.workloads import REPORTS_CRASHES, recorded_stack
 
 LONG_HOLD = 3600.0
 """A replica that `docker stop` has kept stopped for these seconds is reported. Backup tools cause shorter stops."""

@@ -20,8 +20,7 @@ from manager.orchestrator.nodes import shutdowns
 from manager.orchestrator.rollouts import replacement
 from manager.orchestrator.rollouts.capacity import CapacityCheck
 from manager.orchestrator.slots import ROLLED_OUT, ServiceContext, Slot, settle
-from manager.orchestrator.volumes.users import local_volumes
-from manager.scheduler.volume_affinity import Homes
+from manager.scheduler.volume_affinity import Homes, local_volumes
 from manager.state import Plan, View
 from pyswarm.objects import Node, NodeState, Service, Task, TaskState
 from pyswarm.rules import restarts

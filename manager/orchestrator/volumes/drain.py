@@ -13,7 +13,8 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable
 
 from manager.orchestrator.volumes.migration import drain_target, with_new_move
-from manager.orchestrator.volumes.users import future_tasks, local_volumes, move_group, users
+from manager.orchestrator.volumes.users import future_tasks, move_group, users
+from manager.scheduler.volume_affinity import local_volumes
 from manager.state import Changed, Key, Plan, View
 from pyswarm.objects import Node, Service, Task, Volume
 from pyswarm.rules.tasks import holds_resources

@@ -25,14 +25,13 @@ from pyswarm.objects import MountContent, Reason, Service, Task, TaskState, Volu
 from pyswarm.objects.anonymous_volumes import clean_path, is_anonymous, mounts_of, renewal_count
 from pyswarm.risks.database_versions import find_unreadable
 from pyswarm.risks.left_data import MountTable
-from pyswarm.rules.revisions import recorded_stack
 from pyswarm.rules.tasks import live
 from pyswarm.specs import Mount
 from pyswarm.stack_names import has_stack_label, stack_of
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
 from pyswarm.volume_owners import display_name
-from pyswarm.workloads import HAS_REVISIONS, keeps_anonymous_volumes
+from pyswarm.workloads import HAS_REVISIONS, keeps_anonymous_volumes, recorded_stack
 
 _NextTask = Callable[[str, str, int, str], tuple[Task, MountTable]]
 """Returns the task that a stack's service would get in a slot and on a node, and its mounts."""

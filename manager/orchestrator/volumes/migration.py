@@ -31,12 +31,11 @@ from manager.orchestrator.volumes.users import (
     arriving_tasks,
     eligible_targets,
     lack_of_room,
-    local_volumes,
     move_group,
     users,
 )
 from manager.scheduler.filters import node_reason
-from manager.scheduler.volume_affinity import Homes
+from manager.scheduler.volume_affinity import Homes, local_volumes
 from manager.state import Changed, Key, Plan, View
 from manager.volume_generations import arrived, without_move
 from pyswarm.objects import (

@@ -9,7 +9,6 @@ from functools import partial
 
 from manager import replica_volumes, shared_volumes
 from manager.backup_series import PROVISIONAL_PERIOD, withholds_state
-from manager.orchestrator.config_gc import versions
 from manager.orchestrator.volumes.groups import consistency_group, groups
 from manager.orchestrator.volumes.users import eligible_targets, users
 from manager.scheduler.usage import volumes_of
@@ -21,7 +20,6 @@ from pyswarm.compatibility import Feature, supports
 from pyswarm.objects import (
     Node,
     Reason,
-    Secret,
     TaskState,
     Volume,
     VolumeBackups,
@@ -30,8 +28,7 @@ from pyswarm.objects import (
 from pyswarm.objects.volumes import writes_to
 from pyswarm.rules.generations import generation_of, has_data, outdated_replicas
 from pyswarm.rules.tasks import holds_resources
-from pyswarm.specs import COPY_EVERY, VERSION_OF_LABEL, ServiceSpec
-from pyswarm.stack_names import has_stack_label, member_name, stack_of
+from pyswarm.specs import COPY_EVERY, ServiceSpec
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import backup_failure, copy_failure, reason, same, with_copy_failure
 from pyswarm.validation.volume_groups import (
@@ -285,28 +282,3 @@ def with_copy(volume: Volume, copy: VolumeCopy) -> Volume:
         replaced_copies=tuple(old for old in volume.replaced_copies if old.node_id != copy.node_id),
     )
     return copied if _is_structural(volume) else with_copy_failure(copied, None)
-
-
-def backup_secret(view: View, volume: Volume) -> Secret | None:
-    """Return the secret that holds the credentials in a volume's own backup settings. They may give its full name,
-    or its key in the Compose file of the volume's stack. For the stack's own secrets, the newest version is used."""
-    backup, stack = volume.spec.backup, stack_of(volume)
-    if backup is None:
-        return None
-    named = view.by_name(Secret, backup.secret)
-    if not stack or (named is not None and not has_stack_label(named.spec.labels)):
-        return named
-    for name in (backup.secret, member_name(stack, backup.secret)):
-        if in_stack := [each for each in versions(view, Secret, name) if stack_of(each) == stack]:
-            return in_stack[-1]
-    return named
-
-
-def meant_for_backups(secret: Secret, volume: Volume) -> bool:
-    """Return whether `secret` matches the name of the credentials secret in the volume's backup settings.
-
-    Several secrets can match, such as the old and new versions of one secret. `backup_secret` picks the one to use.
-    """
-    backup, stack = volume.spec.backup, stack_of(volume)
-    names = {secret.spec.name, secret.spec.labels.get(VERSION_OF_LABEL)}
-    return backup is not None and bool(names & {backup.secret, member_name(stack, backup.secret)})

@@ -11,7 +11,7 @@ from manager import replica_volumes, shared_volumes
 from manager.orchestrator.tasks import blank_task
 from manager.scheduler.filters import node_reason, reason_against, request_of
 from manager.scheduler.usage import Usage, volumes_of
-from manager.scheduler.volume_affinity import is_standalone_reader, is_unbound
+from manager.scheduler.volume_affinity import is_standalone_reader, local_volumes
 from manager.state import View
 from pyswarm.grouping import group_by
 from pyswarm.objects import (
@@ -21,9 +21,7 @@ from pyswarm.objects import (
     Task,
     TaskState,
     Volume,
-    volume_name,
 )
-from pyswarm.objects.anonymous_volumes import mounts_of
 from pyswarm.rules.tasks import age_order, awaited_disk, holds_resources, live, lost
 from pyswarm.status import reasons
 from pyswarm.status.codes import Code
@@ -97,14 +95,6 @@ def is_disk_awaited(view: View, volume: Volume) -> bool:
     """Return whether a task waits on the home node for the disk that holds the volume's directory."""
     waits = filter(None, map(awaited_disk, view.tasks_of_node(volume.node_id)))
     return any(volume.spec.name in wait.argument("volumes").split() for wait in waits)
-
-
-def local_volumes(view: View, task: Task) -> Sequence[Volume]:
-    """Return the task's volumes whose home node (the node that has their data) is the node on which the task runs."""
-    found = ((view.by_name(Volume, volume_name(task, mount)), mount) for mount in mounts_of(task))
-    return [
-        v for v, mount in found if v is not None and v.node_id == task.node_id and not is_unbound(v, mount)
-    ]
 
 
 def eligible_targets(

@@ -29,7 +29,7 @@ class FilesRequest(NodeRequest[Answer]):
 
     task: str = ""
     container: str = ""
-    """The serialized description of a standalone container (see `pyswarm.remote.node_client.packed`)."""
+    """The serialized description of a standalone container (see `pyswarm.transport.packed_tasks.packed`)."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -21,13 +21,12 @@ from typing import Literal
 
 from pyswarm.diagnosis import serving
 from pyswarm.diagnosis.convergence.causes import Cause
-from pyswarm.diagnosis.failed_releases import rollback_command
 from pyswarm.objects import Reason, Service, Task, TaskState, UpdateStatus, alive
 from pyswarm.rules import jobs, startup
 from pyswarm.rules.configured_waits import waits_end
 from pyswarm.rules.pending_reasons import end_reason, pending_reason, restart_delay
 from pyswarm.rules.restarts import STABLE, fails_each_time, followed, is_overcome, is_step
-from pyswarm.rules.rollouts import rollout_config
+from pyswarm.rules.rollouts import rollback_command, rollout_config
 from pyswarm.rules.steps import find_completion, find_steps
 from pyswarm.rules.stopping import describe_finishing
 from pyswarm.rules.tasks import (

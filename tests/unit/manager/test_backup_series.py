@@ -6,8 +6,8 @@ from dataclasses import replace
 import pytest
 
 from manager.backup_series import as_copy, expects_repository, request_state_backup, with_destination
-from manager.changes.desired import update_cluster
 from manager.changes.volumes import request_backup
+from manager.control.cluster_settings import update_cluster
 from manager.orchestrator.volumes.replication import next_backup
 from pyswarm.backups.series import latest_series
 from pyswarm.backups.volume_rules import choose_backup, choose_group

@@ -10,8 +10,8 @@ from manager.auth.rbac import Access
 from pyswarm.api import NodeCommand
 from pyswarm.errors import PermissionDenied
 from pyswarm.objects import Grant, Task
-from pyswarm.remote.node_client import packed, unpacked
 from pyswarm.specs import Mount
+from pyswarm.transport.packed_tasks import packed, unpacked
 from tests.unit.manager.auth.rbac_cluster import ROOT, SHOP, cluster, service
 
 BIND = (Mount(type="bind", source="/srv", target="/srv"),)

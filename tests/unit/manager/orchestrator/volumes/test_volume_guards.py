@@ -4,9 +4,9 @@ from dataclasses import replace
 
 import pytest
 
+from manager.changes.backup_secrets import backup_secret
 from manager.changes.desired import create_service
 from manager.changes.volumes import bind_volume, move_volume
-from manager.orchestrator.volumes.replication import backup_secret
 from manager.state import State
 from manager.volume_generations import kept_volume
 from manager.volumes.copy import backup_of
