@@ -2,5 +2,3 @@
 
 The loader runs in passes, all of which are pure except for reading the files.
 """
-
-import pyswarm as pyswarm  # Makes the old names of modules importable: see `pyswarm.moved`.

@@ -4,11 +4,7 @@
 
 from typing import TYPE_CHECKING
 
-from pyswarm import moved
-
 __version__ = "0.10.0"
-
-moved.install()
 
 if not TYPE_CHECKING:  # otherwise, type checkers would accept any name in this package
 

@@ -136,8 +136,7 @@ class Machine:
         """
         program, *arguments = command
         if program == "pyswarm":
-            # The module's name in 0.1.0, because a machine may run any release (see `environment`).
-            program, *arguments = [*self._interpreter, "-m", "pyswarm.cli.main", *arguments]
+            program, *arguments = [*self._interpreter, "-m", "cli.main", *arguments]
         inside = [f"--net={self.directory / 'net'}", f"--uts={self.directory / 'uts'}"]
         limited = self.memory.command_prefix() if self.memory else []
         if not self.private_dirs:
@@ -296,7 +295,7 @@ def isolation_defaults(machine: Machine) -> dict[str, str]:
 _START = """
 import sys
 from pathlib import Path
-from pyswarm import daemons, nodeconfig, tmpfs
+from pyswarm.host import daemons, nodeconfig, tmpfs
 config = nodeconfig.load(Path(sys.argv[1]))
 tmpfs.ensure(config.run)
 daemons.start(config)

@@ -63,7 +63,7 @@ def test_repeating_an_interrupted_force_new_cluster_keeps_a_valid_root(tmp_path:
     """A new root would force every other node to join again."""
     pair = write_manager(tmp_path, time.time())
     options = InitOptions(state_dir=tmp_path, force_new_cluster=True)
-    initializing.init(options)
+    init(options)
     assert not recover(options).root_replaced
     assert (tmp_path / "certs/node.pem").read_bytes() == pair.cert
 
