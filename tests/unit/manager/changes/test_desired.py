@@ -8,6 +8,7 @@ from typing import Any
 
 import pytest
 
+from manager import query
 from manager.changes import desired, removal, stacks
 from manager.changes.factory import ObjectFactory
 from manager.changes.stacks import remove_stack
@@ -94,7 +95,7 @@ class World:
 
     def all(self, cls: type[Any]) -> dict[str, Any]:
         kind: Kind = kind_of(cls(id="x"))
-        return {desired.query.display_name(o): o for o in desired.query.objects(self.state.view, kind)}
+        return {query.display_name(o): o for o in desired.query.objects(self.state.view, kind)}
 
     def remove(self, kind: Kind, ref: str, *, force: bool = False) -> None:
         self.do(lambda tx: removal.remove(tx, kind, ref, force=force))
