@@ -653,8 +653,14 @@ def node(found: Node, cluster: Snapshot) -> Answer:
         todo.append(f"If the cluster uses autolock and {name} has restarted, run `pyswarm unlock` there.")
     prefix = "" if status.state == NodeState.READY else "Earlier, it reported: "
     for finding in found.description.findings:
-        sentences.append(_sentence(("" if finding in found.leader_findings else prefix) + finding.text))
-        todo.append(finding.remedy)
+        if (
+            finding in found.leader_findings
+        ):  # it explains why the node is down, and `status` shows only the first
+            sentences.insert(0, _sentence(finding.text))
+            todo.insert(0, finding.remedy)
+        else:
+            sentences.append(_sentence(prefix + finding.text))
+            todo.append(finding.remedy)
     if found.spec.availability != "active":
         sentences.append(f"It takes no new tasks: its availability is {found.spec.availability}.")
         sentences += describe_drain(found.drain)

@@ -10,6 +10,8 @@ import grpc.aio
 import pytest
 
 from manager.changes.nodes import update_node
+from manager.data_path.claims import with_finding
+from manager.dispatcher.registration import release_finding
 from manager.raft.role_manager import RoleManager
 from pyswarm import __version__, protocol
 from pyswarm.api import (
@@ -24,13 +26,14 @@ from pyswarm.api import (
 from pyswarm.client import Client
 from pyswarm.clock import SystemClock
 from pyswarm.errors import Conflict, NotAdmitted, NotFound, Unavailable
-from pyswarm.objects import Node, NodeDescription, NodeState, NodeStatus
+from pyswarm.objects import Cluster, Node, NodeDescription, NodeState, NodeStatus
 from pyswarm.operations.upgrades.rolling import check_releases
 from pyswarm.protocol import PROTOCOL, release_of
 from pyswarm.specs import NodeSpec
 from pyswarm.transport import rpc, wire
 from pyswarm.transport.handlers import Handlers, bind
 from pyswarm.transport.sync_grpc import without_loop
+from tests.unit.cli_manager import CliManager
 from tests.unit.leader import leading, node, peer
 
 TOO_OLD, PREVIOUS, NEXT, TOO_NEW = (release_of(PROTOCOL + step) for step in (-2, -1, 1, 2))
@@ -75,6 +78,14 @@ async def test_a_refused_agent_gets_nothing_and_its_node_says_why_until_it_is_up
 
         admitted = (await anext(session(leader, PREVIOUS))).node
         assert (admitted.status.state, admitted.leader_findings) == (NodeState.READY, ())
+
+
+@pytest.mark.parametrize("command", ["status", "node ls", "why w"])
+def test_a_user_sees_why_a_node_is_refused(command, tmp_path):
+    refused = with_finding(running(TOO_OLD, NodeState.DOWN), release_finding("w", TOO_OLD))
+    with CliManager(tmp_path, objects=[Cluster(id="c"), refused]) as manager:
+        output = " ".join(manager(*command.split(), code=None).output.split())
+    assert f"go through {PREVIOUS}" in output and "node rm --force w" in output
 
 
 async def test_a_node_that_is_too_old_is_not_promoted():
