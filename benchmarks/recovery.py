@@ -1,6 +1,6 @@
 """Time deploys, scaling and recovery from failures, compared with Docker Swarm and earlier releases.
 
-`python -m benchmarks.recovery [--peer] [--previous [VERSION]] [--runs N] [--no-faults] [--slow-drain]`, as root.
+`python -m benchmarks.recovery [--peer] [--previous] [--runs N] [--no-faults] [--slow-drain]`, as root.
 The orchestrators take turns on the same machine, in identical labs (`pyswarm lab`). They get the same preloaded root
 file system, the same services on an overlay network, and the same faults. On a machine with hybrid cgroups,
 `scripts/with-crun.sh` makes the nodes use crun.

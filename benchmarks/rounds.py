@@ -23,12 +23,10 @@ def add_previous_option(parser: argparse._ActionsContainer) -> None:
     """Add `--previous`, whose value is a list of versions for `install`."""
     parser.add_argument(
         "--previous",
-        action="append",
-        nargs="?",
+        action="append_const",
         const=versions.PREVIOUS_RELEASE,
         default=[],
-        choices=versions.RELEASED_CODE,
-        help="compare with a release (default: the last one); can be repeated",
+        help="compare with the previous release",
     )
 
 
@@ -45,7 +43,7 @@ def _environment(version: str) -> Path:
     if version == CHECKOUT:
         wheel = versions.current_wheel(directory)
     else:
-        wheel = versions.previous_wheel(directory, versions.RELEASED_CODE[version])
+        wheel = versions.previous_wheel(directory)
     versions.create_environment(directory / "env", wheel)
     return directory / "env"
 

@@ -1,4 +1,4 @@
-"""A cluster of an earlier release, and the checks of its upgrade under traffic."""
+"""A cluster of the previous release, and the checks of its upgrade under traffic."""
 
 from __future__ import annotations
 
@@ -19,11 +19,11 @@ PORT = 18099
 
 
 @contextmanager
-def released_cluster(code: Path) -> Iterator[LabCluster]:
-    """Two managers and a worker with a release's code, installed by pip, and a service with a published port."""
+def released_cluster() -> Iterator[LabCluster]:
+    """Two managers and a worker with the previous release, installed by pip, and a service with a published port."""
     cluster = LabCluster("q", 2, 1)
     try:
-        versions.install(cluster.lab.machines, versions.previous_wheel(cluster.directory / "wheels", code))
+        versions.install(cluster.lab.machines, versions.previous_wheel(cluster.directory / "wheels"))
         cluster.init()
         cluster.lab.join_all()
         cluster.build("busybox", busybox_context(cluster.directory))

@@ -1,4 +1,4 @@
-"""The data in an image's VOLUME, in a Compose-style stack that 0.4.0 created, through an upgrade and a disaster."""
+"""The data in an image's VOLUME, in a Compose-style stack, through an upgrade and a disaster."""
 
 import os
 import signal
@@ -30,8 +30,7 @@ SERVICES = {"shop_db": 1, "shop_idle": 1, "shop_each": 2}
 def swarm():
     cluster = LabCluster("l", 1, 1)
     try:
-        code = versions.ROOT / "tests/fixtures/code-0.4.0.tar.xz"
-        versions.install(cluster.lab.machines, versions.previous_wheel(cluster.directory / "wheels", code))
+        versions.install(cluster.lab.machines, versions.previous_wheel(cluster.directory / "wheels"))
         cluster.init()
         cluster.lab.join_all()
         context = busybox_context(cluster.directory)

@@ -12,7 +12,7 @@ import pytest
 from cli.machine.lab import isolation_flags
 from pyswarm.backups.restic import Repository
 from pyswarm.backups.volume_rules import data_location, data_secret
-from tests.e2e import backup_servers, versions
+from tests.e2e import backup_servers
 from tests.e2e.cluster import busybox_context
 from tests.e2e.lab_cluster import LabCluster
 
@@ -30,6 +30,7 @@ services:
 volumes:
   rows:
 """
+FIXTURES = Path(__file__).parents[1] / "fixtures"
 PASSWORD = "RESTIC_PASSWORD=12345\n"
 
 
@@ -100,16 +101,11 @@ def test_three_nodes_are_restored_from_s3(tmp_path: Path) -> None:
 
 
 def test_a_destination_that_0_5_0_wrote_restores_whole(tmp_path: Path) -> None:
+    """Its stack has one replica with a named and an anonymous volume, and its image was built."""
+    subprocess.run(["tar", "-xf", FIXTURES / "destination-0.5.0.tar.xz", "-C", tmp_path], check=True)
     to, secret = str(tmp_path / "backups"), tmp_path / "restic.env"
     secret.write_text(PASSWORD)
-    with lab(1) as swarm:
-        versions.install([swarm.first], versions.previous_wheel(tmp_path / "wheels", versions.CODE_0_5))
-        deploy(swarm, tmp_path, STACK.format(volumes="[rows:/rows, /log]", replicas=1, per_slot="false"))
-        assert swarm.nodes()["m1"].description.engine_version == "0.5.0"
-        swarm.cli("exec", "shop_db.1", "sh", "-c", "echo named > /rows/kind; echo anonymous > /log/kind")
-        swarm.cli("backup", "--to", to, "--secret-file", str(secret))
-        swarm.cli("backup", "--now")
-
+    with lab(0) as swarm:
         destroy_and_restore(swarm, to, secret)
         kinds = swarm.lab.machines[-1].pyswarm("exec", "shop_db.1", "cat", "/rows/kind", "/log/kind")
         assert kinds.split() == ["named", "anonymous"]

@@ -1,4 +1,4 @@
-"""A Compose project that release 0.8.0 created keeps running through the upgrade, with its data."""
+"""A Compose project that the previous release created keeps running through the upgrade, with its data."""
 
 import pytest
 
@@ -50,8 +50,7 @@ DATA = {
 def swarm():
     cluster = LabCluster("l", 1, 0)
     try:
-        code = versions.ROOT / "tests/fixtures/code-0.8.0.tar.xz"
-        versions.install(cluster.lab.machines, versions.previous_wheel(cluster.directory / "wheels", code))
+        versions.install(cluster.lab.machines, versions.previous_wheel(cluster.directory / "wheels"))
         cluster.init()
         cluster.build("busybox", busybox_context(cluster.directory))
         yield cluster
@@ -90,9 +89,9 @@ class Shop:
         assert self.run(service, "cat", *paths) == "kept\n" * len(paths)
 
 
-def test_a_project_of_0_8_0_keeps_its_containers_and_data(swarm, tmp_path):
+def test_a_project_keeps_its_containers_and_data(swarm, tmp_path):
     shop = Shop(swarm)
-    assert "0.8.0" in swarm.cli("--version")
+    assert versions.PREVIOUS_RELEASE in swarm.cli("--version")
     shop.compose("up", "-d")
     for service, paths in DATA.items():
         shop.run(service, "sh", "-c", f"echo kept | tee /layer {' '.join(paths)}")
@@ -103,7 +102,7 @@ def test_a_project_of_0_8_0_keeps_its_containers_and_data(swarm, tmp_path):
 
     done = current_cli(swarm, "upgrade", str(versions.current_wheel(tmp_path)))
     assert done.returncode == 0, done.stdout + done.stderr
-    assert "0.8.0" not in swarm.cli("--version")
+    assert versions.PREVIOUS_RELEASE not in swarm.cli("--version")
     assert shop.ps("State") == {"db": "running", "web": "running", "idle": "exited"}
     shop.check_serving()
     assert containers_of(swarm.first) == processes

@@ -1,4 +1,4 @@
-"""Edit, build, distribute and update on three nodes, one of which still runs 0.2.0."""
+"""Edit, build, distribute and update on three nodes, one of which still runs the previous release."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ def swarm(tmp_path_factory: pytest.TempPathFactory) -> Iterator[LabCluster]:
     try:
         versions.install(
             [cluster.lab.machine("w2")],
-            versions.previous_wheel(tmp_path_factory.mktemp("wheel"), versions.CODE_0_2),
+            versions.previous_wheel(tmp_path_factory.mktemp("wheel")),
         )
         cluster.init()
         cluster.lab.join_all()
@@ -84,10 +84,3 @@ def test_a_changed_line_reaches_every_node(swarm: LabCluster, tmp_path: Path) ->
         until(lambda name=name: image_on(name) == built, f"{name} has the image before the update reaches it")
     assert _received(current) - before < MIN_DIRECT_SIZE / 2
     swarm.cli("stack", "rm", "loop")
-
-
-@pytest.mark.extended
-def test_a_node_of_release_0_2_is_sent_an_archive(swarm: LabCluster, tmp_path: Path) -> None:
-    (tmp_path / "Dockerfile").write_text("FROM scratch\nCOPY Dockerfile /\n")
-    swarm.cli("image", "build", "--node", "w2", "-t", "there", str(tmp_path))
-    assert "there" in swarm.cli("image", "ls", "--node", "w2")

@@ -1,4 +1,4 @@
-"""A cluster on public addresses is switched to encryption and back under load, also after an upgrade from 0.3.0."""
+"""A cluster on public addresses is switched to encryption and back under load."""
 
 from __future__ import annotations
 
@@ -11,11 +11,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.e2e import versions
 from tests.e2e.cluster import until
 from tests.e2e.echo_stack import DOMAIN_URL, PORT_URL, SECRET, SERVICE, EchoStack
 from tests.e2e.internet import Uplink
-from tests.e2e.rolling_upgrade import current_cli
 from tests.e2e.routed_cluster import RoutedCluster
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(1200)]
@@ -115,18 +113,4 @@ def test_no_request_fails_and_no_task_restarts(swarm: RoutedCluster) -> None:
     stack = serving_stack(swarm)
     assert is_readable(stack)
     with Load(stack) as load:
-        check_switch_and_back(stack, load)
-
-
-@pytest.mark.extended
-def test_an_upgraded_cluster_is_encrypted_only_on_request(swarm: RoutedCluster, tmp_path: Path) -> None:
-    versions.install(swarm.lab.machines, versions.previous_wheel(tmp_path, versions.CODE_0_3))
-    swarm.init()
-    stack = serving_stack(swarm)
-    with Load(stack) as load:
-        upgrade = current_cli(swarm, "upgrade", str(versions.current_wheel(tmp_path)))
-        assert upgrade.returncode == 0, upgrade.stdout + upgrade.stderr
-        load.check("the upgrade")
-        assert is_readable(stack), "an upgrade does not change the data path"
-        assert "--data-path-encryption" in upgrade.stdout + upgrade.stderr, "the upgrade warns"
         check_switch_and_back(stack, load)

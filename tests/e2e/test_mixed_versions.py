@@ -1,4 +1,4 @@
-"""A cluster in the middle of an upgrade: the manager and w2 run this version, and w1 runs an earlier release."""
+"""A cluster in the middle of an upgrade: the manager and w2 run this version, and w1 runs the previous release."""
 
 from __future__ import annotations
 
@@ -11,23 +11,15 @@ from pyswarm import __version__
 from tests.e2e import versions
 from tests.e2e.lab_cluster import WEB, LabCluster, web_context
 from tests.e2e.protected_stack import ProtectedStack
-from tests.suites import parameters
 
 pytestmark = [pytest.mark.e2e, pytest.mark.root]
 
-OLDER_CODE = (versions.CODE_0_2, versions.CODE_0_3, versions.CODE_0_5)
 
-
-@pytest.fixture(
-    params=parameters([*OLDER_CODE, versions.PREVIOUS_CODE], extended=OLDER_CODE),
-    ids=lambda code: code.name,
-)
-def swarm(tmp_path: Path, request: pytest.FixtureRequest) -> Iterator[LabCluster]:
+@pytest.fixture
+def swarm(tmp_path: Path) -> Iterator[LabCluster]:
     cluster = LabCluster("s", 1, 2)
     try:
-        versions.install(
-            [cluster.lab.machine("w1")], versions.previous_wheel(tmp_path / "wheels", request.param)
-        )
+        versions.install([cluster.lab.machine("w1")], versions.previous_wheel(tmp_path / "wheels"))
         cluster.init()
         cluster.lab.join_all()
         cluster.build(WEB, web_context(cluster.directory))

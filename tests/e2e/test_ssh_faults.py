@@ -6,6 +6,7 @@ from collections.abc import Iterator
 
 import pytest
 
+from pyswarm import __version__
 from tests.e2e.cluster import until
 from tests.e2e.ssh_site import PASSWORD, Site, address_of, traces
 from tests.e2e.systemd_machine import SystemdMachine
@@ -135,13 +136,14 @@ def test_managers_are_added_once_and_the_context_fails_over_to_them(site: Site) 
     leave(site, site.servers[2], "ssh://root@server3")
 
 
-_BREAK_ANOTHER_VERSION = r"""
+OTHER_VERSION = f"{__version__}.9"
+_BREAK_ANOTHER_VERSION = rf"""
 set -e
 cd /opt/pyswarm/lib/python3*/site-packages
-sed -i 's/^__version__ = .*/__version__ = "9.0"/' pyswarm/__init__.py
-sed -i 's/^Version: .*/Version: 9.0/' pyswarm-*.dist-info/METADATA
-mv pyswarm-*.dist-info pyswarm-9.0.dist-info
-sed -i 's/^pyswarm-.*\.dist-info/pyswarm-9.0.dist-info/' pyswarm-9.0.dist-info/RECORD
+sed -i 's/^__version__ = .*/__version__ = "{OTHER_VERSION}"/' pyswarm/__init__.py
+sed -i 's/^Version: .*/Version: {OTHER_VERSION}/' pyswarm-*.dist-info/METADATA
+mv pyswarm-*.dist-info pyswarm-{OTHER_VERSION}.dist-info
+sed -i 's/^pyswarm-.*\.dist-info/pyswarm-{OTHER_VERSION}.dist-info/' pyswarm-{OTHER_VERSION}.dist-info/RECORD
 mv /opt/pyswarm/lib/python3* /opt/pyswarm/lib/python3.10
 """
 """Leaves a node that was upgraded after its installation, and whose packages are for a Python that is gone."""
@@ -156,8 +158,11 @@ def test_init_repairs_a_node_in_the_nodes_own_version(site: Site) -> None:
     server.run("bash", "-c", _BREAK_ANOTHER_VERSION)
     assert "repair it with pyswarm init" in site.pyswarm("-H ssh://root@server1 start", code=1)
 
-    assert "Repairing pyswarm 9.0" in site.pyswarm("init ssh://root@server1")
-    until(lambda: "9.0" in site.pyswarm("node ls --format {{.EngineVersion}}"), "the node runs its version")
+    assert f"Repairing pyswarm {OTHER_VERSION}" in site.pyswarm("init ssh://root@server1")
+    until(
+        lambda: OTHER_VERSION in site.pyswarm("node ls --format {{.EngineVersion}}"),
+        "the node runs its version",
+    )
     assert "kept" in site.pyswarm("config ls")
     assert "/opt/pyswarm/lib" in server.run("/opt/pyswarm/bin/pip", "--version")
     server.run("test", "-x", "/usr/local/bin/docker")

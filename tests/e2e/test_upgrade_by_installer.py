@@ -1,4 +1,4 @@
-"""Each documented way to install pyswarm upgrades a cluster of 0.7.0 to releases with new dependencies."""
+"""Each documented way to install pyswarm upgrades the previous release to versions with new dependencies."""
 
 from __future__ import annotations
 
@@ -14,6 +14,7 @@ from pathlib import Path
 import pytest
 from uv import find_uv_bin
 
+from pyswarm import __version__
 from tests.e2e import versions
 from tests.e2e.ssh_site import NOBODY, Site
 from tests.e2e.versions import ROOT
@@ -21,6 +22,7 @@ from tests.machines.packages import CONSTRAINTS, DEPENDENCIES
 
 pytestmark = [pytest.mark.e2e, pytest.mark.root, pytest.mark.extended, pytest.mark.timeout(900)]
 
+SECOND, THIRD = f"{__version__}.1", f"{__version__}.2"
 INSTALLERS = {
     "uv": ('uv tool install "git+$REPO"', "uv tool upgrade pyswarm"),
     "pipx-with-pip": ('pipx install --backend pip "git+$REPO"', "pipx upgrade pyswarm"),
@@ -38,18 +40,11 @@ def call(*command: str | Path) -> None:
 
 
 def write_first_release(source: Path) -> None:
-    """Write a project with the code of 0.7.0, which depended on neither pip nor packaging."""
+    """Write a project with the previous release's code."""
     source.mkdir()
-    call("tar", "-xf", ROOT / "tests/fixtures/code-0.7.0.tar.xz", "-C", source)
-    call(
-        "cp",
-        "-r",
-        *(ROOT / name for name in ("docs", "packaging", "scripts", "LICENSE", "README.md")),
-        source,
-    )
-    shutil.copy(CONSTRAINTS, source)
-    project = (ROOT / "pyproject.toml").read_text()
-    (source / "pyproject.toml").write_text(re.sub(r' +"(pip|packaging)>=.*\n', "", project))
+    call("tar", "-xf", versions.PREVIOUS_CODE, "-C", source)
+    others = ("docs", "packaging", "scripts", "LICENSE", "README.md", "pyproject.toml")
+    call("cp", "-r", CONSTRAINTS, *(ROOT / name for name in others), source)
 
 
 def write_next_release(source: Path, version: str, new_dependency: str) -> None:
@@ -120,21 +115,21 @@ def test_a_client_upgrades_its_cluster_over_ssh(site: Site, wheels: Path, instal
     install, upgrade_client = INSTALLERS[installer]
     laptop, (server,) = Laptop(site, wheels), site.servers
     write_first_release(laptop.source)
-    laptop.publish("0.7.0")
+    laptop.publish(versions.PREVIOUS_RELEASE)
     laptop.run(install)
     laptop.run("pyswarm init ssh://root@server1")
 
-    write_next_release(laptop.source, "98.0", "first_library")
-    laptop.publish("98.0")
+    write_next_release(laptop.source, SECOND, "first_library")
+    laptop.publish(SECOND)
     laptop.run(upgrade_client)
     # The client has this release's dependencies, so it needs no index.
-    assert "server1: upgraded to 98.0" in laptop.run("env -u PIP_FIND_LINKS pyswarm upgrade")
+    assert f"server1: upgraded to {SECOND}" in laptop.run("env -u PIP_FIND_LINKS pyswarm upgrade")
     server.run("/opt/pyswarm/bin/python", "-c", "import first_library")
 
-    assert "pathspec 'v99.0' did not match" in laptop.run("pyswarm upgrade 99.0", code=1)
-    write_next_release(laptop.source, "99.0", "second_library")
-    laptop.publish("99.0")
-    assert "server1: upgraded to 99.0" in laptop.run("pyswarm upgrade 99.0")
+    assert f"pathspec 'v{THIRD}' did not match" in laptop.run(f"pyswarm upgrade {THIRD}", code=1)
+    write_next_release(laptop.source, THIRD, "second_library")
+    laptop.publish(THIRD)
+    assert f"server1: upgraded to {THIRD}" in laptop.run(f"pyswarm upgrade {THIRD}")
     server.run("/opt/pyswarm/bin/python", "-c", "import second_library")
 
 
@@ -154,7 +149,7 @@ def test_a_debian_package_upgrades_its_cluster(site: Site, wheels: Path, tmp_pat
     server.run("dpkg", "--force-unsafe-io", "-i", build_package())
     server.run("pyswarm", "init", "--advertise-addr", "127.0.0.1")
 
-    write_next_release(source, "98.0", "first_library")
-    assert "server1: upgraded to 98.0" in server.run("pyswarm", "upgrade", build_package())
+    write_next_release(source, SECOND, "first_library")
+    assert f"server1: upgraded to {SECOND}" in server.run("pyswarm", "upgrade", build_package())
     server.run("/usr/lib/pyswarm/bin/python", "-c", "import first_library, pip")
-    assert "98.0 can be installed" in server.run("pyswarm", "upgrade", "--force", "--check")
+    assert f"{SECOND} can be installed" in server.run("pyswarm", "upgrade", "--force", "--check")

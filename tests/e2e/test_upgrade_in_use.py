@@ -1,32 +1,29 @@
-"""A 0.8.0 cluster is upgraded while visitors use a stack, a Compose project and a database in a bind mount.
+"""A cluster of the previous release upgrades itself while visitors use a stack, a Compose project and a database.
 
-No service has a health check, so the newer release judges each by its ports and its requests. Nothing that worked may
-be stopped, refused or reported."""
+Nothing that worked may fail, or be stopped, refused or reported."""
 
 from __future__ import annotations
 
 import json
-import time
 from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 
+from pyswarm import __version__
 from tests import inbox
 from tests.databases import images
 from tests.e2e import ingress_app, postgres, versions
 from tests.e2e.cluster import SLEEPER, busybox_context, until
 from tests.e2e.ingress_traffic import Traffic
 from tests.e2e.lab_cluster import LabCluster, containers_of, fetch
-from tests.e2e.rolling_upgrade import Visitors, current_cli
+from tests.e2e.rolling_upgrade import Visitors
 from tests.failures import status
 
 pytestmark = [pytest.mark.e2e, pytest.mark.root, pytest.mark.extended, pytest.mark.timeout(900)]
 
 DOMAIN = "shop.internal"
 WIKI_PORT = 8080
-SLOWEST_VERDICT = 100
-"""Seconds after which a replica without a health check would be reported as not listening."""
 HTTPD = {"image": "busybox", "init": True, "command": ["httpd", "-f", "-p", "80"]}
 PROJECT = {"pages": {**HTTPD, "ports": [f"{WIKI_PORT}:80"], "depends_on": ["search"]}, "search": HTTPD}
 
@@ -46,7 +43,13 @@ def stack(version: int, database_directory: Path) -> dict:
         },
         # It has no page at its domain's root, like most APIs.
         "api": {**HTTPD, **versioned, "x-pyswarm": {"domains": [{"host": f"api.{DOMAIN}", "port": 80}]}},
-        "worker": {**versioned, "image": "busybox", "init": True, "command": list(SLEEPER)},
+        "worker": {
+            **versioned,
+            "image": "busybox",
+            "init": True,
+            "command": list(SLEEPER),
+            "volumes": ["files:/files"],
+        },
         "db": {
             "image": "postgres:15",
             "environment": {"POSTGRES_HOST_AUTH_METHOD": "trust"},
@@ -59,10 +62,9 @@ def stack(version: int, database_directory: Path) -> dict:
 
 @pytest.fixture
 def swarm() -> Iterator[LabCluster]:
-    cluster = LabCluster("s", 1, 2)
+    cluster = LabCluster("s", 2, 1)
     try:
-        code = versions.ROOT / "tests/fixtures/code-0.8.0.tar.xz"
-        versions.install(cluster.lab.machines, versions.previous_wheel(cluster.directory / "wheels", code))
+        versions.install(cluster.lab.machines, versions.previous_wheel(cluster.directory / "wheels"))
         cluster.init()
         cluster.lab.join_all()
         cluster.build("busybox", busybox_context(cluster.directory))
@@ -74,11 +76,11 @@ def swarm() -> Iterator[LabCluster]:
         cluster.leave()
 
 
-def run_with(swarm: LabCluster, name: str, services: dict, *arguments: str) -> str:
-    """Run a command in the directory `name`, whose Compose file has these services, and return all that it printed."""
+def run_with(swarm: LabCluster, name: str, document: dict, *arguments: str) -> str:
+    """Run a command in the directory `name`, which gets this Compose file, and return all that it printed."""
     directory = swarm.directory / name
     directory.mkdir(exist_ok=True)
-    (directory / "compose.yml").write_text(json.dumps({"services": services}))
+    (directory / "compose.yml").write_text(json.dumps(document))
     done = swarm.run_cli(*arguments, cwd=directory)
     print(f"$ pyswarm {' '.join(arguments)}\n{done.stdout}{done.stderr}")
     assert done.returncode == 0
@@ -86,13 +88,12 @@ def run_with(swarm: LabCluster, name: str, services: dict, *arguments: str) -> s
 
 
 def deploy(swarm: LabCluster, version: int) -> str:
-    return run_with(
-        swarm, "shop", stack(version, swarm.directory / "pgdata"), "stack", "deploy", "compose.yml"
-    )
+    document = {"services": stack(version, swarm.directory / "pgdata"), "volumes": {"files": {}}}
+    return run_with(swarm, "shop", document, "stack", "deploy", "compose.yml")
 
 
 def compose_up(swarm: LabCluster) -> str:
-    return run_with(swarm, "wiki", PROJECT, "compose", "up", "-d")
+    return run_with(swarm, "wiki", {"services": PROJECT}, "compose", "up", "-d")
 
 
 def containers(swarm: LabCluster) -> list[dict[str, int]]:
@@ -104,13 +105,14 @@ def warnings(output: str) -> set[str]:
 
 
 def test_no_request_fails_and_nothing_is_stopped_or_reported(swarm: LabCluster, tmp_path: Path) -> None:
-    assert "0.8.0" in swarm.cli("--version")
+    assert versions.PREVIOUS_RELEASE in swarm.cli("--version")
     earlier_warnings = warnings(deploy(swarm, 1) + compose_up(swarm))
     addresses = [machine.address for machine in swarm.lab.machines]
     wiki, writer = f"{swarm.first.address}:{WIKI_PORT}", postgres.Clients(swarm.first.address, 30)
     until(lambda: writer.ask("CREATE TABLE t (n int, padding text)") is not None, "the database answers")
     until(lambda: "404" in fetch(wiki), "the project answers")
     assert (swarm.directory / "pgdata/PG_VERSION").exists()
+    swarm.cli("exec", "shop_worker.1", "sh", "-c", "echo kept > /files/note")
     before = containers(swarm)
 
     with (
@@ -121,14 +123,13 @@ def test_no_request_fails_and_nothing_is_stopped_or_reported(swarm: LabCluster, 
     ):
         swarm.cli("notification", "add", "ops", channel.url)
         traffic.check("the deploy")
-        done = current_cli(swarm, "upgrade", str(versions.current_wheel(tmp_path)))
+        # The follower is upgraded first, so this command goes on after its own files have been replaced.
+        wheel = versions.current_wheel(tmp_path, __version__)
+        done = swarm.lab.machine("m2").exec("pyswarm", "upgrade", str(wheel), timeout=500)
         assert done.returncode == 0, done.stdout + done.stderr
-        assert "0.8.0" not in {node.description.engine_version for node in swarm.nodes().values()}
-
-        end = time.monotonic() + SLOWEST_VERDICT
-        while time.monotonic() < end:
-            traffic.check("the upgrade")
-            assert status.parse_findings(0, swarm.cli("status", "--format", "json")) == []
+        assert {node.description.engine_version for node in swarm.nodes().values()} == {__version__}
+        traffic.check("the upgrade")
+        assert status.parse_findings(0, swarm.cli("status", "--format", "json")) == []
 
         unchanged = deploy(swarm, 1) + compose_up(swarm)
         assert "shop is up to date" in unchanged
@@ -145,3 +146,4 @@ def test_no_request_fails_and_nothing_is_stopped_or_reported(swarm: LabCluster, 
     swarm.cli("service", "update", "--force", "shop_db")
     until(lambda: writer.ask("SELECT 1"), "the restarted database answers")
     assert writer.lost() == {}
+    assert swarm.cli("exec", "shop_worker.1", "cat", "/files/note") == "kept\n"

@@ -22,7 +22,7 @@ pytestmark = [pytest.mark.e2e, pytest.mark.root, pytest.mark.extended, pytest.ma
 def swarm() -> Iterator[LabCluster]:
     cluster = LabCluster("s", 1, 2)
     try:
-        wheel = versions.previous_wheel(cluster.directory / "wheels", versions.PREVIOUS_CODE)
+        wheel = versions.previous_wheel(cluster.directory / "wheels")
         versions.install(cluster.lab.machines, wheel)
         cluster.init()
         cluster.lab.join_all()

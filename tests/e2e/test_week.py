@@ -19,7 +19,7 @@ pytestmark = [pytest.mark.e2e, pytest.mark.root, pytest.mark.timeout(600)]
 
 @pytest.fixture(scope="module")
 def swarm() -> Iterator[LabCluster]:
-    with released_cluster(versions.PREVIOUS_CODE) as cluster:
+    with released_cluster() as cluster:
         yield cluster
 
 
@@ -39,13 +39,14 @@ def test_a_cluster_is_upgraded_while_it_serves_requests(swarm: LabCluster, tmp_p
 @pytest.mark.usefixtures("upgraded")
 def test_a_version_that_does_not_start_is_rolled_back(swarm: LabCluster) -> None:
     broken = "import sys\nif __name__ == '__main__':\n    sys.exit('it is broken')\n"
-    versions.current_wheel(swarm.directory / "wheels", "99.0", node_agent__main=broken)
+    version = f"{__version__}.99"
+    versions.current_wheel(swarm.directory / "wheels", version, node_agent__main=broken)
     own = str(
         swarm.first.directory / "env/bin/python"
     )  # it downloads the version from the machine's original installation source
-    done = swarm.first.exec(own, "-P", "-m", "cli.main", "upgrade", "99.0", timeout=300)
+    done = swarm.first.exec(own, "-P", "-m", "cli.main", "upgrade", version, timeout=300)
     assert done.returncode == 1
-    assert "did not become healthy with 99.0, and was rolled back" in done.stderr
+    assert f"did not become healthy with {version}, and was rolled back" in done.stderr
     assert "it is broken" in done.stderr
     assert "agent exited 4 times" in done.stderr, "the rollback does not wait for the timeout"
     found = {name: node.description.engine_version for name, node in swarm.nodes().items()}

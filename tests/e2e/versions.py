@@ -13,31 +13,25 @@ from pathlib import Path
 
 from cli.machine.lab import Machine
 from pyswarm import __version__
-from pyswarm.protocol import release_numbers
+from pyswarm.protocol import PROTOCOL, release_of
 
 ROOT = Path(__file__).parents[2]
-RELEASED_CODE = {
-    code.name.removeprefix("code-").removesuffix(".tar.xz"): code
-    for code in sorted((ROOT / "tests/fixtures").glob("code-*.tar.xz"))
-}
-"""The code of each release by its version (see tests/fixtures/record_code.sh)."""
-PREVIOUS_RELEASE = max(RELEASED_CODE, key=release_numbers)
-PREVIOUS_CODE = RELEASED_CODE[PREVIOUS_RELEASE]
-CODE_0_2 = ROOT / "tests/fixtures/code-0.2.0.tar.xz"
-CODE_0_3 = ROOT / "tests/fixtures/code-0.3.0.tar.xz"
-CODE_0_5 = ROOT / "tests/fixtures/code-0.5.0.tar.xz"
-CODE_0_6 = ROOT / "tests/fixtures/code-0.6.0.tar.xz"
+PREVIOUS_RELEASE = release_of(PROTOCOL - 1)
+PREVIOUS_CODE = ROOT / f"tests/fixtures/code-{PREVIOUS_RELEASE}.tar.xz"
+"""See tests/fixtures/record_code.sh."""
 PACKAGES = ("cli", "deployer", "engine_api", "pyswarm", "manager", "node_agent", "compose", "web")
 
 
-def previous_wheel(directory: Path, code: Path = PREVIOUS_CODE) -> Path:
-    with tarfile.open(code) as archive:
+def previous_wheel(directory: Path, version: str = PREVIOUS_RELEASE) -> Path:
+    """Build a wheel of the previous release's code. With `version`, that code passes for another release."""
+    with tarfile.open(PREVIOUS_CODE) as archive:
         files = {
             member.name: archive.extractfile(member).read()  # type: ignore[union-attr]
             for member in archive.getmembers()
             if member.isfile()
         }
-    return build_wheel(directory, code.name.removeprefix("code-").removesuffix(".tar.xz"), files)
+    first = files["pyswarm/__init__.py"].replace(f'"{PREVIOUS_RELEASE}"'.encode(), f'"{version}"'.encode())
+    return build_wheel(directory, version, files | {"pyswarm/__init__.py": first})
 
 
 def current_wheel(directory: Path, version: str = "", needs: str = "", **changed: str) -> Path:

@@ -8,6 +8,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path
 
+from tests.e2e.versions import PREVIOUS_RELEASE
 from tests.machines import packages
 from tests.machines.debian import CACHE, CHECKOUT, Debian, base_system, cached, copy, enter, remove, run
 
@@ -127,29 +128,26 @@ def upgrade_distribution(directory: Path, old: Debian, new: Debian, files: Mappi
     return Image(new, directory)
 
 
-def released_server(debian: Debian, version: str) -> Image:
-    """Return a server with a released version in /opt/pyswarm, and the checkout's in /opt/next and as a wheel in /root.
+def released_server(debian: Debian) -> Image:
+    """Return a server with the previous release in /opt/pyswarm, and the checkout's wheel in /root.
 
     /wheels stands in for the package index.
     """
-    requirements = [*packages.DEPENDENCIES, *packages.released_dependencies(version), "setuptools"]
-    script = rf"""
+    script = r"""
         /root/install-deps.sh
         printf '[global]\nno-index = true\nfind-links = /wheels\n' > /etc/pip.conf
         cp -rT /run/wheels /wheels
         python3 -m venv /opt/pyswarm
-        /opt/pyswarm/bin/pip install /run/pyswarm-{version}
-        python3 -m venv /opt/next
-        /opt/next/bin/pip install /root/pyswarm-*.whl
+        /opt/pyswarm/bin/pip install /run/previous
         ln -s /opt/pyswarm/bin/pyswarm /usr/local/bin/
     """
     with tempfile.TemporaryDirectory() as scratch:
-        packages.unpack_release(version, Path(scratch, "project"))
+        packages.unpack_previous_release(Path(scratch, "project"))
         mounts = {
-            "/run/wheels": packages.wheels(debian, version, requirements),
-            f"/run/pyswarm-{version}": Path(scratch, "project"),
+            "/run/wheels": packages.wheels(debian, "previous", [*packages.DEPENDENCIES, "setuptools"]),
+            "/run/previous": Path(scratch, "project"),
         }
-        return _build(debian, version, script, packages.current_wheel(debian), mounts)
+        return _build(debian, PREVIOUS_RELEASE, script, packages.current_wheel(debian), mounts)
 
 
 def _build(

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import shutil
 import sys
-import tarfile
 import tempfile
 import tomllib
 from collections.abc import Sequence
 from pathlib import Path
 
+from tests.e2e.versions import PREVIOUS_CODE, PREVIOUS_RELEASE
 from tests.machines.debian import CHECKOUT, Debian, base_system, cached, enter, run
 
 PROJECT = tomllib.loads((CHECKOUT / "pyproject.toml").read_text())
@@ -87,24 +87,10 @@ def current_wheel(debian: Debian) -> Path:
     return _build_from_checkout(debian, "wheel", script)
 
 
-def released_versions() -> list[str]:
-    archives = (CHECKOUT / "tests/fixtures").glob("code-*.tar.xz")
-    return sorted(path.name.removeprefix("code-").removesuffix(".tar.xz") for path in archives)
-
-
-def released_dependencies(version: str) -> list[str]:
-    """Return the names of a release's dependencies. The recorded code has no pyproject.toml."""
-    common = ["pyyaml", "pydantic", "grpcio", "protobuf", "networkx", "click", "cryptography", "aiohttp"]
-    own = ["pyroute2>=0.9.2,<0.10", "rich", "dnslib"] if version == "0.1.0" else ["trame-xterm"]
-    return [*common, "prometheus-client", *own]
-
-
-def unpack_release(version: str, project: Path) -> None:
-    """Write a project that pip installs as the released version."""
-    with tarfile.open(CHECKOUT / f"tests/fixtures/code-{version}.tar.xz") as archive:
-        entry_point = "cli.main:main" if "cli/main.py" in archive.getnames() else "pyswarm.cli.main:main"
-        project.mkdir(parents=True)
-        run("tar", "-xf", str(archive.name), "-C", project)
+def unpack_previous_release(project: Path) -> None:
+    """Write a project that pip installs as the previous release. Its recorded code has no pyproject.toml."""
+    project.mkdir(parents=True)
+    run("tar", "-xf", PREVIOUS_CODE, "-C", project)
     (project / "pyproject.toml").write_text(
         f"""
         [build-system]
@@ -112,9 +98,9 @@ def unpack_release(version: str, project: Path) -> None:
         build-backend = "setuptools.build_meta"
         [project]
         name = "pyswarm"
-        version = "{version}"
-        dependencies = {released_dependencies(version)}
-        scripts.pyswarm = "{entry_point}"
+        version = "{PREVIOUS_RELEASE}"
+        dependencies = {DEPENDENCIES}
+        scripts.pyswarm = "cli.main:main"
         [tool.setuptools]
         packages.find = {{}}
         package-data."*" = ["**/*"]

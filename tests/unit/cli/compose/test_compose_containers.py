@@ -1,18 +1,16 @@
 """A project's container keeps its name and id from its creation until it is recreated."""
 
-import os
-import subprocess
-import sys
-import tarfile
-from dataclasses import replace
 from pathlib import Path
 
 import pytest
+from google.protobuf import json_format
 
 from engine_api.events.object_cache import ObjectCache
-from pyswarm.api import EventMessage, ObjectBox
+from pyswarm.api import EventMessage, ListResponse, ObjectBox
 from pyswarm.api.node_commands import StatFile, WriteFiles
 from pyswarm.objects import Cluster, Task, TaskState, TaskStatus
+from pyswarm.transport import wire
+from pyswarm.v1 import api_pb2
 from tests.unit import docker_engine
 from tests.unit.cli.compose.shop_project import tasks, write_services
 from tests.unit.cli_manager import CliManager
@@ -20,7 +18,8 @@ from tests.unit.timing import DEADLINE
 
 pytestmark = pytest.mark.timeout(DEADLINE)
 
-CODE_0_7 = Path(__file__).parents[3] / "fixtures/code-0.7.0.tar.xz"
+PROJECT_0_7 = Path(__file__).parents[3] / "fixtures/project-0.7.0.json"
+"""The records that 0.7.0's `compose up` made of the project in the test that reads them."""
 
 
 def listed(shop, name):
@@ -90,27 +89,21 @@ def test_several_runs_are_created_and_destroyed_once():
 
 
 def test_a_project_of_0_7_is_restarted_neither_by_the_upgrade_nor_by_the_next_up(shop, tmp_path):
-    shop("compose", "--profile", "tools", "down")
     write_services(
         "db: {image: db, container_name: postgres, volumes: [/data], restart: always}",
         "web: {image: web, scale: 2, ports: [80], depends_on: {db: {condition: service_started, restart: true}}}",
     )
-    with tarfile.open(CODE_0_7) as archive:
-        archive.extractall("old", filter="data")
-    environment = os.environ | {"PYTHONPATH": "old"}
-    program = "import cli.main; assert 'old/cli' in cli.main.__file__; cli.main.main()"
-    old_cli = [sys.executable, "-c", program, "--run-dir", shop.run_dir]
-    subprocess.run([*old_cli, "compose", "up", "-d"], env=environment, check=True)
-    old_tasks = {id: replace(task, replica_container="") for id, task in tasks(shop, "shop").items()}
-    stored = shop.objects(lambda view: [*view.nodes(), *view.networks(), *view.services(), *view.volumes()])
-    objects = [Cluster(id="c" * 25), *stored, *old_tasks.values()]
+    text = PROJECT_0_7.read_text().replace("$PROJECT", str(tmp_path))
+    old = wire.from_bytes(ListResponse, json_format.Parse(text, api_pb2.ListResponse()).SerializeToString())
+    nodes = shop.objects(lambda view: [*view.nodes()])
+    objects = [Cluster(id="c" * 25), *nodes, *old.networks, *old.services, *old.volumes, *old.tasks]
 
     (run_dir := tmp_path / "new").mkdir()
     with CliManager(run_dir, live=True, node_id=docker_engine.NODE1, objects=objects) as upgraded:
         upgraded.played.answers = shop.played.answers
         progress = upgraded("compose", "up", "-d").stderr
         assert progress.count("Running") == 3 and "Recreate" not in progress
-        assert tasks(upgraded, "shop").keys() == old_tasks.keys()
+        assert tasks(upgraded, "shop").keys() == {task.id for task in old.tasks}
         upgraded("exec", "postgres", "true")
 
 

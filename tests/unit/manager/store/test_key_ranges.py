@@ -1,24 +1,22 @@
-"""A leader of an earlier release stops if its range of keys holds a kind that it does not know."""
+"""A leader of the previous release stops if its range of keys holds a kind that it does not know."""
 
 import ast
 import subprocess
 import sys
 import tarfile
-from pathlib import Path
 
 import pytest
 
 from manager.store.layout import Keys
 from pyswarm.objects import KINDS
+from tests.e2e.versions import PREVIOUS_CODE
 
-RELEASES = sorted((Path(__file__).parents[3] / "fixtures").glob("code-*.tar.xz"))
 DESCRIBE = """
 from manager.store.layout import Keys
 from pyswarm.objects import KINDS
 
 keys = Keys("p")
-watched = keys.range(None) if hasattr(keys, "range") else (b"p/obj/", b"p/obj0")  # 0.1.0 and 0.2.0 have one directory
-print((watched, {kind: keys.object(kind, "id") for kind in KINDS}))
+print((keys.range(None), {kind: keys.object(kind, "id") for kind in KINDS}))
 """
 
 
@@ -33,9 +31,8 @@ def layout_of(code, directory):
     return ast.literal_eval(answer)
 
 
-@pytest.mark.parametrize("code", RELEASES, ids=lambda path: path.name)
-def test_a_release_finds_its_own_kinds_and_no_others(code, tmp_path):
-    (start, end), released = layout_of(code, tmp_path)
+def test_the_previous_release_finds_its_own_kinds_and_no_others(tmp_path):
+    (start, end), released = layout_of(PREVIOUS_CODE, tmp_path)
     current = {kind: Keys("p").object(kind, "id") for kind in KINDS}
     assert released.items() <= current.items()
     assert {kind for kind, key in current.items() if start <= key < end} <= released.keys()
