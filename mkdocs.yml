@@ -144,6 +144,7 @@ nav:
           - adr/0070-web-ui.md
           - adr/0080-authorization.md
           - adr/0090-upgrades.md
+          - adr/0091-protocol-number.md
           - adr/0100-volumes.md
           - adr/0101-deleting-data.md
           - adr/0102-cluster-backups.md
