@@ -14,6 +14,7 @@ import click
 
 from cli.app import warn
 from cli.lazy import option_set
+from cli.parsing import text_input
 from pyswarm.errors import Invalid
 
 if TYPE_CHECKING:
@@ -113,7 +114,7 @@ class Sources:
             project_name=self.project_name or None,
             env_files=[Path(each) for each in self.env_files],
             environ=os.environ,
-            stdin=sys.stdin.read,
+            stdin=text_input.read_piped_compose_file,
         )
 
 

@@ -167,8 +167,6 @@ def parse_raw(source: Source, lookup: Lookup = nothing, budget: Budget | None = 
         if not name or any(char.isspace() for char in name):
             raise _error(source, number, f'variable name "{name}" is empty or contains whitespace')
         if equals:
-            if _INVALID_BYTES.search(name + value):
-                raise _not_utf8(source, number, name)
             found[name] = value
         elif (inherited := lookup(name)) is not None:
             budget.spend(position, size=byte_size(inherited))
@@ -194,11 +192,7 @@ def _mixed_line_ends(source: Source, line: int) -> ComposeErrors:
 
 
 _INVALID_BYTES = re.compile("[\udc80-\udcff]")
-"""Matches the surrogates that stand for bytes which are not valid UTF-8."""
-
-
-def _not_utf8(source: Source, line: int, name: str) -> ComposeErrors:
-    return _error(source, line, f"{_INVALID_BYTES.sub('?', name)} is not valid UTF-8: save the file as UTF-8")
+"""Matches the surrogates that stand for the invalid bytes in a shell's variable."""
 
 
 def _error(source: Source, line: int, message: str) -> ComposeErrors:
@@ -247,8 +241,8 @@ class _Parser:
             else:
                 self._is_cut = False
                 value = self._value(environment)
-                if _INVALID_BYTES.search(name + value):
-                    raise _not_utf8(self._source, line, name)
+                if _INVALID_BYTES.search(value):
+                    raise _error(self._source, line, f"{name} refers to a variable that is not UTF-8")
                 if self._is_cut and advice is not None:
                     message = (
                         f"{self._source.name}: the value of {name} refers to an unset variable, so that part is "

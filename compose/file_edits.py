@@ -11,7 +11,7 @@ from compose.convert_domains import entry_of
 from compose.errors import ComposeErrors
 from compose.importing.document import Data, Document, as_list
 from compose.importing.writing import write
-from compose.read import decode
+from compose.read import decode_yaml
 from pyswarm.api import StackSources
 from pyswarm.errors import Invalid
 from pyswarm.rules.outside_changes import tag
@@ -30,7 +30,7 @@ class Editor:
         data = {file.name: file.data for file in sources.files}
         for name in sources.compose_files:
             with suppress(ComposeErrors):  # such as a file without services
-                self._documents[name] = Document(decode(data.get(name, b""), name))
+                self._documents[name] = Document(decode_yaml(data.get(name, b""), name))
 
     def _definitions(self, service: str) -> list[Data]:
         key = member_key(self._stack, service)

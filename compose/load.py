@@ -26,7 +26,7 @@ from compose.merge import drop_repeats, merge_definition, merge_files, merge_ser
 from compose.normalize import default_contexts, named_only, normalize, project_name
 from compose.paths import Resolver, absolute, is_remote
 from compose.project import Content, Project, canonical_form
-from compose.read import decode, documents
+from compose.read import decode_yaml, documents
 from compose.schema import canonical
 from compose.selection import is_enabled, read_profiles, select
 from compose.short_syntax import count_ports
@@ -410,7 +410,7 @@ class _Loader:
     def _source(self, path: str) -> Source:
         if path == "-":
             text = self._stdin() if self._stdin is not None else ""
-            source = decode(text.encode(errors="surrogateescape"), "<stdin>", self._directory)
+            source = decode_yaml(text.encode(errors="surrogateescape"), "<stdin>", self._directory)
         else:
             path = str(Path(path).absolute())
             source = read_file(path, None, self._disk, self._budget)

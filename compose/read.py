@@ -7,16 +7,18 @@ strings."""
 
 from __future__ import annotations
 
-import codecs
 import re
 from collections.abc import Iterator
 from typing import Any, cast
 
 import yaml
+from yaml.reader import Reader, ReaderError
 
 from compose.budget import Budget, byte_size
 from compose.errors import ComposeErrors, Position, Problem, Source, refusal
 from compose.tree import Node, Scalar
+from pyswarm import user_text
+from pyswarm.errors import Invalid
 
 MAX_BYTES = 4 * 1024 * 1024
 MAX_DEPTH = 64
@@ -28,7 +30,6 @@ MAX_KEY = 1024
 """Maximum length of a key, which is repeated in the path of every value below it. YAML sets the same limit for keys
 that are written without `?`."""
 
-_BOMS = ((codecs.BOM_UTF8, "utf-8"), (codecs.BOM_UTF16_LE, "utf-16-le"), (codecs.BOM_UTF16_BE, "utf-16-be"))
 _NULLS = frozenset(("", "~", "null", "Null", "NULL"))
 _BOOLS = {
     "true": True,
@@ -47,30 +48,31 @@ _SPECIAL_FLOATS = {
 _CORE = "tag:yaml.org,2002:"
 
 
-def decode(data: bytes, name: str, directory: str = "", errors: str = "strict") -> Source:
-    """Decode a file as UTF-8 (with or without a byte order mark) or as UTF-16 with one. `errors` is Python's error
-    handler for invalid bytes.
+def decode(data: bytes, name: str, directory: str = "") -> Source:
+    """Decode a file in UTF-8. Raises ComposeErrors that quote nothing, because an env file has passwords."""
+    _check_size(data, name)
+    try:
+        return Source(name, user_text.decode(data, name), directory)
+    except Invalid as error:
+        raise refusal(str(error)) from None
 
-    Raises ComposeErrors with the line and column of the first invalid byte."""
+
+def decode_yaml(data: bytes, name: str, directory: str = "") -> Source:
+    """Decode a YAML file, which may also be in UTF-16. Raises ComposeErrors."""
+    _check_size(data, name)
+    try:
+        text: str = Reader(data).buffer
+    except ReaderError:
+        # Its error has no line. `decode` names that of an invalid byte, and `documents` that of a control character.
+        return decode(data, name, directory)
+    return Source(name, text.removeprefix("\ufeff").removesuffix("\0"), directory)
+
+
+def _check_size(data: bytes, name: str) -> None:
     if len(data) > MAX_BYTES:
         raise refusal(
             f"file is too large: {len(data)} bytes, above the limit of {MAX_BYTES}", Position(Source(name))
         )
-    encoding = "utf-8"
-    for mark, known in _BOMS:
-        if data.startswith(mark):
-            data, encoding = data[len(mark) :], known
-            break
-    try:
-        text = data.decode(encoding, errors)
-    except UnicodeDecodeError as error:
-        before = data[: error.start]
-        line = before.count(b"\n") + 1
-        column = len(before.rsplit(b"\n", 1)[-1].decode("utf-8", "replace")) + 1
-        source = Source(name, data.decode(encoding, "replace"), directory)
-        message = f"not valid {encoding.upper()}: byte 0x{data[error.start]:02x}; save the file as UTF-8"
-        raise refusal(message, Position(source, line, column)) from None
-    return Source(name, text, directory)
 
 
 def documents(source: Source, budget: Budget | None = None) -> list[Node]:

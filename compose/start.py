@@ -19,8 +19,8 @@ from typing import Protocol, runtime_checkable
 
 from compose import dotenv
 from compose.budget import Budget
-from compose.errors import NOWHERE, ComposeErrors, Position, Problem, Source, refusal
-from compose.read import MAX_BYTES, decode
+from compose.errors import NOWHERE, Position, Problem, Source, refusal
+from compose.read import MAX_BYTES, decode, decode_yaml
 from pyswarm.sops.keyring import Altered, Keyring, Locked
 
 DEFAULT_FILES = ("compose.yaml", "compose.yml", "docker-compose.yml", "docker-compose.yaml")
@@ -243,8 +243,8 @@ def read_variables(
 def read_file(
     path: str, asked_at: Position | None, disk: Files = DISK, budget: Budget | None = None
 ) -> Source:
-    """Read a file's text. Raises ComposeErrors that point to where the file was referenced."""
-    return decode(
+    """Read a YAML file's text. Raises ComposeErrors that point to where the file was referenced."""
+    return decode_yaml(
         read_bytes(path, asked_at, disk=disk, budget=budget), shown_path(path), str(Path(path).parent)
     )
 
@@ -257,7 +257,7 @@ def read_env_file(
     Raises ComposeErrors that point to where the file was referenced.
     """
     data = read_bytes(path, asked_at, MAX_ENV_BYTES, disk, budget, kind="env file")
-    source = decode(data, shown_path(path), str(Path(path).parent), errors="surrogateescape")
+    source = decode(data, shown_path(path), str(Path(path).parent))
     name, keyring = source.name, keyring_of(disk)
     try:
         plaintext = keyring.decrypt(name, data) if keyring else None
@@ -274,10 +274,7 @@ def read_env_file(
         return dotenv.DecryptedSource(
             name, dotenv.render(plaintext.entries), values=keyring.env_values, is_rendered=True
         )
-    try:
-        text = decode(plaintext.data, name, errors="surrogateescape").text
-    except ComposeErrors:
-        raise refusal(f"{name} is not text after decryption", asked_at or NOWHERE) from None
+    text = decode(plaintext.data, f"the decrypted {name}").text
     return dotenv.DecryptedSource(name, text, values=keyring.env_values)
 
 

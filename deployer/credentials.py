@@ -14,6 +14,7 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any, cast
 
+from pyswarm import user_text
 from pyswarm.clock import SystemClock
 from pyswarm.errors import Invalid, NotFound
 from pyswarm.host import durable
@@ -47,7 +48,7 @@ def read_config() -> dict[str, Any]:
     """Return this user's Docker configuration, which is empty without a file. Raises Invalid."""
     path = config_path()
     try:
-        found: Any = json.loads(path.read_text())
+        found: Any = json.loads(user_text.decode(path.read_bytes(), f"the Docker configuration {path}"))
     except FileNotFoundError:
         return {}
     except (OSError, ValueError) as error:

@@ -17,7 +17,7 @@ from deployer.builds.context_reads import ContextReads, context_reads
 from pyswarm.docker import human
 from pyswarm.errors import Invalid
 from pyswarm.host import listed_files
-from pyswarm.images.dockerignore import dockerfile_text, excluded, ignore_file_of, ignored_by, included_names
+from pyswarm.images.dockerignore import dockerfile_text, excluded, ignore_file_of, included_names, patterns_in
 
 _MAX_SETTINGS_SIZE = 1 << 20
 _SUBMODULE_PATH = re.compile(r'^\s*path\s*=\s*"?(.*?)"?\s*$', re.MULTILINE)
@@ -105,7 +105,7 @@ class Unfetched:
     def _add_context(self, context: Path, dockerfile: str, reads: ContextReads) -> None:
         self._add_source(context)
         ignore_file = ignore_file_of(context, dockerfile)
-        rules = ignored_by(ignore_file.read_text(errors="surrogateescape").split("\n")) if ignore_file else []
+        rules = patterns_in(ignore_file)
         for name in included_names(context, ignore_file):
             path = context / name
             if path in self._declared(path.parent).empty_submodules:

@@ -146,5 +146,5 @@ def git_env_files(inputs: GitInputs) -> dict[str, bytes]:
 
 def _parsed(file: SourceFile, environment: Mapping[str, str]) -> dict[str, str]:
     with suppress(ComposeErrors):  # the loader reports this if the project uses the file
-        return dotenv.parse(decode(file.data, file.name, "", errors="surrogateescape"), environment.get)
+        return dotenv.parse(decode(file.data, file.name), environment.get)
     return {}

@@ -17,6 +17,7 @@ from manager.orchestrator.volumes.groups import restore_group
 from manager.store.backup import Backup
 from pyswarm.api.node_commands import Backup as VolumeBackup
 from pyswarm.api.node_commands import ListBackups
+from pyswarm.backups import secret_file
 from pyswarm.backups.reference import LATEST, BackupReference, restore_command
 from pyswarm.backups.restic import Repository
 from pyswarm.backups.volume_rules import backup_settings, choose_backup, choose_group
@@ -142,7 +143,7 @@ def _stored_secret(backup: Backup) -> str:
     """Return the content of the secret with which the backed-up cluster reached its destination, or ""."""
     names = {obj.spec.backup.secret for obj in backup.objects if isinstance(obj, Cluster) and obj.spec.backup}
     secret = next((obj for obj in backup.objects if isinstance(obj, Secret) and obj.spec.name in names), None)
-    return Sealer(*backup.seal_keys).open(secret.spec.data).decode(errors="replace") if secret else ""
+    return secret_file.decode(Sealer(*backup.seal_keys).open(secret.spec.data)) if secret else ""
 
 
 async def use_destination(client: Client, source: Repository, state: Backup, on_event: OnEvent) -> None:

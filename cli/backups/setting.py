@@ -11,6 +11,7 @@ import click
 
 from cli.app import current_app, show_warning
 from cli.backups.rendering import rendering
+from cli.parsing import text_input
 from compose.units import format_duration
 from pyswarm.api import SetUpBackupsRequest
 from pyswarm.backups.retention import describe_keep
@@ -40,10 +41,7 @@ def request_of(
         raise click.UsageError(
             "--to and --every cannot be empty or 0: `pyswarm backup --off` stops the backups"
         )
-    try:
-        data = secret_file.read_bytes() if secret_file is not None else b""
-    except OSError as error:
-        raise Invalid(f"--secret-file: cannot read {secret_file}: {error.strerror}") from None
+    data = text_input.read_bytes(secret_file, "--secret-file") if secret_file is not None else b""
     if secret_file is not None and not data:
         raise Invalid(f"--secret-file: {secret_file} is empty: it needs a line RESTIC_PASSWORD=...")
     schedule = DataBackupSpec(every=every or 0.0, keep=_retention(keep))

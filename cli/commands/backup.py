@@ -16,6 +16,7 @@ from cli.backups.rendering import rendering, show_notice
 from cli.consent import risk_options
 from cli.lazy import GoCommand
 from cli.machine.unlock_key import read_unlock_key
+from cli.parsing import text_input
 from cli.parsing.parameters import DURATION
 from pyswarm.errors import Conflict, Invalid
 
@@ -253,10 +254,7 @@ def _show_list(options: Options) -> None:
 
 def read_passphrase(file: Path) -> str:
     """Read the passphrase from the first line of a file. Raises Invalid if there is none."""
-    try:
-        line = file.read_text().split("\n", 1)[0].rstrip("\r")
-    except (OSError, UnicodeDecodeError) as error:
-        raise Invalid(f"--passphrase-file: cannot read {file}: {error}") from None
+    line = text_input.read_file(file, "--passphrase-file").partition("\n")[0].partition("\r")[0]
     if not line:
         raise Invalid(f"--passphrase-file: the first line of {file} is empty")
     return line

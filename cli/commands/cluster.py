@@ -16,7 +16,7 @@ from cli.app import App, connected, current_app, inspect_format_option, warn
 from cli.lazy import GoCommand, option_set
 from cli.output.address_pools import pool_hint
 from cli.output.table import executed, inspected, parsed
-from cli.parsing import values
+from cli.parsing import text_input, values
 from cli.parsing.external_ca import external_ca_option, external_cas
 from cli.parsing.parameters import DURATION
 from cli.ssh.options import given_flags, ssh_options, sudo_password
@@ -356,7 +356,7 @@ def join(
             f"{app.host}`"
         )
     if flags["token"] == "-":
-        flags["token"] = sys.stdin.readline().strip()
+        flags["token"] = text_input.read_stdin_line().strip()
     options = joining.JoinOptions(
         state_dir=app.state_dir,
         run_dir=app.run_dir,

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from dataclasses import replace
-from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 import click
@@ -12,6 +11,7 @@ from cli.app import connected, current_app, format_option, quiet_option, read_on
 from cli.lazy import Entry, LazyGroup
 from cli.output.domains import explain, wait_until_settled
 from cli.output.table import Layout, formatted, row
+from cli.parsing import text_input
 from cli.parsing.parameters import DURATION
 from pyswarm.clock import rfc3339
 from pyswarm.diagnosis import dns
@@ -161,7 +161,7 @@ async def acme(client: Client, cacert: str | None, **given: Any) -> None:
     The default is Let's Encrypt, which needs no settings. Changing --directory reissues all ACME certificates."""
     changes = {name: value for name, value in given.items() if value is not None}
     if cacert is not None:
-        changes["roots"] = Path(cacert).read_text("utf-8-sig", "replace") if cacert else ""
+        changes["roots"] = text_input.read_pem(cacert, "--cacert") if cacert else ""
     if changes.get("eab_secret"):
         changes["eab_secret"] = (await client.get(Secret, changes["eab_secret"])).spec.name
     cluster = await client.cluster()

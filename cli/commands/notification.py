@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import sys
 from typing import TYPE_CHECKING, get_args
 
 import click
@@ -11,6 +10,7 @@ from cli.app import connected, current_app, format_option, quiet_option, read_on
 from cli.backups.rehearsal import warn_if_rehearsal
 from cli.lazy import LazyGroup
 from cli.output.table import Layout, formatted, row
+from cli.parsing import text_input
 from cli.parsing.parameters import DURATION
 from pyswarm.api import AddChannelRequest
 from pyswarm.docker import human
@@ -62,7 +62,7 @@ async def add(
 
     URL is an Apprise URL, such as mailtos://USER:PASSWORD@HOST or ntfys://HOST/TOPIC, or the https:// URL of a webhook.
     It is stored encrypted and never shown again. With -, it is read from standard input."""
-    url = sys.stdin.buffer.read(1 << 16).decode("utf-8-sig", "replace") if url == "-" else url
+    url = text_input.read_stdin() if url == "-" else url
     await client.add_channel(
         AddChannelRequest(name=name, url=url.strip(), topics=topics, stacks=stacks, heartbeat=heartbeat)
     )

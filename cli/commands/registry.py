@@ -8,6 +8,7 @@ import click
 
 from cli.app import current_app, warn
 from cli.lazy import GoCommand
+from cli.parsing import text_input
 from deployer import credentials
 from pyswarm.errors import Invalid, PermissionDenied, PyswarmError, Unavailable
 from pyswarm.images.registries import check, domain, key
@@ -27,7 +28,7 @@ def login(server: str, username: str, password: str, password_stdin: bool) -> No
     if password_stdin:
         if not username:
             raise Invalid("Must provide --username with --password-stdin")
-        password = sys.stdin.read().rstrip("\r\n")
+        password = text_input.read_stdin().rstrip("\r\n")
     known = credentials.find(server)
     if not username and not password and known.username and known.password:
         username, password = known.username, known.password

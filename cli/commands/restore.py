@@ -16,6 +16,7 @@ from cli.commands.backup import PASSPHRASE, read_passphrase
 from cli.commands.cluster import cgroup_parent_option, insecure_registry_option
 from cli.lazy import GoCommand
 from cli.machine.unlock_key import read_unlock_key
+from cli.parsing import text_input
 from cli.parsing.parameters import DURATION
 from cli.ssh.remote_command import on_selected_machine
 from pyswarm.errors import Invalid
@@ -96,6 +97,7 @@ def restore(
     from cli.backups import journal, new_machine, rendering, restore_output
     from cli.machine import initializing, restoring
     from pyswarm.backups.restic import Repository
+    from pyswarm.backups.secret_file import decode
     from pyswarm.clock import SystemClock
     from pyswarm.host.nodeconfig import Ports
 
@@ -110,9 +112,9 @@ def restore(
             "and run the command there"
         )
     to = source if ":" in source else str(Path(source).absolute())
+    secret = decode(text_input.read_bytes(secret_file, "--secret-file")) if secret_file else ""
     request = new_machine.Restore(
-        source=file
-        or Repository(to=to, secret=secret_file.read_text(errors="replace") if secret_file else ""),
+        source=file or Repository(to=to, secret=secret),
         passphrase=_read_or_prompt_passphrase(file, passphrase_file) if file else "",
         snapshot=snapshot,
         at=until,
@@ -172,7 +174,7 @@ def _read_or_prompt_passphrase(file: Path, passphrase_file: Path | None) -> str:
     from cli.machine import state_backups
 
     if passphrase_file is not None:
-        return read_passphrase(passphrase_file)
+        return state_backups.passphrase_of(file, read_passphrase(passphrase_file))
     if state_backups.needs_passphrase(file) and sys.stdin.isatty():
-        return click.prompt("Passphrase", hide_input=True, err=True)
+        return state_backups.passphrase_of(file, click.prompt("Passphrase", hide_input=True, err=True))
     return ""

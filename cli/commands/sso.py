@@ -5,11 +5,12 @@ from __future__ import annotations
 import sys
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
-from typing import TYPE_CHECKING, Any, TextIO
+from typing import TYPE_CHECKING, Any, BinaryIO
 
 import click
 
 from cli.app import current_app, warn
+from pyswarm import user_text
 from pyswarm.api import SetUpSsoRequest
 from pyswarm.errors import Invalid
 from pyswarm.rules.sign_in import CALLBACK_PATH
@@ -20,14 +21,15 @@ if TYPE_CHECKING:
     from pyswarm.client import Client
 
 Pairs = Sequence[tuple[str, str]]
-_TEXT_FILE = click.File(encoding="utf-8-sig", errors="replace")
 
 
 @click.command()
 @click.option("--issuer", metavar="URL", help="The provider's issuer, such as https://accounts.google.com.")
 @click.option("--client-id", help="The cluster's client id at the provider.")
 @click.option(
-    "--client-secret-file", type=_TEXT_FILE, help="Read the client secret from this file, or - for stdin."
+    "--client-secret-file",
+    type=click.File("rb"),
+    help="Read the client secret from this file, or - for stdin.",
 )
 @click.option(
     "--group",
@@ -51,15 +53,15 @@ _TEXT_FILE = click.File(encoding="utf-8-sig", errors="replace")
 @click.option(
     "--scope", "scopes", multiple=True, help="Request this scope instead of profile, email and groups."
 )
-@click.option("--cacert", type=_TEXT_FILE, help="Also trust the root certificates in this file.")
+@click.option("--cacert", type=click.File("rb"), help="Also trust the root certificates in this file.")
 @click.option("--allow-http/--no-allow-http", default=None, help="Accept a provider without HTTPS.")
 @click.option("--check", is_flag=True, help="Check the provider again.")
 @click.option("--off", is_flag=True, help="Disconnect the provider, and sign its users out.")
 def sso(
-    client_secret_file: TextIO | None,
+    client_secret_file: BinaryIO | None,
     groups: Pairs,
     emails: Pairs,
-    cacert: TextIO | None,
+    cacert: BinaryIO | None,
     check: bool,
     off: bool,
     **provider: Any,  # `Any`: the values of SsoProvider's fields
@@ -105,10 +107,10 @@ def _mapped(current: Mapping[str, str], given: Pairs) -> dict[str, str]:
     return {name: text for name, text in changed.items() if text != "none"}
 
 
-def _client_secret(file: TextIO | None, *, needed: bool) -> str:
+def _client_secret(file: BinaryIO | None, *, needed: bool) -> str:
     if file is None and needed and sys.stdin.isatty():
         return click.prompt("Client secret", hide_input=True, err=True).strip()
-    secret = file.read(1 << 16).strip() if file else ""
+    secret = user_text.decode(file.read(1 << 16), "--client-secret-file").strip() if file else ""
     if (file or needed) and not secret:
         raise Invalid("the client secret is missing: give it with --client-secret-file FILE, or - for stdin")
     return secret

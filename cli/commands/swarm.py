@@ -12,6 +12,7 @@ from cli.app import connected, show_warning, warn
 from cli.consent import risk_options
 from cli.lazy import Entry, LazyGroup
 from cli.output.autolock import UNLOCK_HINT
+from cli.parsing import text_input
 from cli.parsing.external_ca import external_ca_option, external_cas
 from cli.parsing.parameters import DURATION
 
@@ -219,7 +220,7 @@ def _read_ui_flags(given: dict[str, Any]) -> None:
     if bool(cert) != bool(key):
         raise click.UsageError("--ui-cert and --ui-key must be used together")
     if cert is not None:
-        given["ui_cert"] = Path(cert).read_text() if cert else ""
+        given["ui_cert"] = text_input.read_pem(cert, "--ui-cert") if cert else ""
         given["ui_key"] = Path(key).read_bytes() if key else b""
     if address:
         host, colon, port = address.rpartition(":") if not address.endswith("]") else (address, "", "")

@@ -14,9 +14,10 @@ from cli.app import App, connected, current_app, is_terminal, warn
 from cli.lazy import GoCommand
 from cli.output.autolock import UNLOCK_HINT
 from cli.output.terminal import control
+from cli.parsing import text_input
 from cli.parsing.external_ca import external_ca_option, external_cas
 from cli.parsing.parameters import DURATION
-from pyswarm.errors import Conflict, Invalid, Locked, Unavailable
+from pyswarm.errors import Conflict, Locked, Unavailable
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
@@ -158,12 +159,7 @@ async def ca(
 
 
 def _text(path: Path | None, option: str) -> str:
-    if path is None:
-        return ""
-    try:
-        return path.read_text()
-    except (OSError, UnicodeDecodeError) as error:
-        raise Invalid(f"{option}: cannot read {path}: {error}") from None
+    return "" if path is None else text_input.read_pem(path, option)
 
 
 async def _root(client: Client) -> str:
@@ -222,7 +218,7 @@ def unlock() -> None:
     if sys.stdin.isatty():
         key = click.prompt("Enter unlock key", hide_input=True, err=True)
     else:
-        key = sys.stdin.readline()
+        key = text_input.read_stdin_line()
     app.run(lambda client: client.unlock(key.strip()))
     asyncio.run(_wait_until_unlocked(app))
 

@@ -13,6 +13,7 @@ from cli.consent import risk_options
 from cli.lazy import Entry, LazyGroup
 from cli.output.inspection import remove_each
 from cli.output.table import Layout, formatted, row
+from cli.parsing import text_input
 from pyswarm.contexts import context_expiry
 from pyswarm.docker import human
 from pyswarm.errors import Invalid
@@ -47,7 +48,7 @@ def _password(from_stdin: bool, prompt: str, *, needed: bool = True) -> str:
     """Prompt twice for a password, or read it from standard input. Returns "" if it is optional and there is no
     terminal."""
     if from_stdin:
-        return sys.stdin.readline().rstrip("\r\n")
+        return text_input.read_stdin_line()
     if not sys.stdin.isatty():
         if needed:
             raise Invalid("cannot ask for a password without a terminal: use --password-stdin")
@@ -148,7 +149,7 @@ def password(name: str, password_stdin: bool) -> None:
     current = ""
     if current_user is not None and not any(grant.role == "admin" for grant in current_user.grants):
         current = (
-            sys.stdin.readline().rstrip("\r\n")
+            text_input.read_stdin_line()
             if password_stdin
             else click.prompt("Current password", hide_input=True, err=True)
         )

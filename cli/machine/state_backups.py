@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
 
@@ -41,6 +42,17 @@ def load(file: Path, passphrase: str, sealer: Sealer | None, on_notice: OnNotice
 
 def needs_passphrase(file: Path) -> bool:
     return backup.is_encrypted(file)
+
+
+def passphrase_of(file: Path, given: str) -> str:
+    """Return the passphrase to open a backup with. Up to 0.9.0, a byte order mark in --passphrase-file became its
+    first character."""
+    marked = "\ufeff" + given
+    with suppress(Invalid):
+        if needs_passphrase(file):
+            backup.load(file, marked)
+            return marked
+    return given
 
 
 def read(file: Path, passphrase: str, sealer: Sealer | None = None) -> Backup:

@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from pathlib import Path
 from typing import TYPE_CHECKING
 
 import click
 
+from cli.parsing import text_input
 from pyswarm.errors import Invalid
 
 if TYPE_CHECKING:
@@ -39,10 +39,7 @@ def parse(text: str) -> ExternalCA:
         raise Invalid(f"--external-ca {text}: url= must begin with https://")
     cert = ""
     if file := given.get("cacert"):
-        try:
-            cert = Path(file).read_text()
-        except (OSError, UnicodeDecodeError) as error:
-            raise Invalid(f"--external-ca: cannot read cacert {file}: {error}") from None
+        cert = text_input.read_pem(file, "--external-ca")
         pki.load_certificates(cert)
     return ExternalCA(url=given["url"], ca_cert=cert)
 

@@ -11,6 +11,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any, Literal, cast
 
+from cli.parsing import text_input
 from pyswarm import sops
 from pyswarm.docker.ports import parse_port_range, split_port_mapping
 from pyswarm.docker.units import parse_size
@@ -71,10 +72,7 @@ def environment(entries: Sequence[str], files: Sequence[str], environ: Mapping[s
 
 
 def _env_file(path: str) -> list[str]:
-    try:
-        text = Path(path).read_text(encoding="utf-8-sig")
-    except (OSError, UnicodeDecodeError) as error:
-        raise Invalid(f"cannot read the environment file {path}: {error}") from None
+    text = text_input.read_file(path, "--env-file")
     if sops.is_encrypted(text):
         raise Invalid(sops.env_file_error(path))
     lines = (line.lstrip() for line in text.splitlines())

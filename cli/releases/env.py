@@ -17,6 +17,7 @@ from cli.lazy import LazyGroup
 from cli.output.table import Layout, formatted, row
 from cli.project import stack_argument
 from cli.releases.project import previews_option, stored_name
+from pyswarm import user_text
 from pyswarm.api import VariableRecipe
 from pyswarm.errors import Invalid
 from pyswarm.generated_values import ALPHABETS, DEFAULT_LENGTH, MAX_LENGTH, MIN_LENGTH
@@ -210,9 +211,9 @@ def _read_files(paths: Sequence[str]) -> dict[str, str]:
 def _read_value(name: str) -> str:
     if sys.stdin.isatty():
         return click.prompt(name, hide_input=True, err=True)
-    value = _read_stdin().decode("utf-8", "surrogateescape")
+    value = user_text.decode(_read_stdin(), "standard input")
     if "\n" not in (line := value.removesuffix("\n")):
-        value = line.removeprefix("\ufeff").removesuffix("\r")
+        value = line.removesuffix("\r")
     if not value:
         raise Invalid(f"standard input is empty: to store an empty value, write {name}=")
     return value

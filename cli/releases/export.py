@@ -89,12 +89,15 @@ async def _edited_files(client: Client, revision: StackRevision, secrets: bool) 
 
 
 def _print(sources: StackSources) -> None:
+    from compose.read import decode_yaml
+
     data = {file.name: file.data for file in sources.files}
-    documents = [data.get(name, b"") for name in sources.compose_files]
-    if len(documents) > 1:
-        documents = [each.removeprefix(b"\xef\xbb\xbf").rstrip(b"\n") + b"\n" for each in documents]
-    joined = b"---\n".join(documents)
-    click.echo(joined.decode(errors="replace") if is_terminal() else joined, nl=False)
+    if len(sources.compose_files) == 1 and not is_terminal():
+        click.echo(data.get(sources.compose_files[0], b""), nl=False)
+    else:
+        texts = (decode_yaml(data.get(name, b""), name).text for name in sources.compose_files)
+        joined = "---\n".join(text.rstrip("\n") + "\n" for text in texts)
+        click.echo(joined if is_terminal() else joined.encode(), nl=False)
     if others := sorted(data.keys() - set(sources.compose_files)) + ["variables"] * bool(sources.variables):
         warn(f"note: the revision also has {', '.join(others)}: use --output DIR to get everything")
 

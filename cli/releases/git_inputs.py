@@ -85,11 +85,11 @@ def read_env_files(arguments: Sequence[str], project_path: str) -> GitInputs:
             if not renamed:
                 variable_files.append(name)
                 variables.update(dotenv.parse(source, look_up, variables))
-        files[name] = source.text.encode(errors="surrogateescape")
+        files[name] = source.text.encode()
     variables = from_shell | variables
     for key, value in variables.items():
         if value != value.encode(errors="replace").decode():
-            raise Invalid(f"the value of {key} is not UTF-8: save the environment file as UTF-8")
+            raise Invalid(f"the value of {key} in your shell is not UTF-8")
     return GitInputs(
         variables=variables,
         variable_files=tuple(variable_files),

@@ -29,21 +29,21 @@ def import_(file: BinaryIO, domains: tuple[str, ...]) -> None:
     Needs no cluster.
     """
     from compose.importing.conversion import import_file
-    from compose.read import MAX_BYTES, decode
+    from compose.read import MAX_BYTES, decode_yaml
 
-    source = decode(file.read(MAX_BYTES + 1), getattr(file, "name", "<stdin>"))
+    source = decode_yaml(file.read(MAX_BYTES + 1), getattr(file, "name", "<stdin>"))
     imported = import_file(source, domains, partial(read_beside, Path(source.name)))
     click.echo(imported.text if is_terminal() else imported.text.encode(), nl=False)
     for note in imported.notes:
         warn(str(note))
 
 
-def read_beside(file: Path, relative: str) -> str | None:
-    """Return the text of a file beside the Compose file, or None if it cannot be read."""
-    from compose.read import MAX_BYTES, decode
+def read_beside(file: Path, relative: str) -> bytes | None:
+    """Return a file beside the Compose file, or None if it cannot be read."""
+    from compose.read import MAX_BYTES
 
     path = file.parent / relative
     with suppress(OSError, ValueError):
         if path.is_file() and path.stat().st_size <= MAX_BYTES:
-            return decode(path.read_bytes(), str(path), errors="replace").text
+            return path.read_bytes()
     return None

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import sys
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
 from dataclasses import replace
@@ -14,6 +13,7 @@ import click
 
 from cli.app import current_app, warn
 from cli.compose_files import Sources, explained, show_warnings
+from cli.parsing import text_input
 from cli.releases.earlier_choice import EarlierChoice
 from pyswarm.errors import Invalid, PyswarmError, Unreachable
 from pyswarm.stack_names import shared_name, stack_filter
@@ -136,7 +136,7 @@ def make_loader(sources: Sources, name: str | None) -> Loader:
         env_files=sources.env_files,
         profiles=sources.profiles,
         strict=sources.strict,
-        stdin=sys.stdin.read,
+        stdin=text_input.read_piped_compose_file,
     )
     loader.read_texts()  # Ctrl-C could not end a wait for standard input or a pipe in a thread
     return loader

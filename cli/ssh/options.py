@@ -12,6 +12,7 @@ import click
 from click.core import ParameterSource
 
 from cli.lazy import option_set
+from cli.parsing import text_input
 from pyswarm.errors import Invalid
 
 if TYPE_CHECKING:
@@ -57,7 +58,7 @@ def prompt_for_password(address: Address, alternative: str = "use a login that n
 
 @functools.cache
 def _first_line() -> str:
-    return sys.stdin.readline().rstrip("\r\n")
+    return text_input.read_stdin_line()
 
 
 def given_flags(*, without: Collection[str]) -> list[str]:

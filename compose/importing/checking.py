@@ -3,15 +3,17 @@
 from __future__ import annotations
 
 import os
+from collections.abc import Callable
 from pathlib import Path
 
 from compose.convert import convert_stack
 from compose.errors import ComposeErrors, Problem
 from compose.importing.coolify_variables import uses
 from compose.importing.document import Data, Document, pairs
-from compose.importing.traefik.entry_points import ReadFile
 from compose.load import load_project
 
+ReadBytes = Callable[[str], bytes | None]
+"""Reads a file by its path relative to the imported one. Returns None if it cannot be read."""
 _KINDS = {"networks": "", "volumes": "", "secrets": " FILE", "configs": " FILE"}
 """The objects that may be external, and the further arguments of their `create` command."""
 _MAPPINGS = ("environment", "labels", "networks", "depends_on", "deploy", "deploy.labels")
@@ -49,7 +51,7 @@ def _report_differences(document: Document, path: str, before: Data, after: Data
         document.note(path, "; ".join(parts))
 
 
-def report_remaining_steps(document: Document, text: str, read_file: ReadFile, supplied: set[str]) -> None:
+def report_remaining_steps(document: Document, text: str, read_bytes: ReadBytes, supplied: set[str]) -> None:
     """Load the result `text`, and name what a deploy would lack. `supplied` are the variables that `.env` sets."""
     for kind, arguments in _KINDS.items():
         for key, definition in pairs(document.data.get(kind)).items():
@@ -57,7 +59,7 @@ def report_remaining_steps(document: Document, text: str, read_file: ReadFile, s
                 name = pairs(definition).get("name") or pairs(external).get("name") or key
                 command = f"pyswarm {kind[:-1]} create {name}{arguments}"
                 document.note(f"{kind}.{key}", f"external: run `{command}` if it is missing, or remove it")
-    result = _Result(document, text, read_file)
+    result = _Result(document, text, read_bytes)
     unset = {variable.name for problem in result.find_problems(set()) for variable in problem.variables}
     if missing := ", ".join(sorted(unset - supplied)):
         document.note(missing, "no value or default: set with `pyswarm stack env set` before the deploy")
@@ -73,9 +75,9 @@ def report_remaining_steps(document: Document, text: str, read_file: ReadFile, s
 class _Result:
     """The result in the original's place, and the files around it, as the loader's `Files`."""
 
-    def __init__(self, document: Document, text: str, read_file: ReadFile) -> None:
+    def __init__(self, document: Document, text: str, read_bytes: ReadBytes) -> None:
         self.path = Path(os.path.normpath(Path(document.source.name).absolute()))
-        self._text, self._read_file = text, read_file
+        self._text, self._read_bytes = text, read_bytes
         secrets = pairs(document.data.get("secrets")).values()
         self._secrets = {Path(str(pairs(secret).get("file"))).name for secret in secrets} - {".env"}
 
@@ -94,13 +96,13 @@ class _Result:
     def read(self, path: str, most: int) -> bytes:
         if Path(path) == self.path:
             return self._text.encode()
-        if (text := self._read_file(os.path.relpath(path, self.path.parent))) is None:
+        if (data := self._read_bytes(os.path.relpath(path, self.path.parent))) is None:
             raise FileNotFoundError("no such file")
         # Any other file may be an env file. The loader does not see its values, so no message can quote one.
         is_checked = path.endswith((".yml", ".yaml", ".json")) or Path(path).name in self._secrets
-        return text.encode()[:most] if is_checked else b"#"
+        return data[:most] if is_checked else b"#"
 
     def has(self, path: str) -> bool:
-        return self._read_file(os.path.relpath(path, self.path.parent)) is not None
+        return self._read_bytes(os.path.relpath(path, self.path.parent)) is not None
 
     is_file = has

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Literal
 from deployer.file_watch import is_temporary
 from deployer.projects import specs as local
 from pyswarm.errors import Invalid
-from pyswarm.images.dockerignore import Pattern, excluded, ignored_by
+from pyswarm.images.dockerignore import Pattern, excluded, ignored_by, patterns_in
 
 if TYPE_CHECKING:
     from compose.project import Project
@@ -100,7 +100,7 @@ def _docker_ignore(context: str, path: str) -> Patterns:
     file = Path(context) / ".dockerignore" if context.startswith("/") else None
     if file is None or os.path.normpath(context) != path or not file.is_file():
         return ()
-    return ignored_by(file.read_text(errors="replace").splitlines())
+    return patterns_in(file)
 
 
 def matched(rule: Rule, path: str) -> str | None:

@@ -16,7 +16,7 @@ from engine_api.buildkit.session import Session, packed, read
 from engine_api.http.request import Backend
 from pyswarm.api.node_commands import BuildImage, BuildSecret, build_secret
 from pyswarm.errors import Invalid
-from pyswarm.images.dockerfiles import PACKED, agents, secrets
+from pyswarm.images.dockerfiles import PACKED, agents, decode, secrets
 from pyswarm.images.references import HUB_DOMAIN
 from pyswarm.images.registries import HUB, header
 from pyswarm.remote import node_client
@@ -56,7 +56,7 @@ async def build_image(
             texts = await _texts(session, "dockerfile", name, f"{name}.dockerignore")
             if name not in texts:
                 raise Invalid(f"failed to read dockerfile: open {name}: no such file or directory")
-            text = texts[name].decode(errors="surrogateescape")
+            text = decode(texts[name], name)
             auths, private = await _private(session, text, build.args)
             ssh = await stack.enter_async_context(_agents(session, agents(text), backend.config.run))
             build = replace(build, dockerfile_inline=text, auths=auths, secrets=private, ssh=ssh)
@@ -82,7 +82,7 @@ async def _files(session: Session, directory: str, ignore: bytes | None = None) 
     """Return a directory's entries, without those matched by `ignore` (default: its own `.dockerignore`)."""
     if ignore is None:
         ignore = (await _texts(session, directory, ".dockerignore")).get(".dockerignore", b"")
-    return session.files(directory, exclude=request.excluded(ignore.decode(errors="replace")))
+    return session.files(directory, exclude=request.excluded(decode(ignore, ".dockerignore")))
 
 
 async def _contexts(session: Session, ignore: bytes | None, extra_contexts: Mapping[str, str]) -> Entries:

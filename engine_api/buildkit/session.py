@@ -136,7 +136,9 @@ def _metadata(directory: str, include: Sequence[str], exclude: Sequence[str]) ->
     pairs: list[tuple[str, str]] = [("dir-name", directory)]
     for key, patterns in (("include-patterns", include), ("exclude-patterns", exclude)):
         plain = all(pattern.isascii() for pattern in patterns)
-        pairs += [(key, pattern if plain else quote_plus(pattern)) for pattern in patterns]
+        pairs += [
+            (key, pattern if plain else quote_plus(pattern, errors="surrogateescape")) for pattern in patterns
+        ]
         pairs += [] if plain else [(f"{key}-encoded", "1")]
     return tuple(pairs)
 

@@ -15,6 +15,7 @@ from manager.dispatcher.broker import LogBroker
 from manager.volumes.copy import ask_node
 from pyswarm.api.node_commands import CheckRepository
 from pyswarm.backups.restic import Repository, check_repository, is_missing, run_once
+from pyswarm.backups.secret_file import check_new_password
 from pyswarm.backups.volume_rules import data_location, data_secret
 from pyswarm.errors import Invalid, PyswarmError
 
@@ -50,10 +51,12 @@ async def prepare_destination(broker: LogBroker, candidate: Candidate) -> bool:
     state.environment(Path())  # refuses a malformed secret
     data = Repository(to=data_location(state.to), secret=data_secret(state.secret))
     await _check_nodes(broker, candidate.nodes, data, None)
-    await _open(state, candidate.leader, expected=candidate.expects_state)
+    state_id = await _open(state, candidate.leader, expected=candidate.expects_state)
     if id := await _open(data, candidate.leader, expected=candidate.expects_data):
         await _check_nodes(broker, candidate.nodes, data, id)
         return False
+    if not state_id:
+        check_new_password(state.secret)
     new_directories = await asyncio.to_thread(_missing_directories, data.to)
     try:
         try:

@@ -18,7 +18,7 @@ from manager.state import Changed, View
 from manager.volumes.copy import data_repository
 from manager.volumes.locks import Holder, Locks
 from pyswarm.api.node_commands import BackUpImage, InspectImage
-from pyswarm.backups import image_snapshots
+from pyswarm.backups import image_snapshots, secret_file
 from pyswarm.backups.image_rules import (
     ImageSnapshot,
     expired_snapshots,
@@ -266,7 +266,7 @@ class ImageBackups:
             or not (secret := view.by_name(Secret, spec.secret))
         ):
             return None
-        text = self._unseal(secret.spec.data).decode(errors="replace")
+        text = secret_file.decode(self._unseal(secret.spec.data))
         return Repository(to=spec.to, secret=text, series=_series(view.cluster))
 
 

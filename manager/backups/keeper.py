@@ -18,6 +18,7 @@ from manager.keys.sealer import Sealer
 from manager.store import Batch, Compacted, Put, Records, backup
 from manager.store.etcd import EtcdStore
 from pyswarm.api import StateBackup
+from pyswarm.backups import secret_file
 from pyswarm.backups.image_rules import state_tags
 from pyswarm.backups.restic import Repository
 from pyswarm.backups.retention import REQUESTED_TAG
@@ -307,9 +308,7 @@ class BackupKeeper:
     async def _repository(self, spec: BackupSpec) -> Repository:
         for secret in (await self._store.list("secret")).objects:
             if isinstance(secret, Secret) and secret.spec.name == spec.secret:
-                return Repository(
-                    to=spec.to, secret=self._sealer.open(secret.spec.data).decode(errors="replace")
-                )
+                return Repository(to=spec.to, secret=secret_file.decode(self._sealer.open(secret.spec.data)))
         raise NotFound(f"secret {spec.secret} does not exist")
 
     def _report(self, check: manager_findings.Check, text: str, remedy: str) -> None:

@@ -25,6 +25,7 @@ from manager.orchestrator.domains.certificates import is_paused
 from manager.planner import Transaction
 from manager.routing.certificate_sources import LETS_ENCRYPT
 from manager.state import Changed
+from pyswarm import user_text
 from pyswarm.clock import Clock
 from pyswarm.concurrency import within
 from pyswarm.diagnosis.domains import utc
@@ -213,6 +214,12 @@ class CertificateWorker:
 
     # ------------------------------------------------------------------------------ ACME
 
+    async def _eab_key(self, secret: str) -> str:
+        try:
+            return user_text.decode(await self._secret(secret), f"secret {secret}").strip()
+        except Invalid as error:
+            raise AttemptFailed(reason(Code.ERROR, detail=str(error))) from None
+
     async def _from_acme(self, record: Certificate) -> Issued:
         assert record.order is not None
         host, settings = record.id, await self.controller.read(lambda view: view.settings.acme)
@@ -220,14 +227,14 @@ class CertificateWorker:
         # A public CA asks the same name servers, so a name without an address would only use up its limits
         if kind == "http-01" and record.source.directory == LETS_ENCRYPT and not await self.resolve(host):
             raise AttemptFailed(reason(Code.DOMAIN_NOT_RESOLVED, host=host))
-        eab_key = await self._secret(settings.eab_secret) if settings.eab_secret else b""
+        eab_key = await self._eab_key(settings.eab_secret) if settings.eab_secret else ""
         stored = replace(record.order, key=self.unseal(record.order.key) if record.order.key else b"")
         # A cancelled order may still be removing a TXT record that the CA asks for again.
         host_lock = self._host_locks.setdefault(host, asyncio.Lock())
         try:
             async with host_lock, self._client(record, settings) as client:
                 async with self._account:
-                    await asyncio.to_thread(client.log_in, eab_key.decode("utf-8-sig", "replace").strip())
+                    await asyncio.to_thread(client.log_in, eab_key)
                 order = AcmeOrder(client, _StoredProgress(self, record, settings), host, kind, stored)
                 text = await order.complete(record.chain if record.issued_by == record.source else "")
         except AttemptFailed as failure:

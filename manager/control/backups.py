@@ -23,10 +23,9 @@ from manager.planner import Transaction
 from manager.query import cluster_of
 from manager.state import View
 from pyswarm.api import Empty, SetUpBackupsRequest, SetUpBackupsResponse
-from pyswarm.backups import rehearsal
+from pyswarm.backups import rehearsal, secret_file
 from pyswarm.backups.image_rules import final_outcomes
 from pyswarm.backups.restic import Repository
-from pyswarm.backups.secret_file import quote_warning
 from pyswarm.backups.volume_rules import KEEP_ALL, data_location, in_data_repository
 from pyswarm.compatibility import Feature, supports
 from pyswarm.errors import Conflict, Invalid
@@ -84,12 +83,14 @@ class BackupService:
     async def set_up(self, request: SetUpBackupsRequest, peer: Peer) -> SetUpBackupsResponse:
         async with self._setting_up:
             candidate = await self.controller.read_latest(lambda view: self._candidate(view, request))
+            warnings = secret_file.value_warnings(candidate.state.secret)
             try:
                 created = await prepare_destination(self.broker, candidate)
             except Invalid as error:
-                if quotes := quote_warning(candidate.state.secret):
-                    raise Invalid(f"{error}\nNote that {quotes}") from None
-                raise
+                if not warnings:
+                    raise
+                notes = (f"Note that {warning}" for warning in warnings)
+                raise Invalid("\n".join((str(error), *notes))) from None
             stage = self.permissions.authorized(
                 peer, lambda tx: self.stage(tx, request, created=created), request.accepted_risks
             )
@@ -145,7 +146,7 @@ class BackupService:
         same = before.backup is not None and before.backup.to == to
         used = any(volume.backups.destination == data_location(to) for volume in view.volumes())
         return Candidate(
-            state=Repository(to=to, secret=setting.secret.data.decode(errors="replace")),
+            state=Repository(to=to, secret=secret_file.decode(setting.secret.data)),
             nodes={node.id: view.hostname(node.id) for node in view.nodes() if view.is_ready(node.id)},
             leader=view.hostname(self.manager.node_id),
             expects_state=same and not cluster.new_backup_repository and not request.new_repository,
@@ -179,8 +180,7 @@ def _restored_cluster(view: View) -> Cluster:
 
 
 def _warnings(view: View, setting: _Setting) -> Iterator[str]:
-    if quotes := quote_warning(setting.secret.data.decode(errors="replace")):
-        yield quotes
+    yield from secret_file.value_warnings(secret_file.decode(setting.secret.data))
     if down := [view.hostname(node.id) for node in view.nodes() if not view.is_ready(node.id)]:
         yield f"the destination was not checked from these nodes, which are down: {', '.join(down)}"
     for volume in view.volumes():

@@ -18,6 +18,7 @@ from cryptography.exceptions import UnsupportedAlgorithm
 from cryptography.hazmat.primitives.serialization import load_ssh_private_key
 
 from manager import child_process
+from pyswarm import user_text
 from pyswarm.errors import Invalid, PyswarmError
 from pyswarm.objects import GitSettings
 from pyswarm.printable import one_line
@@ -76,8 +77,7 @@ def opened(
         raise GitFailed("git is not installed on the leader: run `pyswarm setup` on every manager")
     private.mkdir(mode=0o700, parents=True, exist_ok=True)
     with tempfile.TemporaryDirectory(dir=private) as home:
-        utf16 = credentials.startswith((b"\xff\xfe", b"\xfe\xff"))
-        text = credentials.decode("utf-16" if utf16 else "utf-8-sig", "replace").replace("\r\n", "\n").strip()
+        text = user_text.decode(credentials, f"secret {settings.secret}").replace("\r\n", "\n").strip()
         login = (
             _ssh(settings, text, host_keys, Path(home))
             if uses_ssh(settings.url)

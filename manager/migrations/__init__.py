@@ -16,7 +16,7 @@ import logging
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import replace
 
-from manager.migrations import secrets
+from manager.migrations import encodings, secrets
 from manager.migrations.old_state import OldState
 from manager.state import State, View
 from manager.store import Change, Delete, Fence, Put, Records
@@ -34,6 +34,8 @@ Migration = Callable[[OldState], Iterable[Object | Delete]]
 
 MIGRATIONS: Sequence[Migration] = (
     secrets.reserve_for_settings,  # 1
+    encodings.convert_credentials,  # 2
+    encodings.convert_env_files,  # 3
 )
 """A migration's number is its position. Never reorder or remove a released entry."""
 

@@ -36,8 +36,8 @@ from pyswarm.api.node_commands import (
     SettleVolume,
     Still,
 )
+from pyswarm.backups import secret_file
 from pyswarm.backups.restic import Repository
-from pyswarm.backups.secret_file import without_exports
 from pyswarm.backups.volume_rules import (
     OPTED_OUT,
     backup_settings,
@@ -75,7 +75,7 @@ def data_repository(view: View, unseal: Callable[[bytes], bytes]) -> Repository:
     secret = view.by_name(Secret, state.secret) if state is not None and state.to else None
     if state is None or secret is None:
         raise Invalid("the cluster has no backup destination: set one with `pyswarm backup --to`")
-    text = unseal(secret.spec.data).decode(errors="replace")
+    text = secret_file.decode(unseal(secret.spec.data))
     return Repository(to=data_location(state.to), secret=data_secret(text))
 
 
@@ -115,19 +115,21 @@ def _own_secret(view: View, volume: Volume, backup: BackupSpec, unseal: Callable
         raise Invalid(
             f"cannot use the backups of volume {volume.spec.name}: its backup secret {backup.secret} does not exist"
         )
-    text = unseal(secret.spec.data).decode(errors="replace")
+    text = secret_file.decode(unseal(secret.spec.data))
     if has_stack_label(secret.spec.labels) and (name := non_credential_variable(text)):
         raise Invalid(
             f"the variable {name} is not allowed in a backup secret that belongs to a stack, because the "
             "stack's operators can change that secret: use a secret made with `pyswarm secret create`"
         )
-    return without_exports(text)
+    return secret_file.without_exports(text)
 
 
 def non_credential_variable(secret: str) -> str:
     """Return the name of the first environment variable in a backup secret that is not a known credential variable, or
     "" if there is none. Other variables are unsafe, because they could name a program or file on the node."""
-    names = (re.match(r"[\s\ufeff]*(\w+)=", line) for line in without_exports(secret).splitlines())
+    names = (
+        re.match(r"[\s\ufeff]*(\w+)=", line) for line in secret_file.without_exports(secret).splitlines()
+    )
     return next((each[1] for each in names if each and not _LOGIN.fullmatch(each[1])), "")
 
 

@@ -14,7 +14,7 @@ from node_agent.images.store.image_store import ImageStore
 from pyswarm.api.node_commands import BuildImage
 from pyswarm.errors import Conflict, Invalid
 from pyswarm.host import durable, json_records
-from pyswarm.images.dockerfiles import bases
+from pyswarm.images.dockerfiles import bases, decode
 from pyswarm.images.dockerignore import DOCKERFILES
 from pyswarm.images.references import parse
 from pyswarm.images.visibility import is_visible
@@ -37,7 +37,7 @@ def _dockerfile(context: Path, name: str) -> str:
         for candidate in (name,) if name else DOCKERFILES:
             with suppress(KeyError):
                 if file := archive.extractfile(posixpath.normpath(candidate)):
-                    return file.read(_MAX_DOCKERFILE_SIZE).decode(errors="replace")
+                    return decode(file.read(_MAX_DOCKERFILE_SIZE), candidate)
     return ""
 
 

@@ -16,7 +16,7 @@ from pathlib import Path
 from typing import TypeVar
 
 from pyswarm.backups.meter import Meter, io_counters
-from pyswarm.backups.secret_file import assignments, without_exports
+from pyswarm.backups.secret_file import assignments, check_new_password, without_exports
 from pyswarm.concurrency import both, first_result, run_concurrently, unbroken, within
 from pyswarm.errors import Invalid
 from pyswarm.host.spooling import spool_directory
@@ -350,6 +350,10 @@ async def prepare_repository(
                 "the repository of the earlier backups is missing: check that its disk is mounted or its server "
                 f"is reachable, or start an empty one with `{command}` ({error})"
             ) from None
+        if (
+            repository.volume
+        ):  # the leader has checked the cluster's password, on which its other repository depends
+            check_new_password(repository.secret)
         await restic("init")
     else:
         await repair_index(repository, cache)

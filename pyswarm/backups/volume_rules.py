@@ -10,7 +10,7 @@ from typing import Literal
 
 from pyswarm.api.node_commands import Backup
 from pyswarm.backups.reference import LATEST, BackupReference, restore_command
-from pyswarm.backups.secret_file import assignments, without_exports
+from pyswarm.backups.secret_file import variables_in
 from pyswarm.backups.series import is_copy, latest_series, same_writer, series_at, times_by_series
 from pyswarm.changed_files import holds_changed_file
 from pyswarm.clock import rfc3339
@@ -88,7 +88,7 @@ def data_secret(secret: str) -> str:
 
     Its password is derived one-way, because the state's password gives control of the cluster. Raises Invalid unless
     the password is given as RESTIC_PASSWORD alone."""
-    variables = {name: value or "" for _, name, value in assignments(without_exports(secret))}
+    variables = variables_in(secret)
     password = variables.pop("RESTIC_PASSWORD", "")
     if not password or any(name.startswith("RESTIC_PASSWORD") for name in variables):
         raise Invalid(

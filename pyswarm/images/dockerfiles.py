@@ -8,6 +8,7 @@ import re
 from collections.abc import Mapping, Sequence
 from itertools import takewhile
 
+from pyswarm import user_text
 from pyswarm.images.budget import Budget
 from pyswarm.images.expansion import expand
 from pyswarm.images.instructions import Instruction, instructions, naming_line
@@ -91,11 +92,19 @@ def agents(dockerfile: str) -> Sequence[str]:
     return list(dict.fromkeys(each.get("id") or "default" for each in _mounts(dockerfile, "ssh")))
 
 
+def decode(data: bytes, name: str) -> str:
+    """Return a Dockerfile or ignore file as lossless text: like Docker, a build passes any bytes on to its commands
+    and paths. Raises Invalid."""
+    text = data.decode("utf-8-sig", "surrogateescape")
+    user_text.refuse_nul(text, name)
+    return text
+
+
 def ignored(text: str) -> Sequence[tuple[str, bool]]:
     """Return the patterns of a `.dockerignore`, each with whether it is an exception (`!pattern`). Later patterns
     win."""
     found: list[tuple[str, bool]] = []
-    for line in text.removeprefix("\ufeff").split("\n"):
+    for line in text.split("\n"):
         pattern = "" if line.startswith("#") else line.strip()
         exception, pattern = pattern.startswith("!"), pattern.removeprefix("!").strip()
         if pattern and (clean := posixpath.normpath(pattern).lstrip("/")) not in ("", "."):

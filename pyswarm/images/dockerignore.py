@@ -8,7 +8,7 @@ from pathlib import Path
 
 from pyswarm.errors import Invalid
 from pyswarm.host import listed_files
-from pyswarm.images.dockerfiles import ignored
+from pyswarm.images.dockerfiles import decode, ignored
 from pyswarm.images.wildcards import join_with_wildcards
 
 DOCKERFILES = ("Dockerfile", "dockerfile", "Containerfile")
@@ -43,10 +43,7 @@ def dockerfile_text(context: Path, dockerfile: str) -> str:
     for name in (dockerfile,) if dockerfile else DOCKERFILES:
         file = context / name
         if file.is_file():
-            text = file.read_bytes().decode(errors="surrogateescape")  # a lone carriage return ends no line
-            if "\0" in text:
-                raise Invalid(f"{name} contains NUL bytes, as a file in UTF-16 does: save it as UTF-8")
-            return text
+            return decode(file.read_bytes(), name)
     raise Invalid(f"Cannot locate specified Dockerfile: {dockerfile or 'Dockerfile'}")
 
 
@@ -126,6 +123,13 @@ def ignored_by(lines: Sequence[str]) -> list[tuple[Pattern, bool]]:
     return [(Pattern(pattern), exception) for pattern, exception in ignored("\n".join(lines))]
 
 
+def patterns_in(ignore_file: Path | None) -> list[tuple[Pattern, bool]]:
+    """Read an ignore file, if there is one. Raises Invalid."""
+    if ignore_file is None:
+        return []
+    return ignored_by(decode(ignore_file.read_bytes(), ignore_file.name).split("\n"))
+
+
 def excluded(path: str, patterns: Sequence[tuple[Pattern, bool]]) -> bool:
     """Return whether a path, relative to the context, is excluded."""
     out = False
@@ -142,7 +146,7 @@ def included(context: Path, ignore_file: Path | None, always: Collection[str] = 
 
 def included_names(context: Path, ignore_file: Path | None, always: Collection[str] = ()) -> Iterator[str]:
     """Yield the files and directories of a build context like `included`, but as paths relative to the context."""
-    patterns = ignored_by(ignore_file.read_text(errors="surrogateescape").split("\n")) if ignore_file else []
+    patterns = patterns_in(ignore_file)
     exceptions = any(exception for _, exception in patterns)
     root = context.resolve()
 

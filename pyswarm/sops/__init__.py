@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import codecs
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass
@@ -41,14 +40,18 @@ class Plaintext:
 
 
 def text_of(data: bytes) -> str:
-    """Decode a file, undoing what Windows' shells and git's line-end conversion do to it."""
-    is_utf16 = data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
-    text = data.decode("utf-16", "replace") if is_utf16 else data.decode("utf-8-sig", "surrogateescape")
+    """Return a file that may be binary as lossless text, without the CRs that git or a Windows editor has added."""
+    text = data.decode("utf-8-sig", "surrogateescape")
     return text.replace("\r\n", "\n") if text.count("\r\n") == text.count("\n") else text
 
 
 def is_encrypted(text: str) -> bool:
-    return MARK in text and _ENCRYPTED_ENTRY.search(text.removeprefix("\ufeff")) is not None
+    return MARK in text and _ENCRYPTED_ENTRY.search(text) is not None
+
+
+def is_misencoded(data: bytes) -> bool:
+    """Return whether a file has encrypted values in UTF-16, which would otherwise pass as a binary secret."""
+    return MARK.encode("utf-16-le") in data
 
 
 def encrypted_names(text: str) -> set[str]:
@@ -66,7 +69,7 @@ def env_file_error(file: str) -> str:
 
 def file_warning(file: str, data: bytes) -> str:
     """Return a warning if the data of a secret or config is encrypted, or "". Its service may have the key."""
-    if not is_encrypted(text_of(data)):
+    if not (is_encrypted(text_of(data)) or is_misencoded(data)):
         return ""
     return (
         f"{file} is encrypted with SOPS, and containers get its ciphertext: unless they decrypt it themselves, "

@@ -9,7 +9,7 @@ from functools import cached_property
 from pathlib import Path
 
 from pyswarm.errors import Invalid
-from pyswarm.sops import Plaintext, age, is_encrypted, text_of
+from pyswarm.sops import Plaintext, age, is_encrypted, is_misencoded, text_of
 
 MAX_BYTES = 1024 * 1024
 _REMEDY = "encrypt it to the key that `pyswarm stack key STACK` prints, or use the output of `sops --decrypt`"
@@ -65,6 +65,8 @@ class Keyring:
 
     def decrypt(self, name: str, data: bytes) -> Plaintext | None:
         """Return a file's verified content, or None if it is not encrypted. Raises Locked or Altered."""
+        if is_misencoded(data):
+            raise Altered(f"{name} is encrypted with SOPS, but is not UTF-8: save it as UTF-8")
         text = text_of(data)
         if not is_encrypted(text):
             return None

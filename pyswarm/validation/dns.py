@@ -6,6 +6,7 @@ import re
 from collections.abc import Iterator, Mapping
 from ipaddress import ip_address
 
+from pyswarm import user_text
 from pyswarm.errors import FieldProblem, Invalid
 from pyswarm.specs import DnsSettings
 from pyswarm.validation.domains import is_plain_host
@@ -39,10 +40,7 @@ def provider_options(provider: str, data: bytes) -> Mapping[str, str]:
     of its own. Raises Invalid, without quoting the secret."""
     if len(data) > MAX_SECRET_BYTES:
         raise Invalid(f"the DNS provider's secret has more than {MAX_SECRET_BYTES} bytes")
-    try:
-        text = data.decode("utf-16" if data[:2] in (b"\xff\xfe", b"\xfe\xff") else "utf-8-sig")
-    except UnicodeError:
-        raise Invalid("the DNS provider's secret is not text in UTF-8") from None
+    text = user_text.decode(data, "the DNS provider's secret")
     lines = {
         number: line
         for number, line in enumerate(map(str.strip, text.splitlines()), 1)

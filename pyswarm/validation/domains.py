@@ -11,6 +11,7 @@ from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from typing import get_args
 
+from pyswarm import user_text
 from pyswarm.docker.units import TIME_UNITS, parse_duration
 from pyswarm.errors import FieldPath, FieldProblem, Invalid
 from pyswarm.specs import (
@@ -124,7 +125,10 @@ def wildcard_for(host: str) -> str:
 def basic_auth_users(data: bytes) -> Mapping[str, str]:
     """Parse an htpasswd file into password hashes by user. Raises Invalid, without quoting the file."""
     users: dict[str, str] = {}
-    for number, line in enumerate(data.decode("utf-8-sig", "replace").splitlines(), 1):
+    # Users and hashes are ASCII. A comment may be in any encoding, because refusing it would close a working domain.
+    text = data.decode("utf-8-sig", "surrogateescape")
+    user_text.refuse_nul(text, "it")
+    for number, line in enumerate(text.splitlines(), 1):
         if not line.strip() or line.startswith("#"):
             continue
         found = _USER.fullmatch(line.strip())

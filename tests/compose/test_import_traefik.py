@@ -53,7 +53,8 @@ def traefik(*flags, port="443:443", **more):
 
 
 def convert(file, files=None):
-    imported = import_file(Source("compose.yml", json.dumps(file)), read_file=(files or {}).get)
+    beside = {name: text.encode() for name, text in (files or {}).items() if text is not None}
+    imported = import_file(Source("compose.yml", json.dumps(file)), read_bytes=beside.get)
     return Document(Source("f", imported.text)).data, "\n".join(map(str, imported.notes))
 
 

@@ -19,7 +19,7 @@ from compose.convert import convert_stack
 from compose.errors import NOWHERE, ComposeErrors
 from compose.importing.conversion import import_file
 from compose.load import load_project
-from compose.read import decode
+from compose.read import decode, decode_yaml
 from compose.tree import Node
 from node_agent.bundles.unpacking import unpack
 from node_agent.images.builds.plan.steps import step_key
@@ -274,7 +274,7 @@ TARGETS = {
         ),
     ),
     "coolify": Target(
-        lambda data: import_file(decode(data, "template.yml"), ["app.test"]),
+        lambda data: import_file(decode_yaml(data, "template.yml"), ["app.test"]),
         (Invalid,),
         texts(
             "# slogan: a\n# port: 80\nservices:\n  a: &a\n    environment: &e\n      - SERVICE_URL_A_1=/a # c\n"
@@ -297,7 +297,7 @@ TARGETS = {
         texts(*sops_files.ENCRYPTED.values()),
     ),
     "traefik": Target(
-        lambda data: import_file(decode(data, "compose.yml")),
+        lambda data: import_file(decode_yaml(data, "compose.yml")),
         (Invalid,),
         texts((Path(__file__).parents[1] / "tools/traefik_projects/shop/compose.yml").read_text()),
     ),

@@ -111,7 +111,7 @@ async def compare(file: Path, scratch: Path) -> Counter[str]:
 
 
 def load_both(file: Path, scratch: Path):
-    imported = import_file(Source(str(file), file.read_text()), read_file=partial(read_beside, file))
+    imported = import_file(Source(str(file), file.read_text()), read_bytes=partial(read_beside, file))
     print(*imported.notes, sep="\n")
     (scratch / "imported.yml").write_text(imported.text)
     load = partial(load_project, project_directory=file.parent, project_name="p", environ={})

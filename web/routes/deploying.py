@@ -312,16 +312,16 @@ async def check(call: Call) -> web.StreamResponse:
 async def import_(call: Call) -> web.StreamResponse:
     """Convert the main Compose file as `pyswarm stack import` does. `domains` holds the values of `--domain`."""
     from compose.importing.conversion import import_file
-    from compose.read import decode
+    from compose.read import decode_yaml
 
     body = await call.body()
     given = read(body)
 
-    def read_upload(path: str) -> str | None:
+    def read_upload(path: str) -> bytes | None:
         name = posixpath.normpath(posixpath.join(posixpath.dirname(given.main), path))
-        return decode(given.files[name], name, errors="replace").text if name in given.files else None
+        return given.files.get(name)
 
-    source = decode(given.files[given.main], given.main)
+    source = decode_yaml(given.files[given.main], given.main)
     imported = await asyncio.to_thread(import_file, source, Form(body).texts("domains"), read_upload)
     return json_response({"text": imported.text, "notes": [asdict(note) for note in imported.notes]})
 

@@ -131,7 +131,7 @@ def test_environment_of_files_and_flags(tmp_path: Path) -> None:
     file.write_text("\ufeffA=file\n# comment\nB=file\n\nHOME_DIR\nGONE\n", encoding="utf-8")
     found = values.environment(["A=flag", "USER"], [str(file)], {"USER": "me", "HOME_DIR": "/h"})
     assert found == ("A=flag", "B=file", "HOME_DIR=/h", "USER=me")
-    with pytest.raises(Invalid, match="cannot read the environment file"):
+    with pytest.raises(Invalid, match="--env-file: cannot read"):
         values.environment([], [str(tmp_path / "none")], {})
     with pytest.raises(Invalid, match="invalid environment variable"):
         values.environment(["=x"], [], {})

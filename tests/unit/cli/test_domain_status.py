@@ -71,7 +71,7 @@ def test_acme_settings_are_checked_kept_and_reset(swarm, tmp_path) -> None:
     )
     for flags, message in [
         (("--directory", "http://ca.internal/"), "not an https:// URL"),
-        (("--cacert", str(tmp_path / "junk")), "no certificate in PEM form"),
+        (("--cacert", str(tmp_path / "junk")), "in PEM form"),
         (("--cacert", str(tmp_path / "none")), "none"),
         (("--email", "me"), "not an email address"),
         (("--eab-secret", "typo"), "such secret: typo"),

@@ -111,8 +111,8 @@ def test_positions_are_kept_through_include_extends_and_override(tmp_path: Path)
         ),
         ("a: !!int x", 'compose.yml:1:4: "x" is not a value of type !!int'),
         ("a: {<<: 5}", "compose.yml:1:9: the YAML merge key << takes a mapping or a list of mappings"),
-        (b"a: \xff\xfea", "compose.yml:1:4: not valid UTF-8: byte 0xff; save the file as UTF-8"),
-        ("a: \x00", "compose.yml:1:4: character '\\x00' is not allowed in YAML"),
+        (b"a: \xff\xfea", "compose.yml is not UTF-8 (line 1): save it as UTF-8"),
+        ("a: \x01", "compose.yml:1:4: character '\\x01' is not allowed in YAML"),
     ],
 )
 def test_mistakes_in_the_yaml(tmp_path: Path, text: str | bytes, message: str) -> None:
@@ -476,14 +476,17 @@ def test_the_project_is_named_as_docker_compose_would(tmp_path: Path) -> None:
     assert (project.name, [each.path for each in project.warnings]) == ("myapp", ["name"])
 
 
-def test_invalid_utf8_is_an_error_only_in_values(tmp_path: Path) -> None:
-    files: dict[str, str | bytes] = {
-        "compose.yml": "services: {a: {image: 'x:$A'}}",
-        ".env": b"# caf\xe9\nA=1 # \xe9\n",
-    }
-    assert _load(tmp_path, files).services["a"].image == "x:1"
-    files[".env"] = b"\nA=\xe9\n"
-    assert _problems(tmp_path, files) == [".env:2:1: A is not valid UTF-8: save the file as UTF-8"]
+@pytest.mark.parametrize(
+    ("data", "cause"),
+    [
+        (b"\nA=hunter\xe9\n", "is not UTF-8 (line 2)"),
+        ("A=hunter".encode("utf-16"), "is not UTF-8 (line 1)"),
+        ("A=hunter".encode("utf-16-le"), "contains NUL bytes, as a file in UTF-16 does"),
+    ],
+)
+def test_an_env_file_must_be_utf8(tmp_path: Path, data: bytes, cause: str) -> None:
+    files = {"compose.yml": "services: {a: {image: 'x:$A'}}", ".env": data}
+    assert _problems(tmp_path, files) == [f".env {cause}: save it as UTF-8"]
 
 
 def test_yaml_output_omits_nulls_that_older_parsers_refuse(tmp_path: Path) -> None:

@@ -25,8 +25,12 @@ def service(settings=""):
     return f"services: {{web: {{image: a, {settings}}}}}\n"
 
 
+def reader(files):
+    return {name: text.encode() for name, text in files.items() if text is not None}.get
+
+
 def notes(text, files=None):
-    return "\n".join(map(str, import_file(Source("f.yml", text), read_file=(files or {}).get).notes))
+    return "\n".join(map(str, import_file(Source("f.yml", text), read_bytes=reader(files or {})).notes))
 
 
 @pytest.mark.parametrize(
@@ -61,7 +65,7 @@ def test_the_notes_name(text, expected):
 
 def test_a_variable_from_dotenv_does_not_make_a_template():
     files = {".env": "export SERVICE_USER_PASSWORD=mine\r\n"}
-    assert import_file(Source("f.yml", LOOKALIKE), read_file=files.get).text == LOOKALIKE
+    assert import_file(Source("f.yml", LOOKALIKE), read_bytes=reader(files)).text == LOOKALIKE
 
 
 @pytest.mark.parametrize("dotenv", ["VIRTUAL_HOST=hunter2", "VIRTUAL_HOST='hunter2"])
@@ -72,13 +76,17 @@ def test_no_value_from_dotenv_is_printed(dotenv):
     assert "no value" not in said
 
 
-@pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16", "latin-1"])
-def test_dokploys_template_beside_the_file_is_described(tmp_path, encoding):
-    (tmp_path / "template.toml").write_text(DOKPLOY + "# é", encoding, newline="\r\n")
+def test_dokploys_template_beside_the_file_is_described(tmp_path):
+    (tmp_path / "template.toml").write_text(DOKPLOY + "# é", "utf-8-sig", newline="\r\n")
     (tmp_path / "compose.yml").write_text(service())
     said = CliRunner().invoke(import_, [str(tmp_path / "compose.yml")]).stderr
     for expected in ("web:8080", "generates admin", "sets ADMIN=${admin}, MODE", "app.ini"):
         assert expected in said
+
+
+def test_a_file_beside_it_that_is_not_utf8_is_named():
+    with pytest.raises(ComposeErrors, match=r"\.env is not UTF-8"):
+        import_file(Source("f.yml", service()), read_bytes={".env": "A=1".encode("utf-16")}.get)
 
 
 def test_dokploys_template_itself_is_refused_with_its_routes():
@@ -112,7 +120,7 @@ def test_a_file_provider_that_may_restrict_a_route_blocks_it(flag, dynamic, is_p
     ports: ["80:80"], volumes: ["./conf:/conf"]}}
   web: {{image: a, labels: ["traefik.http.routers.web.rule=Host(`a.test`)"]}}
 """
-    imported = import_file(Source("f.yml", text), read_file={"./conf/a.yml": dynamic}.get)
+    imported = import_file(Source("f.yml", text), read_bytes=reader({"./conf/a.yml": dynamic}))
     assert ("domains" in imported.text) == is_published
 
 

@@ -29,8 +29,13 @@ def load_with(directory, name, attributes, rest="", **environ):
 def test_the_result_is_that_of_sops(name):
     expected = re.sub(r"(?m)^(# inline)\n(.*)", r"\2 \1", DECRYPTED[name])  # SOPS moves this comment
     assert decrypt(name, ENCRYPTED[name]) == expected
-    for encoding in ("utf-8-sig", "utf-16"):
-        assert decrypt(name, ENCRYPTED[name].replace("\n", "\r\n"), encoding) == expected
+    assert decrypt(name, ENCRYPTED[name].replace("\n", "\r\n"), "utf-8-sig") == expected
+
+
+@pytest.mark.parametrize("encoding", ["utf-16", "utf-16-be"])
+def test_an_encrypted_file_in_utf16_does_not_pass_as_a_binary_secret(encoding):
+    with pytest.raises(Altered, match="save it as UTF-8"):
+        decrypt("app.env", ENCRYPTED["app.env"], encoding)
 
 
 @pytest.mark.parametrize(

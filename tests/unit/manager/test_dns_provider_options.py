@@ -18,7 +18,7 @@ TOKEN = "Abc-123_def#456/ghi+789=="
 TSIG = "hmac-sha256:key:c2VjcmV0c2VjcmV0cw=="
 
 
-@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig"])
 @pytest.mark.parametrize(
     "text",
     [
@@ -50,7 +50,7 @@ def test_a_tsig_key_needs_no_name() -> None:
         (b'zone_id=1\nauth_token=""', "line 2 .* has no value"),
         (b"auth_token:hunter2hunter2", "line 1 .* is not NAME=VALUE"),
         (b'{"auth_token": "hunter2"}', "line 1 .* is not NAME=VALUE"),
-        (b"auth_token=hunter2\xe9", "not text"),
+        (b"auth_token=hunter2\xe9", "not UTF-8"),
         (b"hunter2" * 10_000, "more than 65536 bytes"),
     ],
     ids=lambda value: str(value)[:30],

@@ -98,7 +98,7 @@ def test_without_the_unlock_key_the_manager_keeps_running(tmp_path, done, monkey
     write_manager(tmp_path, time.time())
     (tmp_path / "run").mkdir()
     Vault(tmp_path, tmp_path / "run").follow(Sealer(b"s" * KEY_BYTES), as_text(b"k" * KEY_BYTES))
-    monkeypatch.setattr(sys, "stdin", io.StringIO(given))
+    monkeypatch.setattr(sys, "stdin", io.TextIOWrapper(io.BytesIO(given.encode())))
     with pytest.raises((Invalid, PermissionDenied), match="key"):
         recover(InitOptions(state_dir=tmp_path))
     assert done == []

@@ -1,0 +1,46 @@
+"""Reads the text that a command gets in a file or on standard input, whatever the locale."""
+
+from __future__ import annotations
+
+import sys
+from pathlib import Path
+
+from pyswarm import user_text
+from pyswarm.errors import Invalid
+
+
+def read_file(path: Path | str, option: str) -> str:
+    """Return the text of an option's file. Raises Invalid."""
+    return user_text.decode(read_bytes(path, option), f"{option}: {path}")
+
+
+def read_pem(path: Path | str, option: str) -> str:
+    """Return the text of a certificate or key, with LF line ends. Raises Invalid."""
+    data = read_bytes(path, option)
+    try:
+        return user_text.decode(data, f"{option}: {path}").replace("\r\n", "\n")
+    except Invalid as error:
+        raise Invalid(f"{error}, in PEM form (`openssl` converts DER and PKCS #12)") from None
+
+
+def read_bytes(path: Path | str, option: str) -> bytes:
+    """Return the content of an option's file. Raises Invalid."""
+    try:
+        return Path(path).read_bytes()
+    except OSError as error:
+        raise Invalid(f"{option}: cannot read {path}: {error.strerror}") from None
+
+
+def read_stdin(limit: int = 1 << 16) -> str:
+    """Return the text on standard input. Raises Invalid."""
+    return user_text.decode(sys.stdin.buffer.read(limit), "standard input")
+
+
+def read_stdin_line() -> str:
+    """Return the next line of standard input, without its end. Raises Invalid."""
+    return user_text.decode(sys.stdin.buffer.readline(), "standard input").rstrip("\r\n")
+
+
+def read_piped_compose_file() -> str:
+    """Return standard input with every byte preserved, because the Compose loader decodes it."""
+    return sys.stdin.buffer.read().decode(errors="surrogateescape")
