@@ -13,6 +13,7 @@ from compose.convert import StackSpecs
 from compose.paths import is_remote
 from compose.start import DEFAULT_FILES, DISK, OVERRIDE_FILES
 from pyswarm.errors import Invalid
+from pyswarm.images.build_network import BuildNetwork
 from pyswarm.images.dockerignore import DOCKERFILES
 from pyswarm.objects import GitSettings
 
@@ -96,7 +97,7 @@ class Checkout:
             if build.ssh
             else []
         )
-        if build.network == "host" and not privileged:
+        if BuildNetwork.parse(build.network) is BuildNetwork.HOST and not privileged:
             problems.append("network: host needs a repository that was connected with --privileged")
         names = (*DOCKERFILES, *filter(None, [build.dockerfile]))
         read = ("", ".dockerignore", *names, *(f"{name}.dockerignore" for name in names))

@@ -19,6 +19,7 @@ from deployer.loading import Stack
 from pyswarm import sops
 from pyswarm.api import GitInputs, SourceFile, StackSources
 from pyswarm.errors import PermissionDenied
+from pyswarm.images.build_network import BuildNetwork
 from pyswarm.stack_names import shared_name
 
 if TYPE_CHECKING:
@@ -86,7 +87,9 @@ async def overreach(client: Client, stack: Stack) -> str:
         for path in map(os.path.normpath, paths)
         if Path(path).is_absolute() and not Path(path).is_relative_to(project.directory)
     )
-    open_builds = [build for build in builds if build.ssh or build.network not in ("", "default", "none")]
+    open_builds = [
+        build for build in builds if build.ssh or not BuildNetwork.parse(build.network).is_isolated
+    ]
     if not outside and not open_builds:
         return ""
     operators = await client.variable_operators(shared_name(stack.preview.of)) if stack.preview else {}

@@ -175,7 +175,7 @@ def _platforms(text: str) -> tuple[str, ...]:
 
 
 def _network(mode: str) -> str:
-    """Return the network for build steps. By default they use the node's own network."""
+    """Return the network for build steps. `bridge` is Docker's name for the default."""
     return "" if mode in ("default", "bridge") else mode
 
 

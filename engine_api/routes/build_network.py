@@ -19,10 +19,10 @@ from pyswarm.client import Client
 from pyswarm.clock import RandomIds
 from pyswarm.docker.names import random_name
 from pyswarm.errors import Invalid, PyswarmError
+from pyswarm.images.build_network import BuildNetwork, format_task_network, parse_joined_task
 from pyswarm.objects import Network, Service
 from pyswarm.remote import node_client
 
-_BUILTIN_MODES = ("", "default", "bridge", "host", "none")
 _EMPTY = "FROM scratch\nLABEL pyswarm.for=builds\n"
 _IDLE = ("/sbin/docker-init", "-P")
 """Command of the idle container: the node's init binary, which is mounted into it and waits forever."""
@@ -36,20 +36,19 @@ async def joined(client: Client, request: BuildImage) -> AsyncGenerator[BuildIma
     container's network namespace. The container runs until the `async with` block ends. Raises NotFound for an unknown
     network or container.
     """
-    if request.network in _BUILTIN_MODES:
+    if BuildNetwork.parse(request.network) not in (BuildNetwork.TASK, BuildNetwork.NAMED):
         yield request
         return
     node_id = (await client.info()).node_id
-    kind, _, ref = request.network.partition(":")
-    if kind == "container":
+    if (ref := parse_joined_task(request.network)) is not None:
         task = live(await find(client, ref))
         if task.node_id != node_id:
             raise Invalid(f"container {ref} is not on the node that runs the build")
-        yield replace(request, network=f"container:{task.id}")
+        yield replace(request, network=format_task_network(task.id))
         return
     network = await client.get(Network, request.network)
     async with _container(client, network.spec.name, node_id) as id:
-        yield replace(request, network=f"container:{id}")
+        yield replace(request, network=format_task_network(id))
 
 
 @asynccontextmanager

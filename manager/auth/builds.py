@@ -18,6 +18,7 @@ from pyswarm.api import NodeCommand, node_commands
 from pyswarm.api.node_commands import BuildImage, BuildInSandbox
 from pyswarm.compatibility import Feature, supports
 from pyswarm.errors import Invalid, PermissionDenied
+from pyswarm.images.build_network import BuildNetwork
 from pyswarm.images.stack_images import find_owner, local_name
 from pyswarm.stack_names import stack_of
 
@@ -56,7 +57,7 @@ def privileged_options(request: BuildImage) -> list[str]:
         "privileged": request.privileged,
         "ssh": request.ssh,
         "limits": request.limits,
-        f"network: {request.network}": request.network not in ("", "default", "none"),
+        f"network: {request.network}": not BuildNetwork.parse(request.network).is_isolated,
     }
     return [name for name, requested in options.items() if requested]
 

@@ -17,6 +17,7 @@ from pyswarm.api.node_commands import BuildImage, BuildInSandbox, BuildSubject, 
 from pyswarm.backups.image_rules import images_of
 from pyswarm.compatibility import Feature, supports
 from pyswarm.errors import Conflict, Invalid, PermissionDenied
+from pyswarm.images.build_network import BuildNetwork
 from pyswarm.images.references import parse
 from pyswarm.objects import Node, Preview
 from pyswarm.rules.previews import image_prefix, sandbox_of
@@ -50,7 +51,7 @@ def confined(view: View, factory: ObjectFactory, command: NodeCommand) -> NodeCo
         operators = authors.operators(view, stack, inputs)
         if not operators:
             return command
-        if request.privileged or request.network not in ("", "default", "none"):
+        if request.privileged or not BuildNetwork.parse(request.network).is_isolated:
             raise PermissionDenied(
                 "a build with access to its node requires the admin role. "
                 + authors.explanation(stack, operators[0], inputs)

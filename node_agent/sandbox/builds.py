@@ -39,6 +39,7 @@ from pyswarm.host import durable
 from pyswarm.host.boot import boot_id
 from pyswarm.host.subprocesses import DIE_WITH_PARENT, spawn
 from pyswarm.images.access import read_authorities
+from pyswarm.images.build_network import BuildNetwork
 from pyswarm.images.stack_images import find_owner
 
 _T = TypeVar("_T")
@@ -216,8 +217,9 @@ class SandboxedBuilds:
                 "apparmor_profile": self._node.apparmor_profile,
             }
         )
+        connected = BuildNetwork.parse(request.network) is not BuildNetwork.NONE
         async with (
-            build_network(self._network, self._paths, connected=request.network != "none") as build_id,
+            build_network(self._network, self._paths, connected=connected) as build_id,
             self._cgroups.create(build_id, self._limits) as in_cgroup,
             # Without the memory controller, the kernel's log does not name the cgroup of a killed process.
             contextlib.nullcontext() if self._cgroups.layout.has("memory") else explaining_oom_kills(),

@@ -28,6 +28,7 @@ from pyswarm.api import node_commands as ask
 from pyswarm.concurrency import run_concurrently, unbroken, within
 from pyswarm.errors import Invalid, NotFound
 from pyswarm.images.access import RegistryAccess, without_login
+from pyswarm.images.build_network import BuildNetwork, parse_joined_task
 from pyswarm.images.context_listing import MAIN
 from pyswarm.images.dockerfiles import PACKED
 
@@ -68,14 +69,13 @@ class BuildCommands:
         self, request: ask.BuildImage, exchange: Exchange, resources: AsyncExitStack
     ) -> Callable[[], Awaitable[str]]:
         """Receive the build context, and return a function that runs the build and can be repeated."""
-        kind, _, task = request.network.partition(":")
-        if kind == "container":
-            if not task.isalnum() or not self._paths.netns(task).exists():
-                raise NotFound(
-                    f"build.network: task {task} is not on this node, or has no network namespace of its own"
-                )
-            request = replace(request, network=f"ns:{self._paths.netns(task)}")
-        if request.extra_hosts and request.network != "host":
+        task = parse_joined_task(request.network)
+        # The id becomes part of a path.
+        if task is not None and not (task.isalnum() and self._paths.netns(task).exists()):
+            raise NotFound(
+                f"build.network: task {task} is not on this node, or has no network namespace of its own"
+            )
+        if request.extra_hosts and BuildNetwork.parse(request.network) is not BuildNetwork.HOST:
             request = with_host_gateway(request, self._network.host_address())
         if request.context != "-":
             return partial(self._run, request, exchange)

@@ -49,8 +49,7 @@ class BuildImage(NodeRequest[Built]):
     cache_to: tuple[str, ...] = ()
     labels: Mapping[str, str] = field(default_factory=dict[str, str])
     network: str = ""
-    """The network of the build steps: "", `host` or `default` for the node's network; `none`; or `container:` and the
-    id of a task on the node, to share that task's network."""
+    """The network of the build steps, as `BuildNetwork.parse` reads it."""
     extra_hosts: tuple[str, ...] = ()
     """Additional /etc/hosts entries, each as `name:address` or `name=address`."""
     secrets: tuple[BuildSecret, ...] = ()

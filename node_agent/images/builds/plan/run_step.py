@@ -11,6 +11,7 @@ from node_agent.images.builds.plan.mounts import plan_mounts
 from node_agent.images.builds.plan.scope import Scope
 from node_agent.images.builds.plan.steps import PROXY_VARIABLES, SCRIPT_DIRECTORY, InlineFile, Run, SshMount
 from pyswarm.errors import Invalid
+from pyswarm.images.build_network import BuildNetwork
 from pyswarm.images.instructions import HEREDOC, Instruction
 
 _NETWORKS: Sequence[Literal["default", "none", "host"]] = ("default", "none", "host")
@@ -25,7 +26,8 @@ def plan_run(instruction: Instruction, scope: Scope) -> Run:
         raise Invalid("RUN requires at least one argument")
     mounts = plan_mounts(flags.unexpanded("mount"), scope)
     network = parse_choice("--network", flags.value("network") or "default", _NETWORKS)
-    if network == "host" and scope.outline.request.network not in ("", "default", "host"):
+    build_network = BuildNetwork.parse(scope.outline.request.network)
+    if network == "host" and build_network not in (BuildNetwork.OWN, BuildNetwork.HOST):
         # BuildKit demands an entitlement. This only warns, so that Dockerfiles which have built here still do.
         scope.outline.warnings.append(
             "RUN --network=host gives a step the node's network instead of the build's: remove the flag to isolate it"

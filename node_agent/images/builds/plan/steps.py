@@ -133,6 +133,7 @@ class Run:
     cwd: str = "/"
     mounts: tuple[Mount, ...] = ()
     network: Literal["default", "none", "host"] = "default"
+    """The flag of RUN as written, because it is part of the cache key. `RunOptions.network_of` resolves it."""
     script: InlineFile | None = None
     """A file to mount in SCRIPT_DIRECTORY with mode 755. `argv` executes it."""
 

@@ -11,6 +11,7 @@ from urllib.parse import urlsplit
 from node_agent.images.builds.plan.steps import Run
 from node_agent.images.builds.run.options import RunOptions
 from node_agent.network.plan.resolv_conf import parse_resolv, resolv_file
+from pyswarm.images.build_network import BuildNetwork
 
 HOSTNAME = "buildkitsandbox"
 """BuildKit's name, by which some install scripts detect a build."""
@@ -28,9 +29,9 @@ def network_files(step: Run, options: RunOptions) -> Mapping[str, str]:
     ]
     resolvers = _read_node_file(_RESOLV_CONF)
     network = options.network_of(step)
-    if network in ("host", "own"):
+    if network in (BuildNetwork.HOST, BuildNetwork.OWN):
         hosts += _node_hosts(overridden={name for name, _ in options.extra_hosts})
-    if network == "own" or isinstance(network, Path):
+    if network in (BuildNetwork.OWN, BuildNetwork.TASK):  # the agent's resolver answers in these
         resolvers = resolv_file(options.container, parse_resolv(resolvers))
     return {_HOSTS: "\n".join(hosts) + "\n", _RESOLV_CONF: resolvers}
 

@@ -50,6 +50,9 @@ class StepNetworks:
         self._network, self._paths, self._resources = network, paths, resources
         self._free: list[Path] = []
 
+    def of_task(self, task_id: str) -> Path:
+        return self._paths.netns(task_id)
+
     @asynccontextmanager
     async def lease(self, proxies: Collection[Target], *, privileged: bool) -> AsyncGenerator[Path]:
         """Yield a namespace in which the `proxies` on the node's loopback answer too.

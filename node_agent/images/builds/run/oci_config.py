@@ -19,6 +19,7 @@ from node_agent.runtime.oci_spec.config import build
 from node_agent.runtime.oci_spec.context import Host, Json
 from pyswarm.errors import Invalid
 from pyswarm.host import oom_score
+from pyswarm.images.build_network import BuildNetwork
 from pyswarm.objects import Task
 from pyswarm.specs import ContainerSpec, TaskSpec, Ulimit
 
@@ -51,12 +52,11 @@ class StepConfigs:
         options: RunOptions,
         root: Path,
         mounts: Sequence[BindMount],
-        own_netns: Path | None = None,
+        netns: Path | None = None,
     ) -> str:
         """Write config.json into a bundle's directory, whose name is the container's id. Raises Invalid.
 
-        Without `own_netns`, a step's own network has only a loopback. Returns the path of the container's cgroup."""
-        network = own_netns or options.network_of(step)
+        Without `netns`, a step outside the node's network has only a loopback. Returns the path of its cgroup."""
         user = users.in_root(str(root), step.user)
         spec = TaskSpec(container=_container_spec(step, options), resources=options.resources)
         launch = Launch(
@@ -64,7 +64,7 @@ class StepConfigs:
             image=ImageConfig(id="", digest=""),
             rootfs=root,
             mounts=mounts,
-            netns=network if isinstance(network, Path) else None,
+            netns=netns,
             hostname=HOSTNAME,
             cgroup_parent=self._node.cgroup_parent,
             user=(user.uid, user.gid, user.groups),
@@ -72,7 +72,7 @@ class StepConfigs:
         if options.runtime == "crun":
             launch = crun.adapt_mounts(launch)
         bundle = build(launch, cgroup=self._layout, host=self._host, systemd=self._node.uses_systemd)
-        if network in ("none", "own"):
+        if netns is None and options.network_of(step) is not BuildNetwork.HOST:
             bundle.config["linux"]["namespaces"].append({"type": "network"})
         if in_user_namespace():
             _adapt_to_sandbox(bundle.config)

@@ -16,12 +16,11 @@ from pyswarm.api.node_commands import BuildImage, BuildSecret
 from pyswarm.docker.units import parse_size
 from pyswarm.errors import Invalid
 from pyswarm.images.access import RegistryAccess
+from pyswarm.images.build_network import BuildNetwork, parse_joined_task
 from pyswarm.specs import ContainerSpec, ResourceRequirements, Resources, Ulimit
 from pyswarm.validation.validate import ULIMITS
 
 _Request = TypeVar("_Request", bound=BuildImage)
-Network = Literal["own", "host", "none"] | Path
-"""`own` is a connected namespace for the step alone. A path is the network namespace of a task."""
 
 _CONTROLLERS = {
     **dict.fromkeys(("cpu-period", "cpu-quota", "cpu-shares"), "cpu"),
@@ -43,7 +42,9 @@ class RunOptions:
     container: ContainerSpec
     """Privileges, ulimits, the size of /dev/shm and the parent cgroup."""
     resources: ResourceRequirements
-    network: Network
+    network: BuildNetwork
+    joined_task: str | None
+    """For `BuildNetwork.TASK`: the task's id."""
     extra_hosts: Sequence[tuple[str, str]]
     """Names and their addresses."""
     secrets: Mapping[str, bytes] = field(repr=False)
@@ -56,8 +57,8 @@ class RunOptions:
     proxy_urls: Sequence[str] = field(repr=False)
     """The proxies that the node or the build arguments give to steps."""
 
-    def network_of(self, step: Run) -> Network:
-        return self.network if step.network == "default" else step.network
+    def network_of(self, step: Run) -> BuildNetwork:
+        return self.network if step.network == "default" else BuildNetwork.parse(step.network)
 
     def secret_for(self, mount: SecretMount) -> bytes | None:
         """Return a secret's content, or None if it is optional and the build lacks it. Raises Invalid."""
@@ -93,6 +94,7 @@ def read_options(request: BuildImage, node: BuildNode, access: RegistryAccess) -
         ),
         resources=_parse_resources(limits, node.memory_limit),
         network=_parse_network(request.network),
+        joined_task=parse_joined_task(request.network),
         extra_hosts=[_parse_host(entry, gateway="127.0.0.1") for entry in request.extra_hosts],
         secrets={secret.get("id", ""): _read_secret(secret) for secret in request.secrets},
         ssh=dict(map(_parse_ssh, request.ssh)),
@@ -158,12 +160,11 @@ def _parse_host(entry: str, *, gateway: str) -> tuple[str, str]:
         raise Invalid(f"build.extra_hosts: {entry!r} needs an IP address or host-gateway") from None
 
 
-def _parse_network(text: str) -> Network:
-    if text.startswith("ns:"):
-        return Path(text.removeprefix("ns:"))
-    if text not in ("", "default", "host", "none"):
+def _parse_network(text: str) -> BuildNetwork:
+    network = BuildNetwork.parse(text)
+    if network is BuildNetwork.NAMED:
         raise Invalid(f"build.network: {text!r} is not supported: use host, default or none")
-    return text if text in ("host", "none") else "own"
+    return network
 
 
 def _parse_ulimit(entry: str) -> Ulimit:

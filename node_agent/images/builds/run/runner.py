@@ -27,6 +27,7 @@ from node_agent.images.builds.run.options import RunOptions
 from node_agent.images.builds.run.step_mounts import StepMounts
 from node_agent.images.store.program import Buildah
 from node_agent.threads import entered, in_thread
+from pyswarm.images.build_network import BuildNetwork
 
 
 class StepRunner:
@@ -64,7 +65,7 @@ class StepRunner:
         ):
             step_mounts = StepMounts(self._cache, options, sources, resources, bundle, scratch, output.write)
             mounts = await step_mounts.prepare(step)
-            netns = await resources.enter_async_context(_own_network(step, options, networks))
+            netns = await resources.enter_async_context(_connected_namespace(step, options, networks))
             cgroup = await in_thread(self._configs.write, bundle, step, options, root, mounts, netns)
             etc_before = await in_thread(describe_etc, root)
             targets = [mount.target for mount in mounts]
@@ -74,13 +75,16 @@ class StepRunner:
 
 
 @asynccontextmanager
-async def _own_network(
+async def _connected_namespace(
     step: Run, options: RunOptions, networks: StepNetworks | None
 ) -> AsyncGenerator[Path | None]:
-    """Yield a connected namespace if the step needs one."""
-    if networks is None or options.network_of(step) != "own":
+    """Yield the namespace that the step joins, or None if it needs none."""
+    network = options.network_of(step)
+    if networks is None or network in (BuildNetwork.HOST, BuildNetwork.NONE):
         yield None
-        return
-    proxies = await in_thread(find_local_proxies, options.proxy_urls)
-    async with networks.lease(proxies, privileged=bool(options.container.cap_add)) as netns:
-        yield netns
+    elif options.joined_task is not None:
+        yield networks.of_task(options.joined_task)
+    else:
+        proxies = await in_thread(find_local_proxies, options.proxy_urls)
+        async with networks.lease(proxies, privileged=bool(options.container.cap_add)) as netns:
+            yield netns

@@ -228,7 +228,7 @@ def test_implicit_variables():
     assert run.proxy_env == {"NO_PROXY": "n", "no_proxy": "n"}
 
 
-@pytest.mark.parametrize(("network", "count"), [("", 0), ("host", 0), ("none", 1), ("ns:/task", 1)])
+@pytest.mark.parametrize(("network", "count"), [("", 0), ("host", 0), ("none", 1), ("container:t1", 1)])
 def test_a_step_that_leaves_the_builds_network_causes_a_warning(network, count):
     assert len(plan("FROM a\nRUN --network=host x", network=network).warnings) == count
     assert plan("FROM a\nRUN --network=none x\nRUN x", network=network).warnings == ()

@@ -1,7 +1,6 @@
 """The options of a build's RUN steps, with the node's defaults."""
 
 from dataclasses import replace
-from pathlib import Path
 
 import pytest
 
@@ -12,6 +11,7 @@ from node_agent.images.builds.run.options import read_options
 from pyswarm.api.node_commands import BuildImage
 from pyswarm.errors import Invalid
 from pyswarm.images.access import RegistryAccess
+from pyswarm.images.build_network import BuildNetwork
 
 NODE = BuildNode(memory_limit=9, apparmor_profile="default")
 STEP = Run(argv=("true",), platform="linux/amd64")
@@ -39,11 +39,17 @@ def test_the_limits_of_a_missing_controller_are_dropped_with_a_warning():
 
 @pytest.mark.parametrize(
     ("text", "network"),
-    [("", "own"), ("default", "own"), ("host", "host"), ("none", "none"), ("ns:/n", Path("/n"))],
+    [
+        ("", BuildNetwork.OWN),
+        ("default", BuildNetwork.OWN),
+        ("host", BuildNetwork.HOST),
+        ("none", BuildNetwork.NONE),
+        ("container:t1", BuildNetwork.TASK),
+    ],
 )
 def test_a_step_has_the_builds_network_unless_it_names_one(text, network):
     assert options(network=text).network_of(STEP) == network
-    assert options(network=text).network_of(replace(STEP, network="none")) == "none"
+    assert options(network=text).network_of(replace(STEP, network="none")) == BuildNetwork.NONE
 
 
 def test_a_step_in_its_own_network_asks_the_agents_resolver():
@@ -62,7 +68,9 @@ def test_only_proxies_on_the_loopback_are_forwarded():
 
 
 def test_a_step_in_a_tasks_network_has_its_resolver_and_the_extra_hosts():
-    files = network_files(STEP, options(network="ns:/n", extra_hosts=("a=[::2]", "b:::3", "c:host-gateway")))
+    files = network_files(
+        STEP, options(network="container:t1", extra_hosts=("a=[::2]", "b:::3", "c:host-gateway"))
+    )
     assert files["/etc/resolv.conf"].startswith("nameserver 127.0.0.11\n")
     assert files["/etc/hosts"].endswith("::2\ta\n::3\tb\n127.0.0.1\tc\n")
 
@@ -71,6 +79,7 @@ def test_a_step_in_a_tasks_network_has_its_resolver_and_the_extra_hosts():
     ("field", "value"),
     [
         ("network", "bridge"),
+        ("network", "ns:/n"),
         ("extra_hosts", ("a",)),
         ("extra_hosts", ("a=b",)),
         ("ulimits", ("nofile=many",)),
