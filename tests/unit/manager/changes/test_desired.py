@@ -12,6 +12,7 @@ from manager import query
 from manager.changes import desired, removal, stacks
 from manager.changes.factory import ObjectFactory
 from manager.changes.stacks import remove_stack
+from manager.names import display_name
 from manager.planner import Transaction
 from manager.state import State
 from pyswarm.api import DeployRequest, DeployResponse
@@ -95,7 +96,7 @@ class World:
 
     def all(self, cls: type[Any]) -> dict[str, Any]:
         kind: Kind = kind_of(cls(id="x"))
-        return {query.display_name(o): o for o in desired.query.objects(self.state.view, kind)}
+        return {display_name(o): o for o in query.objects(self.state.view, kind)}
 
     def remove(self, kind: Kind, ref: str, *, force: bool = False) -> None:
         self.do(lambda tx: removal.remove(tx, kind, ref, force=force))
