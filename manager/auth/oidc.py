@@ -9,22 +9,17 @@ import hashlib
 import hmac
 import json
 import ssl
-import time
-import urllib.error
-import urllib.request
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass
 from functools import cached_property, partial
-from http.client import HTTPException, HTTPResponse
 from typing import Any, cast
-from urllib.parse import quote_plus, urlencode, urlsplit
+from urllib.parse import quote_plus, urlencode
 
 from joserfc import jwk, jws, jwt
 from joserfc.errors import JoseError
 
-from pyswarm import __version__
 from pyswarm.errors import Invalid, PermissionDenied
-from pyswarm.host.dialing_urllib import DialingHandler
+from pyswarm.host.http_client import FORM, HttpClient, RequestFailed, UntrustedServer
 from pyswarm.objects import SsoAccount
 from pyswarm.specs import SsoProvider
 from pyswarm.transport import node_proxy
@@ -220,7 +215,7 @@ class OidcClient:
             "redirect_uri": self.redirect_uri,
             "code_verifier": verifier,
         }
-        headers, client_id = dict[str, str](), self.provider.client_id
+        headers, client_id = dict(FORM), self.provider.client_id
         methods = _strings(self._metadata.get("token_endpoint_auth_methods_supported"))
         if "client_secret_post" in methods and "client_secret_basic" not in methods:
             form |= {"client_id": client_id, "client_secret": client_secret}
@@ -266,28 +261,26 @@ class OidcClient:
         self, url: str, headers: Mapping[str, str], body: bytes | None = None
     ) -> tuple[int, Json | None]:
         """Return the status and the JSON object, if any. Follows no redirect. Raises Invalid for a busy provider."""
-        access, opener = node_proxy.current(), urllib.request.OpenerDirector()
-        proxies = {"http": access.proxy, "https": access.proxy} if access.proxy else None
-        opener.add_handler(
-            urllib.request.ProxyHandler({} if access.is_direct(urlsplit(url).netloc) else proxies)
+        client = HttpClient(
+            tls=self._tls,
+            proxies=node_proxy.current(),
+            timeout=TIMEOUT,
+            total_timeout=2 * TIMEOUT,
+            follows_redirects=False,
         )
-        opener.add_handler(DialingHandler(self._tls))
-        headers = {**headers, "Accept": "application/json", "User-Agent": f"pyswarm/{__version__}"}
+        method, headers = "GET" if body is None else "POST", {**headers, "Accept": "application/json"}
         try:
-            with opener.open(urllib.request.Request(url, body, headers), timeout=TIMEOUT) as response:
-                status, data = response.status, _read(response)
-        except (OSError, HTTPException, ValueError) as error:
-            cause = error.reason if isinstance(error, urllib.error.URLError) else error
-            hint = (
-                ": give its root certificate with --cacert"
-                if isinstance(cause, ssl.SSLCertVerificationError)
-                else ""
-            )
-            raise Invalid(f"the leader cannot reach the provider at {url}: {cause}{hint}") from None
+            response = client.fetch(method, url, headers, body, limit=MAX_RESPONSE + 1)
+            if len(response.body) > MAX_RESPONSE:
+                raise RequestFailed("its response is too large")
+        except OSError as error:
+            hint = ": give its root certificate with --cacert" if isinstance(error, UntrustedServer) else ""
+            raise Invalid(f"the leader cannot reach the provider at {url}: {error}{hint}") from None
+        status = response.status
         if status in _BUSY:
             raise Invalid(f"the provider is not available at {url} (status {status}): try again in a moment")
         try:
-            document = json.loads(data)
+            document = json.loads(response.body)
         except (ValueError, RecursionError):
             document = None
         return status, cast("Json", document) if isinstance(document, dict) else None
@@ -301,15 +294,6 @@ class OidcClient:
         except (ssl.SSLError, ValueError, TypeError):
             raise Invalid("--cacert has no certificate in PEM") from None
         return context
-
-
-def _read(response: HTTPResponse) -> bytes:
-    data, deadline = b"", time.monotonic() + TIMEOUT
-    while chunk := response.read1(1 << 16):
-        data += chunk
-        if len(data) > MAX_RESPONSE or time.monotonic() > deadline:
-            raise ValueError("its response is too large or too slow")
-    return data
 
 
 def _object(value: object) -> Json:

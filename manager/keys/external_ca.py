@@ -9,14 +9,12 @@ from __future__ import annotations
 
 import json
 import ssl
-import urllib.error
-import urllib.request
 from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import Protocol
 
 from pyswarm.errors import PermissionDenied, PyswarmError, Unavailable
-from pyswarm.host.dialing_urllib import DialingHandler
+from pyswarm.host.http_client import HttpClient
 from pyswarm.specs import ExternalCA
 from pyswarm.transport import pki
 from pyswarm.transport.tls_trust import create_client_context
@@ -92,22 +90,17 @@ class Cfssl:
         raise Unavailable(f"no external CA issued a certificate: {why}")
 
     def _post(self, url: str, root: str, body: object) -> bytes:
-        request = urllib.request.Request(
-            url, json.dumps(body).encode(), {"Content-Type": "application/json"}, method="POST"
-        )
-        opener = urllib.request.build_opener(urllib.request.ProxyHandler({}), DialingHandler(self._tls(root)))
+        client = HttpClient(tls=self._tls(root), proxies=None, timeout=TIMEOUT)
+        headers = {"Content-Type": "application/json"}
         try:
-            with opener.open(request, timeout=TIMEOUT) as answer:
-                raw = answer.read(MAX_RESPONSE_BYTES + 1)
-        except urllib.error.HTTPError as error:
-            with error:
-                raise Unavailable(
-                    _reason(error.read(MAX_RESPONSE_BYTES))
-                    or f"the CA answered with HTTP status {error.code}"
-                ) from None
-        except (OSError, ValueError) as error:
-            raise Unavailable(f"the CA cannot be reached: {getattr(error, 'reason', error)}") from None
-        return _certificate(raw)
+            response = client.fetch(
+                "POST", url, headers, json.dumps(body).encode(), limit=MAX_RESPONSE_BYTES + 1
+            )
+        except OSError as error:
+            raise Unavailable(f"the CA cannot be reached: {error}") from None
+        if not response.ok:
+            raise Unavailable(_reason(response.body) or f"the CA answered with HTTP status {response.status}")
+        return _certificate(response.body)
 
     def _tls(self, root: str) -> ssl.SSLContext:
         context = create_client_context(cadata=root)

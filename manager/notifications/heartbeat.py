@@ -6,19 +6,20 @@ from __future__ import annotations
 
 import asyncio
 import logging
-import sys
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import replace
 from functools import partial
 from urllib.parse import urlsplit
 
-from manager import child_process
 from manager.controller import Controller
 from manager.planner import Transaction
 from pyswarm.api import AddChannelRequest
 from pyswarm.errors import Invalid, PyswarmError
+from pyswarm.host.http_client import HttpClient
+from pyswarm.images.access import RegistryAccess
 from pyswarm.objects import Channel
+from pyswarm.transport.tls_trust import create_client_context
 
 log = logging.getLogger(__name__)
 
@@ -49,16 +50,16 @@ def check(request: AddChannelRequest) -> None:
 
 
 async def ping(url: bytes) -> str:
-    """Request the URL. Returns the error, or "" on success."""
+    """Request the URL. Returns "", or the error, which never quotes the URL: that is a secret."""
     try:
-        done = await child_process.run(
-            (sys.executable, "-m", "manager.notifications.ping"), input=url, timeout=TIMEOUT
-        )
-    except TimeoutError:
-        return f"no answer within {TIMEOUT:g} s"
+        tls = await asyncio.to_thread(create_client_context)  # it reads the system's CAs
+        client = HttpClient(tls=tls, proxies=RegistryAccess(), timeout=TIMEOUT, total_timeout=TIMEOUT)
+        async with client.request("GET", url.decode()) as response:
+            return (
+                "" if 200 <= response.status < 300 else f"the server answered with status {response.status}"
+            )
     except OSError as error:
-        return f"the manager cannot start the process that sends heartbeats: {error}"
-    return (done.errors[-500:] or f"the sender ended with code {done.code}") if done.code else ""
+        return f"cannot connect: {error}"
 
 
 async def run(controller: Controller, channel: Channel, unseal: Callable[[bytes], bytes]) -> None:

@@ -2,17 +2,16 @@
 
 from __future__ import annotations
 
-import http.client
 import re
-import socket
-import ssl
 from dataclasses import dataclass
 
+from pyswarm.host.http_client import HttpClient
 from pyswarm.host.nodeconfig import NodeConfig
 from pyswarm.transport.pki import ETCD_NAME
 from pyswarm.transport.tls_trust import create_client_context
 
 REQUEST_TIMEOUT = 3.0
+MAX_METRICS_BYTES = 16 << 20
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -33,28 +32,15 @@ etcd's histogram.
 """
 
 
-class _LocalConnection(http.client.HTTPConnection):
-    """An HTTPS connection to etcd on 127.0.0.1. The server's certificate is verified against the host name `ETCD_NAME`,
-    not against that address."""
-
-    def __init__(self, port: int, context: ssl.SSLContext) -> None:
-        super().__init__("127.0.0.1", port, timeout=REQUEST_TIMEOUT)
-        self._context = context
-
-    def connect(self) -> None:
-        plain = socket.create_connection((self.host, self.port), self.timeout)
-        self.sock = self._context.wrap_socket(plain, server_hostname=ETCD_NAME)
-
-
 def inspect_store(config: NodeConfig) -> Store:
     try:
         context = create_client_context(cafile=str(config.store_roots))
         context.load_cert_chain(config.certs / "node.pem", config.certs / "node.key")
-        connection = _LocalConnection(config.ports.etcd_client, context)
-        connection.request("GET", "/metrics")
-        return read(connection.getresponse().read().decode())
-    except (OSError, http.client.HTTPException) as error:
-        return Store(error=str(error) or type(error).__name__)
+        client = HttpClient(tls=context, proxies=None, timeout=REQUEST_TIMEOUT, server_name=ETCD_NAME)
+        url = f"https://127.0.0.1:{config.ports.etcd_client}/metrics"
+        return read(client.fetch("GET", url, limit=MAX_METRICS_BYTES).body.decode())
+    except OSError as error:
+        return Store(error=str(error))
 
 
 def read(metrics: str) -> Store:

@@ -21,7 +21,6 @@ from urllib.parse import urlsplit
 
 from node_agent.interfaces import LogLine
 from node_agent.logs.joining import Part
-from pyswarm.host import dialing
 from pyswarm.transport.tls_trust import create_client_context
 from pyswarm.validation.log_drivers import facility_number
 
@@ -86,7 +85,7 @@ def _connect(address: str, port: int) -> socket.socket:
         return _unix(where.path, kinds)
     host, number = where.hostname or "localhost", where.port or port
     if where.scheme != "udp":
-        return dialing.connect(host, number, TIMEOUT)
+        return socket.create_connection((host, number), TIMEOUT)
     family, kind, protocol, _, target = socket.getaddrinfo(host, number, type=socket.SOCK_DGRAM)[0]
     connection = socket.socket(family, kind, protocol)
     connection.connect(target)

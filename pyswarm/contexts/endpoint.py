@@ -19,7 +19,6 @@ from pyswarm.contexts.known_nodes import KnownNodes
 from pyswarm.contexts.ssh import address as ssh_address
 from pyswarm.contexts.ssh.address import Address
 from pyswarm.errors import Invalid, Locked, PyswarmError, Unavailable
-from pyswarm.host import dialing
 from pyswarm.node_addresses import api_addresses
 from pyswarm.objects import Node
 from pyswarm.transport.sync_grpc import NotUnderstood, without_loop
@@ -74,7 +73,7 @@ class Endpoint:
         if any(hostport.host_of(address) != host for address in self._known.managers):
             # gRPC falls back to the other managers, and does not tell which address it has used.
             try:
-                dialing.connect(host, int(self._host.rpartition(":")[2]), PROBE_TIMEOUT).close()
+                socket.create_connection((host, int(self._host.rpartition(":")[2])), PROBE_TIMEOUT).close()
             except (OSError, ValueError):
                 return ""
         return host

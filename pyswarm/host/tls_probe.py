@@ -2,9 +2,8 @@
 
 from __future__ import annotations
 
+import socket
 import ssl
-
-from pyswarm.host import dialing
 
 TIMEOUT = 5.0
 
@@ -17,5 +16,5 @@ def verify(host: str, port: int, roots: str) -> None:
     context.check_hostname = False
     context.load_verify_locations(cadata=roots)
     context.set_alpn_protocols(["h2"])
-    with dialing.connect(host, port, TIMEOUT) as connection:
+    with socket.create_connection((host, port), TIMEOUT) as connection:
         context.wrap_socket(connection).close()

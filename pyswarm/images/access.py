@@ -38,6 +38,15 @@ class RegistryAccess:
         values = {"http_proxy": self.proxy, "https_proxy": self.proxy, "no_proxy": direct}
         return {**values, **{name.upper(): value for name, value in values.items()}}
 
+    def proxy_for(self, scheme: str, address: str) -> str | None:
+        """Return the URL of the proxy for `host[:port]`, or None if it is contacted directly."""
+        from urllib.request import getproxies, proxy_bypass  # slow to import
+
+        proxy = self.proxy or getproxies().get(scheme)
+        if not proxy or self.is_direct(address) or proxy_bypass(address):
+            return None
+        return proxy if "://" in proxy else f"http://{proxy}"
+
     def is_direct(self, address: str) -> bool:
         """Return whether `host[:port]` is contacted without a proxy. The rules are Go's, which buildah follows."""
         if insecure(address, ()):  # loopback

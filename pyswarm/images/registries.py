@@ -37,10 +37,9 @@ def header(login: Mapping[str, object]) -> str:
 
 def check(server: str, username: str, password: str) -> None:
     """Check a login at the registry. Raises PermissionDenied or Unavailable."""
-    import urllib.error
-
     from pyswarm.images.registry_http import (  # imported lazily: slow, and not needed for a deploy
         Credentials,
+        ErrorStatus,
         RegistryHost,
     )
 
@@ -50,10 +49,10 @@ def check(server: str, username: str, password: str) -> None:
     registry = RegistryHost(host, login, unverified=local, local=local, timeout=TIMEOUT)
     try:
         registry.ask("GET", "/v2/", "", {})
-    except urllib.error.HTTPError as error:
-        with error:
-            if error.code in (401, 403):
-                raise PermissionDenied("unauthorized: incorrect username or password") from None
-            raise Unavailable(
-                f"{error.url} answered with status {error.code}: check that the address is that of a registry"
-            ) from None
+    except ErrorStatus as error:
+        response = error.response
+        if response.status in (401, 403):
+            raise PermissionDenied("unauthorized: incorrect username or password") from None
+        raise Unavailable(
+            f"{response.url} answered with status {response.status}: check that the address is that of a registry"
+        ) from None

@@ -11,32 +11,25 @@ import base64
 import json
 import re
 import ssl
-import time
-import urllib.error
 import urllib.parse
-import urllib.request
 from collections.abc import Iterator, Mapping, Sequence
-from contextlib import ExitStack
 from dataclasses import dataclass
 from functools import cached_property
-from http.client import HTTPException, HTTPMessage
-from typing import IO, Any, cast
+from typing import Any, cast
 
-from pyswarm import __version__
+import tenacity
+
 from pyswarm.errors import Invalid, Unavailable
-from pyswarm.host.dialing_urllib import DialingHandler
+from pyswarm.host.http_client import FORM, HttpClient, Response, UntrustedServer
 from pyswarm.images.access import RegistryAccess, certificate_directory
 
-USER_AGENT = f"pyswarm/{__version__}"
-"""Cloudflare's browser check refuses Python's default User-Agent."""
 ANSWER_LIMIT = 4 * 1024 * 1024
 """The most bytes that are read of a response. Registries limit manifests to this size."""
-_ATTEMPTS, _MAX_RETRY_AFTER = 3, 5.0
-"""Limits for retrying a registry request that got a transient error status (`_TRANSIENT`): the number of attempts, and
-the longest pause in seconds. If the registry asks for a longer pause, the request is not retried."""
+_ATTEMPTS, _PAUSE, _MAX_RETRY_AFTER = 3, 0.75, 5.0
+"""For a request that got a transient error status (`_TRANSIENT`): the number of attempts, and the usual and the longest
+pause in seconds. If the registry asks for a longer pause, the request is not retried."""
 _TRANSIENT = (429, 502, 503, 504)
 _PORTS = {"http": 80, "https": 443}
-_SECRET = ("authorization", "proxy-authorization", "cookie")
 _CHALLENGE = re.compile(
     r"""[\s,]*(?:
         (?P<name>[\w!#$%&'*+.^`|~-]+)\s*=\s*(?:"(?P<quoted>(?:[^"\\]|\\.)*)"|(?P<plain>[^\s,"=]+))(?=\s*(?:,|$))
@@ -44,9 +37,6 @@ _CHALLENGE = re.compile(
     )""",
     re.VERBOSE,
 )
-
-Answer = tuple[Mapping[str, str], bytes]
-"""The headers of a response, by lower-case name, and its body."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -71,16 +61,15 @@ class Challenge:
     parameters: Mapping[str, str]
 
 
-def challenges(headers: Sequence[str]) -> Sequence[Challenge]:
-    """Parse the WWW-Authenticate headers of a response, in order. One header may hold several challenges."""
+def challenges(header: str) -> Sequence[Challenge]:
+    """Parse a WWW-Authenticate header, which may hold several challenges."""
     found: list[tuple[str, dict[str, str]]] = []
-    for header in headers:
-        for match in _CHALLENGE.finditer(header):
-            if match["scheme"]:
-                found.append((match["scheme"].lower(), {}))
-            elif found:
-                quoted = re.sub(r"\\(.)", r"\1", match["quoted"] or "")
-                found[-1][1][match["name"].lower()] = match["plain"] or quoted
+    for match in _CHALLENGE.finditer(header):
+        if match["scheme"]:
+            found.append((match["scheme"].lower(), {}))
+        elif found:
+            quoted = re.sub(r"\\(.)", r"\1", match["quoted"] or "")
+            found[-1][1][match["name"].lower()] = match["plain"] or quoted
     return [Challenge(scheme, parameters) for scheme, parameters in found]
 
 
@@ -100,54 +89,6 @@ def same_server(first: str, second: str) -> bool:
     return (one.scheme, ports[0]) == (other.scheme, ports[1]) or (
         (one.scheme, other.scheme, *ports) == ("http", "https", 80, 443)
     )
-
-
-class _Redirects(urllib.request.HTTPRedirectHandler):
-    """Follows redirects, without passing credentials to another server."""
-
-    def redirect_request(
-        self,
-        req: urllib.request.Request,
-        fp: IO[bytes],
-        code: int,
-        msg: str,
-        headers: HTTPMessage,
-        newurl: str,
-    ) -> urllib.request.Request | None:
-        if not newurl.startswith(("https://", "http://")):
-            raise urllib.error.HTTPError(
-                newurl,
-                code,
-                f"the registry redirected to {newurl!r}, which is not an HTTP or HTTPS URL",
-                headers,
-                fp,
-            )
-        following = super().redirect_request(req, fp, code, msg, headers, newurl)
-        if following is None:
-            return None
-        if req.get_method() == "HEAD":
-            following.method = "HEAD"
-        kept = same_server(req.full_url, newurl)
-        for name in [name for name in following.headers if name.lower() in _SECRET]:
-            if not kept or name.lower() == "proxy-authorization":  # the proxy handler sets it again
-                following.remove_header(name)
-        return following
-
-
-class _Proxy(urllib.request.ProxyHandler):
-    """Sends requests through the node's proxy, or else through the one in the environment."""
-
-    def __init__(self, access: RegistryAccess) -> None:
-        super().__init__({"http": access.proxy, "https": access.proxy} if access.proxy else None)
-        self._access = access
-
-    def proxy_open(self, req: urllib.request.Request, proxy: str, type: str) -> Any:
-        return None if self._access.is_direct(req.host) else super().proxy_open(req, proxy, type)
-
-
-def proxy_handler(access: RegistryAccess) -> urllib.request.BaseHandler:
-    """Return the urllib handler that applies a node's proxy settings."""
-    return _Proxy(access)
 
 
 def _tls_context(host: str, *, unverified: bool) -> ssl.SSLContext:
@@ -171,6 +112,30 @@ def _tls_context(host: str, *, unverified: bool) -> ssl.SSLContext:
                 f"cannot load {file}: it must be a readable PEM certificate{needs} ({error})"
             ) from None
     return context
+
+
+class ErrorStatus(Exception):
+    """A registry or its token service has answered with an error status."""
+
+    def __init__(self, response: Response) -> None:
+        super().__init__(response.status)
+        self.response = response
+        retry_after = response.headers.get("retry-after", "")
+        self.pause = float(retry_after) if retry_after.isdecimal() else _PAUSE
+        """The seconds to wait before the request is repeated."""
+
+
+def _is_transient(error: BaseException) -> bool:
+    return (
+        isinstance(error, ErrorStatus)
+        and error.response.status in _TRANSIENT
+        and error.pause <= _MAX_RETRY_AFTER
+    )
+
+
+def _pause_before_retry(state: tenacity.RetryCallState) -> float:
+    error = state.outcome and state.outcome.exception()
+    return error.pause if isinstance(error, ErrorStatus) else _PAUSE
 
 
 class RegistryHost:
@@ -197,80 +162,52 @@ class RegistryHost:
         """The Authorization header that was accepted, by scope."""
 
     @cached_property
-    def _opener(self) -> urllib.request.OpenerDirector:
-        """Return the urllib opener. It is created on first use, in the requesting thread, because loading the system's
-        CAs is slow."""
-        tls = DialingHandler(_tls_context(self.host, unverified=self._unverified))
-        proxy = urllib.request.ProxyHandler({}) if self._local else _Proxy(self._access)
-        opener = urllib.request.build_opener(tls, _Redirects(), proxy)
-        opener.addheaders = [("User-Agent", USER_AGENT)]
-        return opener
+    def _client(self) -> HttpClient:
+        """The client is created on first use, in the requesting thread, because loading the system's CAs is slow."""
+        tls = _tls_context(self.host, unverified=self._unverified)
+        return HttpClient(tls=tls, proxies=None if self._local else self._access, timeout=self._timeout)
 
-    def ask(self, method: str, path: str, scope: str, headers: Mapping[str, str]) -> Answer:
+    def ask(self, method: str, path: str, scope: str, headers: Mapping[str, str]) -> Response:
         """Send a request, authenticated for `scope` if the registry demands it.
 
-        Raises HTTPError for an error status, which the caller must close, and Unavailable if the registry cannot be
-        reached."""
-        problem: Exception | None = None
+        Raises ErrorStatus, or Unavailable if the registry cannot be reached."""
+        problem: OSError | None = None
         for scheme in ("https", "http") if self._unverified else ("https",):
             try:
                 return self._authorized(method, f"{scheme}://{self.host}{path}", scope, headers)
-            except urllib.error.HTTPError:
-                raise
-            except (urllib.error.URLError, HTTPException, OSError) as error:
+            except OSError as error:
                 problem = error
-        reason = getattr(problem, "reason", problem)
         hint = ""
-        if isinstance(reason, ssl.SSLCertVerificationError):
+        if isinstance(problem, UntrustedServer):
             hint = f" (if it has its own CA, save that as /etc/docker/certs.d/{self.host}/ca.crt)"
-        raise Unavailable(f"cannot reach registry {self.host}: {reason}{hint}") from problem
+        raise Unavailable(f"cannot reach registry {self.host}: {problem}{hint}") from problem
 
-    def _authorized(self, method: str, url: str, scope: str, headers: Mapping[str, str]) -> Answer:
+    def _authorized(self, method: str, url: str, scope: str, headers: Mapping[str, str]) -> Response:
         known = {"Authorization": self._granted[scope]} if scope in self._granted else {}
         try:
-            return self._open(urllib.request.Request(url, method=method, headers={**headers, **known}))
-        except urllib.error.HTTPError as error:
-            challenger = error.url or url
-            if error.code != 401 or not same_server(url, challenger):
+            return self._send(method, url, {**headers, **known})
+        except ErrorStatus as error:
+            refusal = error.response
+            if refusal.status != 401 or not same_server(url, refusal.url):
                 raise
-            with ExitStack() as cleanup:
-                cleanup.callback(error.close)
-                answer = self._login(challenges(error.headers.get_all("WWW-Authenticate") or ()), scope)
-                if not answer:
-                    cleanup.pop_all()  # the caller reads the registry's message
-                    raise
-        request = urllib.request.Request(
-            challenger, method=method, headers={**headers, "Authorization": answer}
-        )
-        found = self._open(request)
-        self._granted[scope] = answer
-        return found
+            login = self._login(challenges(refusal.headers.get("www-authenticate", "")), scope)
+            if not login:
+                raise
+        response = self._send(method, refusal.url, {**headers, "Authorization": login})
+        self._granted[scope] = login
+        return response
 
-    def _open(self, request: urllib.request.Request) -> Answer:
-        for attempt in range(1, _ATTEMPTS):
-            try:
-                return self._open_once(request)
-            except urllib.error.HTTPError as error:
-                retry_after = error.headers.get("Retry-After", "")
-                pause = float(retry_after) if retry_after.isdecimal() else attempt / 2
-                if error.code not in _TRANSIENT or pause > _MAX_RETRY_AFTER:
-                    raise
-                error.close()
-            time.sleep(pause)
-        return self._open_once(request)
-
-    def _open_once(self, original: urllib.request.Request) -> Answer:
-        """Send the request once, and return the response's headers and body.
-
-        A copy of `original` is sent, because urllib modifies a request object when it uses a proxy.
-        """
-        request = urllib.request.Request(
-            original.full_url, original.data, original.headers, method=original.get_method()
-        )
-        with self._opener.open(request, timeout=self._timeout) as response:
-            return {name.lower(): value for name, value in response.headers.items()}, response.read(
-                ANSWER_LIMIT
-            )
+    @tenacity.retry(
+        retry=tenacity.retry_if_exception(_is_transient),
+        wait=_pause_before_retry,
+        stop=tenacity.stop_after_attempt(_ATTEMPTS),
+        reraise=True,
+    )
+    def _send(self, method: str, url: str, headers: Mapping[str, str], body: bytes | None = None) -> Response:
+        response = self._client.fetch(method, url, headers, body, limit=ANSWER_LIMIT)
+        if not response.ok:
+            raise ErrorStatus(response)
+        return response
 
     def _login(self, offered: Sequence[Challenge], scope: str) -> str:
         """Return the Authorization header for the first challenge that the credentials can answer, or ""."""
@@ -303,7 +240,7 @@ class RegistryHost:
                 "not sent. To send them anyway, run `pyswarm node update --insecure-registry-add HOST NODE`"
             )
         query = {"service": parameters.get("service", ""), **({"scope": scope} if scope else {})}
-        _, body = self._open(self._token_request(realm, query))
+        body = self._request_token(realm, query).body
         try:
             answer = cast("Mapping[str, Any]", json.loads(body))
             return str(answer.get("token") or answer.get("access_token") or "")
@@ -312,7 +249,7 @@ class RegistryHost:
                 f"the token service {realm} of registry {self.host} did not send a token"
             ) from None
 
-    def _token_request(self, realm: str, query: Mapping[str, str]) -> urllib.request.Request:
+    def _request_token(self, realm: str, query: Mapping[str, str]) -> Response:
         if self._credentials.identity_token:
             form = {
                 **query,
@@ -320,7 +257,7 @@ class RegistryHost:
                 "refresh_token": self._credentials.identity_token,
                 "client_id": "pyswarm",
             }
-            return urllib.request.Request(realm, data=urllib.parse.urlencode(form).encode())
+            return self._send("POST", realm, FORM, urllib.parse.urlencode(form).encode())
         headers = {"Authorization": self._basic()} if self._credentials.username else {}
         joint = "&" if urllib.parse.urlsplit(realm).query else "?"
-        return urllib.request.Request(f"{realm}{joint}{urllib.parse.urlencode(query)}", headers=headers)
+        return self._send("GET", f"{realm}{joint}{urllib.parse.urlencode(query)}", headers)

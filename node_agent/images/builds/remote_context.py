@@ -3,33 +3,27 @@
 from __future__ import annotations
 
 import asyncio
-import base64
 import os
 import shutil
-import urllib.error
-import urllib.parse
-import urllib.request
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from email.utils import parsedate_to_datetime
 from functools import partial
-from http.client import HTTPException
 from pathlib import Path
 from threading import Event
 
 from node_agent.images.builds.tar_reading import MALFORMED, read_archive, starts_like_archive
 from node_agent.threads import in_thread
 from pyswarm.errors import Invalid, Unavailable
-from pyswarm.host.dialing_urllib import DialingHandler
+from pyswarm.host.http_client import HttpClient, RequestFailed
 from pyswarm.host.subprocesses import require_program, spawn
 from pyswarm.host.unpacking import unpack
 from pyswarm.images.access import RegistryAccess, without_login
 from pyswarm.images.git_urls import GitUrl, is_git_url, parse_git_url
-from pyswarm.images.registry_http import USER_AGENT, proxy_handler
+from pyswarm.transport.tls_trust import create_client_context
 
 DOWNLOAD_TIMEOUT = 60.0
 """A download fails after this many seconds without data."""
-_CHUNK = 1 << 18
 _HTTP = ("http://", "https://")
 _GITHUB = "github.com/"
 """Only a context can name a repository like this. In ADD, it is a path."""
@@ -58,39 +52,26 @@ async def fetch_context(url: str, work: Path, access: RegistryAccess) -> Path:
 
 def download(url: str, target: Path, access: RegistryAccess, stop: Event | None = None) -> None:
     """Save the file behind an HTTP URL, and its time, unless `stop` is set. Blocking. Raises Unavailable."""
-    shown = without_login(url)
+    client = HttpClient(tls=create_client_context(), proxies=access, timeout=DOWNLOAD_TIMEOUT)
     try:
-        with (
-            urllib.request.build_opener(DialingHandler(), proxy_handler(access)).open(
-                _request(url), timeout=DOWNLOAD_TIMEOUT
-            ) as response,
-            target.open("wb") as file,
-        ):
-            while chunk := response.read1(_CHUNK):
+        asyncio.run(_save(client, url, target, stop))
+    except OSError as error:
+        raise Unavailable(f"cannot download {without_login(url)}: {error}") from error
+
+
+async def _save(client: HttpClient, url: str, target: Path, stop: Event | None) -> None:
+    """Runs on an event loop of its own, so it may wait for the disk."""
+    async with client.request("GET", url) as response:
+        if not 200 <= response.status < 300:
+            raise RequestFailed(f"HTTP Error {response.status}: {response.reason}")
+        with target.open("wb") as file:
+            async for chunk in response.content.iter_any():
                 if stop is not None and stop.is_set():
-                    raise Unavailable(f"the download of {shown} was cancelled")
+                    raise Unavailable(f"the download of {without_login(url)} was cancelled")
                 file.write(chunk)
-            announced = response.headers.get("Content-Length", "")
-            if announced.isdecimal() and file.tell() < int(announced):
-                raise Unavailable(f"cannot download {shown}: got only {file.tell()} of {announced} bytes")
-        with suppress(ValueError):  # the header is missing or malformed
-            modified = parsedate_to_datetime(response.headers.get("Last-Modified", "")).timestamp()
-            os.utime(target, (modified, modified))
-    except (OSError, HTTPException) as error:
-        if isinstance(error, urllib.error.HTTPError):
-            error.close()
-        raise Unavailable(f"cannot download {shown}: {error}") from error
-
-
-def _request(url: str) -> urllib.request.Request:
-    """Return the request for a URL. A login in the URL is sent to that address only, not after a redirect."""
-    parts = urllib.parse.urlsplit(url)
-    login, _, host = parts.netloc.rpartition("@")
-    request = urllib.request.Request(parts._replace(netloc=host).geturl(), headers={"User-Agent": USER_AGENT})
-    if login:
-        token = base64.b64encode(urllib.parse.unquote_to_bytes(login if ":" in login else f"{login}:"))
-        request.add_unredirected_header("Authorization", f"Basic {token.decode()}")
-    return request
+    with suppress(ValueError):  # the header is missing or malformed
+        modified = parsedate_to_datetime(response.headers.get("Last-Modified", "")).timestamp()
+        os.utime(target, (modified, modified))
 
 
 def unpack_context(archive: Path, target: Path) -> None:

@@ -9,7 +9,6 @@ from __future__ import annotations
 import hashlib
 import json
 import re
-import urllib.error
 import urllib.parse
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
@@ -20,6 +19,7 @@ from typing import Any, cast
 from node_agent.images.store.manifests import config_of, members_of
 from node_agent.images.store.platforms import known_platforms
 from pyswarm.errors import Invalid, ManifestUnknown, PermissionDenied, Unavailable
+from pyswarm.host.http_client import Response
 from pyswarm.images.access import RegistryAccess
 from pyswarm.images.references import (
     HUB_DOMAIN,
@@ -30,7 +30,7 @@ from pyswarm.images.references import (
     is_digest,
     normal_domain,
 )
-from pyswarm.images.registry_http import Answer, Credentials, RegistryHost
+from pyswarm.images.registry_http import Credentials, ErrorStatus, RegistryHost
 from pyswarm.status.external import MANIFEST_UNKNOWN, pull_problem
 from pyswarm.status.wording import pull_advice
 
@@ -40,6 +40,7 @@ MANIFEST_TYPES = (
     "application/vnd.oci.image.manifest.v1+json",
     "application/vnd.docker.distribution.manifest.v2+json",
 )
+_ACCEPT = {"Accept": ", ".join(MANIFEST_TYPES)}
 _NEXT = re.compile(r'<([^>]+)>;\s*rel="?next"?')
 _IMAGE_DATA = re.compile(r"/(manifests|blobs)/[^/]+\Z")
 _IMAGE_PATH = re.compile(r"/v2/(.+)/(manifests|tags)/[^/]+\Z")
@@ -105,9 +106,7 @@ class Registry:
         be reached."""
         path = f"/v2/{reference.path}/manifests/{reference.digest or reference.tag}"
         try:
-            headers, _ = self._request(
-                "HEAD", path, _pulling(reference), {"Accept": ", ".join(MANIFEST_TYPES)}
-            )
+            headers = self._request("HEAD", path, _pulling(reference), _ACCEPT).headers
         except Invalid:  # some registries do not support HEAD
             headers = {}
         digest = headers.get("docker-content-digest", "")
@@ -116,13 +115,14 @@ class Registry:
     def manifest(self, reference: Reference) -> Manifest:
         """Fetch the manifest or index that a reference names. Raises the same errors as `published`."""
         path = f"/v2/{reference.path}/manifests/{reference.digest or reference.tag}"
-        headers, data = self._request("GET", path, _pulling(reference), {"Accept": ", ".join(MANIFEST_TYPES)})
+        response = self._request("GET", path, _pulling(reference), _ACCEPT)
+        data = response.body
         found = f"sha256:{hashlib.sha256(data).hexdigest()}"
         if reference.digest not in ("", found):
             raise Invalid(f"registry {self._host} sent a manifest that does not match {reference.pull_name}")
         if data.lstrip().startswith(b"<"):
             raise Invalid(f"registry {self._host} sent a web page, not the manifest of {reference.pull_name}")
-        return Manifest(found, headers.get("content-type", ""), data)
+        return Manifest(found, response.headers.get("content-type", ""), data)
 
     def platforms(self, reference: Reference, manifest: Manifest) -> Sequence[Mapping[str, str]]:
         """Return the platforms of an image (`os`, `architecture`, `variant`)."""
@@ -146,8 +146,8 @@ class Registry:
         return self._read_config(reference, config) if config else {}
 
     def _read_config(self, reference: Reference, id: str) -> Mapping[str, Any]:
-        _, data = self._request("GET", f"/v2/{reference.path}/blobs/sha256:{id}", _pulling(reference), {})
-        return Manifest(id, "", data).document
+        response = self._request("GET", f"/v2/{reference.path}/blobs/sha256:{id}", _pulling(reference), {})
+        return Manifest(id, "", response.body).document
 
     def tags(self, reference: Reference) -> Sequence[str]:
         """Return all tags of the reference's repository."""
@@ -156,9 +156,9 @@ class Registry:
     def _listed(self, path: str, scope: str, key: str) -> Iterator[str]:
         """Yield the entries of a paginated list."""
         for _ in range(MAX_PAGES):
-            headers, data = self._request("GET", path, scope, {})
-            yield from (str(entry) for entry in json.loads(data).get(key) or ())
-            following = _NEXT.search(headers.get("link", ""))
+            response = self._request("GET", path, scope, {})
+            yield from (str(entry) for entry in json.loads(response.body).get(key) or ())
+            following = _NEXT.search(response.headers.get("link", ""))
             if following is None:
                 return
             path = urllib.parse.urljoin(path, following[1])
@@ -169,7 +169,7 @@ class Registry:
         descriptions and stars."""
         if self._host == HUB_INDEX:
             query = urllib.parse.urlencode({"q": term, "n": limit})
-            found = json.loads(self._request("GET", f"/v1/search?{query}", "", {})[1])
+            found = json.loads(self._request("GET", f"/v1/search?{query}", "", {}).body)
             return cast("Sequence[Mapping[str, Any]]", found.get("results") or ())[:limit]
         names = self._listed("/v2/_catalog", "registry:catalog:*", "repositories")
         matching = (name for name in names if term in name)
@@ -179,37 +179,32 @@ class Registry:
         """Raise PermissionDenied unless the registry accepts the credentials."""
         self._request("GET", "/v2/", "", {})
 
-    def _request(self, method: str, path: str, scope: str, headers: Mapping[str, str]) -> Answer:
+    def _request(self, method: str, path: str, scope: str, headers: Mapping[str, str]) -> Response:
         for mirror in self._mirrors if _IMAGE_DATA.search(path) else ():
-            try:
+            with suppress(ErrorStatus, Unavailable):
                 return mirror.ask(method, path, scope, headers)
-            except urllib.error.HTTPError as error:
-                error.close()
-            except Unavailable:
-                pass
         try:
             return self._requests.ask(method, path, scope, headers)
-        except urllib.error.HTTPError as error:
-            with error:
-                raise self._explain(error, path) from error
+        except ErrorStatus as error:
+            raise self._explain(error.response, path) from error
 
-    def _explain(self, error: urllib.error.HTTPError, path: str) -> Exception:
-        message = _message(error)
-        if error.code == 404:
+    def _explain(self, response: Response, path: str) -> Exception:
+        message = _message(response)
+        if response.status == 404:
             name = path.removeprefix("/v2/").replace("/manifests/", ":")
             return ManifestUnknown(f"registry {self._host} has no image {name}: {MANIFEST_UNKNOWN}")
-        if error.code in (401, 403):
+        if response.status in (401, 403):
             if image := _IMAGE_PATH.match(path):
                 return _missing_or_private(normal_domain(self._host), image[1], message)
             return access_refused(normal_domain(self._host), message)
-        if error.code == 429:
+        if response.status == 429:
             return RateLimited(
                 f"registry {self._host} answered 429: {message} (its rate limit is reached: try later, log in, "
                 "or use a mirror)"
             )
-        if error.code >= 500:
-            return Unavailable(f"registry {self._host} answered {error.code}: {message}")
-        return Invalid(f"registry {self._host} answered {error.code}: {message}")
+        if response.status >= 500:
+            return Unavailable(f"registry {self._host} answered {response.status}: {message}")
+        return Invalid(f"registry {self._host} answered {response.status}: {message}")
 
 
 def _pulling(reference: Reference) -> str:
@@ -245,11 +240,11 @@ def _missing_or_private(domain: str, repository: str, message: str) -> Permissio
     )
 
 
-def _message(error: urllib.error.HTTPError) -> str:
+def _message(response: Response) -> str:
     """Return the registry's error text: `errors[].message` of its JSON body, or else the HTTP reason."""
     try:
-        body = cast("Mapping[str, Any]", json.loads(error.read(1 << 16)))
+        body = cast("Mapping[str, Any]", json.loads(response.body[: 1 << 16]))
         messages = [str(entry.get("message") or entry.get("code")) for entry in body.get("errors", ())]
-        return "; ".join(messages) or str(error.reason)
-    except (ValueError, AttributeError, OSError):
-        return str(error.reason)
+        return "; ".join(messages) or response.reason
+    except (ValueError, AttributeError):
+        return response.reason

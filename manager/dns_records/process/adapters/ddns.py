@@ -22,7 +22,6 @@ import dns.zone
 from manager.dns_records.process.adapters.base import Adapter, Listed, quoted, require
 from manager.dns_records.process.errors import Refused
 from manager.dns_records.zone import Record
-from pyswarm.host import dialing
 
 
 def _read_ahead(connection: socket.socket) -> Iterator[bytes]:
@@ -61,7 +60,7 @@ class Ddns(Adapter):
         self._server = self.options["ddns_server"]
 
     def _list(self) -> Iterator[Listed]:
-        with self._explained(), dialing.connect(self._server, 53, self._TIMEOUT) as connection:
+        with self._explained(), socket.create_connection((self._server, 53), self._TIMEOUT) as connection:
             zone = self._transfer(connection)
         for name, ttl, data in zone.iterate_rdatas():
             yield {"name": name.to_text(), "type": data.rdtype.name, "content": data.to_text(), "ttl": ttl}

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import time
 from collections.abc import Callable, Iterator
 from pathlib import Path
@@ -73,7 +74,8 @@ async def test_workers_and_users_get_certificates_too(server: CfsslServer) -> No
     authority, cluster = external_ca_cluster(server)
     cert = await authority.sign_async(cluster, request(), Node(id="w1"))
     assert pki.identity(cert).role == "worker"
-    assert pki.identity(authority.sign_client(cluster, "laptop", request())).role == "client"
+    cert = await asyncio.to_thread(authority.sign_client, cluster, "laptop", request())
+    assert pki.identity(cert).role == "client"
     with pytest.raises(Conflict, match="uses an external CA"):
         authority.root(cluster)
 

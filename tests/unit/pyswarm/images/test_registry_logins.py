@@ -156,7 +156,7 @@ def test_no_login_goes_unencrypted_to_a_token_service(monkeypatch: pytest.Monkey
     registry = Registry("registry.example", ALICE)
     requests: Any = registry._requests
     with pytest.raises(Unavailable, match="unencrypted: the credentials were not sent"):
-        requests._login(challenges(['Bearer realm="http://tokens.example/"']), "")
+        requests._login(challenges('Bearer realm="http://tokens.example/"'), "")
 
 
 @pytest.mark.parametrize(
@@ -176,7 +176,7 @@ def test_no_login_goes_unencrypted_to_a_token_service(monkeypatch: pytest.Monkey
     ],
 )  # fmt: skip
 def test_challenges(headers: list[str], found: list[tuple[str, Mapping[str, str]]]) -> None:
-    assert challenges(headers) == [Challenge(scheme, parameters) for scheme, parameters in found]
+    assert challenges(", ".join(headers)) == [Challenge(scheme, parameters) for scheme, parameters in found]
 
 
 @pytest.mark.parametrize(

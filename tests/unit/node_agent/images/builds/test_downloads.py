@@ -48,7 +48,7 @@ def test_a_wrong_checksum_fails(url: str, tmp_path: Path) -> None:
 
 
 def test_a_cut_off_download_fails(url: str, tmp_path: Path) -> None:
-    with pytest.raises(Unavailable, match="only 4 of 9 bytes"):
+    with pytest.raises(Unavailable, match="closed before the response was complete"):
         fetch(f"{url}/cut", None, tmp_path, RegistryAccess())
 
 
