@@ -35,6 +35,7 @@ from pyswarm.clock import Clock
 from pyswarm.concurrency import within
 from pyswarm.errors import Conflict, Invalid, Unavailable
 from pyswarm.objects import Kind, Network, Object, Service, kind_of
+from pyswarm.retrying import retry
 from pyswarm.transport.wire import with_version
 
 log = logging.getLogger(__name__)
@@ -269,13 +270,12 @@ class Controller:
         known = {(kind_of(o), o.id): o for o in self.state.view.objects()}
         if self._stale_in_a_row > 1:
             await asyncio.sleep(RELOAD_RETRY_DELAY)
-        while True:
-            try:
-                listing = await self._store.list()
-                break
-            except Unavailable as error:
-                log.warning("the store is unavailable: %s", error)
-                await asyncio.sleep(RELOAD_RETRY_DELAY)
+        listing = await retry(
+            self._store.list,
+            Unavailable,
+            pause=RELOAD_RETRY_DELAY,
+            report=lambda error: log.warning("the store is unavailable: %s", error),
+        )
         self.state.load(listing.objects, listing.revision)
         self._planner.everything()
         self._reload_needed = False

@@ -62,6 +62,7 @@ from pyswarm.host.limits import keep_threads_at_fork, raise_file_limit, restart_
 from pyswarm.host.nodeconfig import DAMAGED_RECORDS, FORCE_NEW_CLUSTER, SOCKET_GROUP, NodeConfig
 from pyswarm.host.spans import timed, watch_stalls, write_on_signal
 from pyswarm.objects import Cluster, Object
+from pyswarm.retrying import retry
 from pyswarm.transport import node_proxy
 from pyswarm.transport.congestion import BULK_SOCKETS
 from pyswarm.transport.local_socket import LocalSocket
@@ -309,12 +310,8 @@ class Manager:
     async def _check_schema(self) -> None:
         """Raise Fatal if the store has a newer schema, because this manager must then not lead. Waits while the store
         is unreadable."""
-        while True:
-            try:
-                refuse_newer((await self._store.list("cluster")).objects)
-                return
-            except Unavailable:
-                await asyncio.sleep(STORE_RETRY)
+        listing = await retry(lambda: self._store.list("cluster"), Unavailable, pause=STORE_RETRY)
+        refuse_newer(listing.objects)
 
     async def _follow_leader(self) -> None:
         """Watch leader elections, and tell each `LeaderProxy` the address of the manager to forward gRPC calls to."""

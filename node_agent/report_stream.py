@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-import asyncio
 from collections.abc import AsyncGenerator, Callable
-from contextlib import aclosing, suppress
+from contextlib import aclosing
 
 from pyswarm.api import SessionMessage, UpdateStatusRequest, methods
 from pyswarm.errors import Unavailable
+from pyswarm.retrying import retry
 from pyswarm.transport.rpc import Stub
 
 REPORT_RETRY_DELAY = 0.5
@@ -29,8 +29,4 @@ async def send_reports(stub: Stub, reports: Reports) -> None:
 async def send_report(stub: Stub, report: UpdateStatusRequest) -> None:
     """Send a report until the leader has stored it. Ending the session over a slow disk would end its builds too,
     and heartbeats detect a lost connection or leader."""
-    while True:
-        with suppress(Unavailable):
-            await stub.unary(methods.UPDATE_STATUS, report)
-            return
-        await asyncio.sleep(REPORT_RETRY_DELAY)
+    await retry(lambda: stub.unary(methods.UPDATE_STATUS, report), Unavailable, pause=REPORT_RETRY_DELAY)

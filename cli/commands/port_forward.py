@@ -25,6 +25,7 @@ from pyswarm.errors import Conflict, Invalid, PermissionDenied, PyswarmError
 from pyswarm.objects import Task
 from pyswarm.remote import node_client
 from pyswarm.remote.terminal_session import running_task
+from pyswarm.retrying import retry
 
 if TYPE_CHECKING:
     from pyswarm.client import Client
@@ -120,11 +121,9 @@ async def _serve(
 
 
 async def _wait_for_task(client: Client, name: str) -> Task:
-    for _ in range(int(REPLACEMENT_TIMEOUT / _POLL_INTERVAL)):
-        with suppress(Conflict):
-            return await running_task(client, name)
-        await asyncio.sleep(_POLL_INTERVAL)
-    return await running_task(client, name)
+    return await retry(
+        lambda: running_task(client, name), Conflict, pause=_POLL_INTERVAL, seconds=REPLACEMENT_TIMEOUT
+    )
 
 
 async def _relay(

@@ -28,6 +28,7 @@ from pyswarm.clock import RandomIds
 from pyswarm.errors import Fatal, Invalid, PermissionDenied, PyswarmError, Unavailable, Untrusted
 from pyswarm.host import addresses, daemons, manager_findings, nodeconfig, tmpfs
 from pyswarm.host.nodeconfig import NodeConfig, write_private
+from pyswarm.retrying import retry
 from pyswarm.transport import callback, pki
 from pyswarm.transport.rpc import TLS, Stub, channel
 
@@ -212,16 +213,13 @@ async def _request_certificate(target: str, ca: bytes, request: IssueRequest) ->
 
     Retrying is safe: every attempt identifies the same node, and the managers admit a node only once.
     """
-    deadline = time.monotonic() + TIMEOUT
-    while True:
-        try:
-            return await _call(target, ca, methods.ISSUE, request)
-        except Untrusted:
-            raise
-        except Unavailable:
-            if time.monotonic() > deadline:
-                raise
-        await asyncio.sleep(RETRY)
+    return await retry(
+        lambda: _call(target, ca, methods.ISSUE, request),
+        Unavailable,
+        only_if=lambda error: not isinstance(error, Untrusted),
+        pause=RETRY,
+        seconds=TIMEOUT,
+    )
 
 
 def _certificate_of(host: str, port: int) -> str:

@@ -11,6 +11,7 @@ from collections.abc import Awaitable, Callable
 from cli.output.status_line import StatusLine
 from pyswarm.api import HeldVolumesResponse
 from pyswarm.errors import Conflict, PyswarmError, Unavailable
+from pyswarm.retrying import retry
 from pyswarm.risks.held_volumes import describe, move_progress, move_remedy, refusal
 
 AskLeader = Callable[[], Awaitable[HeldVolumesResponse]]
@@ -75,12 +76,4 @@ async def _wait_for_moves(
 
 async def _ask_patiently(ask: AskLeader, timeout: float) -> HeldVolumesResponse:
     """Ask the leader, trying again for `timeout` seconds while there is none."""
-    loop = asyncio.get_running_loop()
-    deadline = loop.time() + timeout
-    while True:
-        try:
-            return await ask()
-        except Unavailable:
-            if loop.time() >= deadline:
-                raise
-        await asyncio.sleep(POLL_INTERVAL)
+    return await retry(ask, Unavailable, pause=POLL_INTERVAL, seconds=timeout)

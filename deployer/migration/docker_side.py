@@ -20,6 +20,7 @@ from deployer.migration.project_plan import by_service, is_running
 from deployer.migration.swarm_plan import active_tasks
 from pyswarm.errors import Conflict, NotFound, PyswarmError, Unavailable
 from pyswarm.remote.dockerd import Json, filtered
+from pyswarm.retrying import retry
 
 if TYPE_CHECKING:
     from pyswarm.client import Client
@@ -254,14 +255,13 @@ async def for_all(items: Sequence[Item], step: Callable[[Item], Awaitable[T]]) -
 
 
 async def _retry(attempt: Callable[[], Awaitable[object]]) -> None:
-    for left in reversed(range(RETRIES)):
-        try:
-            await attempt()
-            return
-        except PyswarmError as error:
-            if not left or isinstance(error, NotFound):
-                raise
-        await asyncio.sleep(5 * POLL)
+    await retry(
+        attempt,
+        PyswarmError,
+        only_if=lambda error: not isinstance(error, NotFound),
+        pause=5 * POLL,
+        attempts=RETRIES,
+    )
 
 
 async def _poll_until_empty(

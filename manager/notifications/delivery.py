@@ -10,7 +10,6 @@ import logging
 import sys
 from collections import Counter
 from collections.abc import Callable, Collection, Mapping, Sequence
-from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from typing import Any
 
@@ -24,6 +23,7 @@ from pyswarm.clock import Clock
 from pyswarm.diagnosis.domains import utc
 from pyswarm.errors import Conflict, Invalid, PyswarmError, Unavailable
 from pyswarm.objects import Channel, Notice
+from pyswarm.retrying import retry
 
 log = logging.getLogger(__name__)
 
@@ -225,7 +225,4 @@ class _Drain:
             elif updated != channel:
                 tx.put(updated)
 
-        while True:
-            with suppress(Unavailable, Conflict):
-                return await self.controller.submit(write)
-            await asyncio.sleep(FIRST_RETRY_DELAY)
+        await retry(lambda: self.controller.submit(write), (Unavailable, Conflict), pause=FIRST_RETRY_DELAY)

@@ -10,9 +10,10 @@ import asyncio
 import contextlib
 import logging
 import shutil
-from collections.abc import Awaitable, Callable
+from collections.abc import Callable
 from dataclasses import replace
-from typing import Any, Protocol
+from functools import cache, partial
+from typing import Protocol
 
 from manager.raft.addresses import RULE
 from manager.raft.etcd_config import EtcdConfig
@@ -28,6 +29,7 @@ from pyswarm.errors import Conflict, PermissionDenied, Unavailable
 from pyswarm.host import durable
 from pyswarm.host.nodeconfig import write_private
 from pyswarm.objects import SCHEMA_VERSION
+from pyswarm.retrying import retry
 from pyswarm.transport.rpc import TLS
 
 log = logging.getLogger(__name__)
@@ -78,8 +80,13 @@ async def join(
             etcd_version=version_text(version),
             schema_version=SCHEMA_VERSION,
         )
-        answer = await _retry_while_unavailable(
-            lambda: call_manager(methods.JOIN, request), progress, timeout
+        report_once = cache(progress)
+        answer = await retry(
+            partial(call_manager, methods.JOIN, request),
+            Unavailable,
+            pause=_RETRY,
+            seconds=timeout,
+            report=lambda error: report_once(str(error)),
         )
         await _check_members(config, answer)
         save_response(answer)
@@ -207,23 +214,3 @@ async def watch_membership(
                 answer = await call_manager(methods.JOIN, request)
                 if answer.member_id != member_id:
                     return
-
-
-async def _retry_while_unavailable(
-    call: Callable[[], Awaitable[Any]], progress: Callable[[str], None], timeout: float
-) -> Any:
-    """Retry a call while the other managers are unavailable, and report each distinct reason once through
-    `progress`."""
-    loop = asyncio.get_running_loop()
-    deadline = loop.time() + timeout
-    logged: set[str] = set()
-    while True:
-        try:
-            return await call()
-        except Unavailable as error:
-            if loop.time() > deadline:
-                raise
-            if str(error) not in logged:
-                logged.add(str(error))
-                progress(str(error))
-        await asyncio.sleep(_RETRY)

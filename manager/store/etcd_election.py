@@ -29,6 +29,7 @@ from pyswarm import hostport
 from pyswarm.concurrency import Background, SingleFlight, run_concurrently, unbroken, until_first, within
 from pyswarm.errors import NotFound, Unavailable
 from pyswarm.host.tcp_connections import list_connections
+from pyswarm.retrying import retry
 
 log = logging.getLogger(__name__)
 
@@ -139,12 +140,7 @@ class Election:
         request = pb.TxnRequest(
             compare=[_created(key, fence.create_revision)], success=[pb.RequestOp(request_put=put)]
         )
-        while True:
-            try:
-                await self._client.call(TXN, request, repeatable=True)
-                return
-            except Unavailable:
-                await asyncio.sleep(_RETRY)
+        await retry(lambda: self._client.call(TXN, request, repeatable=True), Unavailable, pause=_RETRY)
 
     async def _grant(self, ttl: float) -> _Lease:
         requested_at = asyncio.get_running_loop().time()

@@ -16,6 +16,7 @@ from node_agent.runtime.connections import SocketAddress
 from pyswarm.clock import Clock
 from pyswarm.errors import PyswarmError
 from pyswarm.objects import Reason
+from pyswarm.retrying import poll
 from pyswarm.rules.readiness import select_server_ports
 from pyswarm.rules.route_ports import first_http
 from pyswarm.status.codes import Code
@@ -60,10 +61,7 @@ async def until_accepting(pid: int, ports: Collection[int]) -> None:
     def is_accepting() -> bool:
         return any(not connections.count_unaccepted(pid, port) for port in ports)
 
-    pause = _FIRST_PAUSE
-    while not await asyncio.to_thread(is_accepting):
-        await asyncio.sleep(pause)
-        pause = min(2 * pause, _MAX_PAUSE)
+    await poll(lambda: asyncio.to_thread(is_accepting), pause=_FIRST_PAUSE, max_pause=_MAX_PAUSE)
 
 
 def closed_port(

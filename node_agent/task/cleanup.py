@@ -4,10 +4,10 @@ The agent later removes whatever a failed step has left behind."""
 
 from __future__ import annotations
 
-import asyncio
 import logging
 from collections.abc import Awaitable, Callable
 
+from pyswarm import retrying
 from pyswarm.host.limits import lacking
 
 _log = logging.getLogger(__name__)
@@ -24,11 +24,11 @@ async def attempt(description: str, task_id: str, work: Awaitable[None]) -> None
 async def retry(description: str, task_id: str, work: Callable[[str], Awaitable[None]], delay: float) -> None:
     """Run the cleanup step `work(task_id)`, and retry it while it fails for lack of memory, disk space or a similar
     resource. Any other error is logged, and ends the step."""
-    while True:
-        try:
-            return await work(task_id)
-        except Exception as error:  # only log the error, as `attempt` does
-            if not lacking(error):
-                return _log.exception("task %s: cannot %s", task_id, description)
-            _log.warning("task %s: cannot %s yet: %s", task_id, description, error)
-        await asyncio.sleep(delay)
+    step = retrying.retry(
+        lambda: work(task_id),
+        Exception,
+        only_if=lacking,
+        pause=delay,
+        report=lambda error: _log.warning("task %s: cannot %s yet: %s", task_id, description, error),
+    )
+    await attempt(description, task_id, step)

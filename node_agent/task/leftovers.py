@@ -21,6 +21,7 @@ from pyswarm.objects import (
     TaskState,
     terminal,
 )
+from pyswarm.retrying import retry
 
 _log = logging.getLogger(__name__)
 
@@ -107,12 +108,12 @@ class Leftovers:
 
     async def sweep_until_done(self) -> None:
         async with self._sweeping:
-            while True:
-                try:
-                    return await self.sweep()
-                except (PyswarmError, OSError) as error:
-                    _log.warning("cannot look for unassigned tasks, will retry: %s", error)
-                await asyncio.sleep(self._context.options.resource_retry_delay)
+            await retry(
+                self.sweep,
+                (PyswarmError, OSError),
+                pause=self._context.options.resource_retry_delay,
+                report=lambda error: _log.warning("cannot look for unassigned tasks, will retry: %s", error),
+            )
 
     async def sweep(self) -> None:
         """Remove the containers, network namespaces and files of tasks that are not assigned to this node."""

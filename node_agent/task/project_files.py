@@ -2,17 +2,16 @@
 
 from __future__ import annotations
 
-import asyncio
 from collections.abc import Mapping
-from contextlib import suppress
 
 from node_agent.bundles.cache import UnpackedBundle
 from node_agent.task.context import NodeContext
 from pyswarm.errors import Invalid, Unavailable
 from pyswarm.objects import Task
+from pyswarm.retrying import retry
 
-_RETRIES = 60
-"""How often a download is retried while no manager answers, so that a leader election fails no update."""
+_ATTEMPTS = 60
+"""How often a download is tried while no manager answers, so that a leader election fails no update."""
 
 
 async def fetch(context: NodeContext, task: Task) -> Mapping[str, UnpackedBundle]:
@@ -22,11 +21,10 @@ async def fetch(context: NodeContext, task: Task) -> Mapping[str, UnpackedBundle
 
 
 async def _fetch_one(context: NodeContext, task_id: str, bundle_id: str) -> UnpackedBundle:
-    for _ in range(_RETRIES):
-        with suppress(Unavailable):
-            return await context.bundles.get(task_id, bundle_id)
-        await asyncio.sleep(context.options.resource_retry_delay)
-    return await context.bundles.get(task_id, bundle_id)
+    pause = context.options.resource_retry_delay
+    return await retry(
+        lambda: context.bundles.get(task_id, bundle_id), Unavailable, pause=pause, attempts=_ATTEMPTS
+    )
 
 
 async def check(context: NodeContext, task: Task, bundles: Mapping[str, UnpackedBundle]) -> None:

@@ -9,6 +9,7 @@ from node_agent.task.assigned import AssignedTask
 from node_agent.task.context import NodeContext
 from pyswarm.concurrency import first_result, run_concurrently, within
 from pyswarm.objects import Reason, Task, TaskState
+from pyswarm.retrying import poll
 from pyswarm.rules import readiness, startup
 from pyswarm.rules.restarts import STABLE
 from pyswarm.status.codes import Code
@@ -150,13 +151,13 @@ class Listening:
 
     async def _poll(self, is_ready: Callable[[Set[int]], bool]) -> frozenset[int]:
         """Return the open ports once `is_ready`. If the container exits meanwhile, the supervisor cancels the wait."""
-        pause = _FIRST_PAUSE
-        while True:
-            ports = await self._context.runtime.listening_ports(self._assigned.id, _STARTING_MAX_AGE)
-            if ports is not None and is_ready(ports):
-                return ports
-            await asyncio.sleep(pause)
-            pause = min(2 * pause, _MAX_PAUSE)
+        ports = await poll(
+            lambda: self._context.runtime.listening_ports(self._assigned.id, _STARTING_MAX_AGE),
+            until=lambda ports: ports is not None and is_ready(ports),
+            pause=_FIRST_PAUSE,
+            max_pause=_MAX_PAUSE,
+        )
+        return ports or frozenset()
 
     async def watch(self) -> None:
         """Report the running task's ports whenever they change. The older it gets, the less often they are read."""

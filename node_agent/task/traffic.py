@@ -11,6 +11,7 @@ from node_agent.tables import Tables
 from node_agent.task.context import NodeContext
 from pyswarm.concurrency import within
 from pyswarm.objects import Argument, Reason, Task
+from pyswarm.retrying import poll
 from pyswarm.rules import readiness, route_ports
 from pyswarm.rules.stopping import grace_period
 
@@ -86,7 +87,4 @@ async def drain(
 
 
 async def _wait_while(condition: Callable[[], Awaitable[bool]]) -> None:
-    pause = _FIRST_PAUSE
-    while await condition():
-        await asyncio.sleep(pause)
-        pause = min(2 * pause, _MAX_PAUSE)
+    await poll(condition, until=lambda holds: not holds, pause=_FIRST_PAUSE, max_pause=_MAX_PAUSE)

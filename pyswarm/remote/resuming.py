@@ -32,7 +32,9 @@ CLOCK_SKEW = 60.0
 
 
 class RetryWindow:
-    """Paces the attempts to reach the managers during an outage, and gives up after `seconds` without success."""
+    """Paces the attempts to reach the managers during an outage, and gives up after `seconds` without success.
+
+    It does not use tenacity: several calls share one window, and the import would add 12 ms to every deploy."""
 
     def __init__(self, seconds: float = RETRY_FOR) -> None:
         self._seconds = seconds

@@ -97,6 +97,7 @@ def test_an_unchanged_deploy_imports_only_what_it_needs(swarm: CliManager, tmp_p
     loaded = _python(f"{LOADED}print(*sys.modules)", *words).split()
     assert "deployer.deployment" in loaded
     unneeded = {"compose.plan", "pyswarm.docker.gotemplate.executor", "cryptography", "manager", "networkx"}
+    unneeded |= {"aiohttp", "tenacity"}
     assert unneeded.isdisjoint(loaded)
 
 
