@@ -200,24 +200,26 @@ async def test_udp_client_follows_its_service(lab: Lab) -> None:
     def client() -> socket.socket:
         item = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
         item.bind(("0.0.0.0", 5555))
+        item.connect((machine.addr, 53))  # only a connected socket learns of a refusal
         item.settimeout(0.05)
         return item
 
-    def ask(item: socket.socket) -> str:
-        item.sendto(b"x", (machine.addr, 53))
-        with contextlib.suppress(TimeoutError):
+    def ask(item: socket.socket) -> str | None:
+        try:
+            item.send(b"x")
             return item.recv(100).decode()
-        return ""
+        except ConnectionRefusedError:
+            return "refused"
+        except TimeoutError:
+            return None
 
     with echo(machine, "web1"), echo(machine, "web2"), lab.in_outside(client) as item:
-        item.sendto(b"x", (machine.addr, 53))  # no task yet, so the host itself tracks the flow
-        for targets, expected in ((["web1"], "web1"), (["web2"], "web2"), ([], ""), (["web1"], "web1")):
+        until(lambda: ask(item) == "refused")  # no task yet, so the host itself tracks the flow
+        for targets in (["web1"], ["web2"], [], ["web1"]):
             ports = [ingress_port(ingress, 53, targets, protocol="udp")]
             await machine.call("apply", tables(ingress), ports, by_id(*tasks))
-            if expected:
-                until(lambda item=item, expected=expected: ask(item) == f"{expected} {OUTSIDE}")
-            else:
-                item.sendto(b"x", (machine.addr, 53))
+            expected = f"{targets[0]} {OUTSIDE}" if targets else "refused"
+            until(lambda expected=expected: ask(item) == expected)
 
 
 @pytest.mark.parametrize("shift", [0, 1000], ids=["same numbers", "other numbers"])

@@ -165,7 +165,8 @@ def test_the_state_and_the_notification_follow_the_probes(outcomes, state, text)
         for node_id, outcome in zip("abc", outcomes.split(), strict=True)
     }
     [domain] = status.domains(view, reports, rounds.NOW, lambda service: True)
-    assert domain.state == state and all(text in why.text for why in domain.reasons)
+    assert domain.state == state
+    assert {text in why.text for why in domain.reasons} == (set() if state == "ready" else {True})
     notices = [
         problem.notice for problem in problems.find(view, reports, rounds.NOW).values() if problem.notice
     ]
