@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator
+from collections.abc import Collection, Iterator, Sequence
 from dataclasses import replace
 
 from manager.changes.risks.staged import Staged
@@ -16,6 +16,7 @@ from pyswarm.objects import Reason, Service, Task, Volume
 from pyswarm.risks.left_data import MountTable, outside_volumes
 from pyswarm.risks.volume_writers import added_writers, lasting_specs
 from pyswarm.rules.tasks import running
+from pyswarm.specs import ServiceSpec
 from pyswarm.stack_names import stack_of
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
@@ -87,17 +88,27 @@ def _find_left_by(staged: Staged, stack: str) -> Iterator[Reason]:
         if recorded_stack(before.spec) == stack:
             successors = remaining if after.pending_delete else [after.spec]
             left += outside_volumes(before.spec, successors, view.tasks_of_service(before.id), view.nodes())
-    created = [after.spec for before, after in staged.changed(Service) if after and not before]
     for notice in left:
-        is_removed = all(spec.name != notice.argument("service") for spec in remaining)
-        # A service that is created meanwhile may be the removed one under a new name, and would start empty.
-        is_replaced = _has_likely_heir(staged, notice) or any(
-            MountTable(spec.task.container.mounts).at(notice.argument("path")) for spec in created
-        )
-        is_unneeded = is_removed and not is_replaced and notice.code != Code.DATA_LEFT_IN_TRASH
-        # A preview starts empty anyway, and its volumes end with it.
-        is_harmless = is_unneeded or view.stack(stack).preview or _holds_nothing(staged, notice)
+        is_harmless = _is_harmless(staged, stack, notice, remaining)
         yield replace(notice, code=RiskCode.DATA_UNUSED.value) if is_harmless else notice
+
+
+def _is_harmless(staged: Staged, stack: str, notice: Reason, remaining: Sequence[ServiceSpec]) -> bool:
+    """Return whether nobody will miss the left data, so that a warning suffices."""
+    # A preview starts empty anyway, and its volumes end with it.
+    if staged.view.stack(stack).preview or _holds_nothing(staged, notice):
+        return True
+    if notice.code == Code.DATA_LEFT_IN_TRASH:  # it will be deleted
+        return False
+    is_removed = all(spec.name != notice.argument("service") for spec in remaining)
+    return is_removed and not _is_replaced(staged, notice)
+
+
+def _is_replaced(staged: Staged, notice: Reason) -> bool:
+    """A service that is created meanwhile may be the removed one under a new name, and would start empty."""
+    created = (after.spec for before, after in staged.changed(Service) if after and not before)
+    has_path = any(MountTable(spec.task.container.mounts).at(notice.argument("path")) for spec in created)
+    return has_path or _has_likely_heir(staged, notice)
 
 
 def _holds_nothing(staged: Staged, notice: Reason) -> bool:
