@@ -18,42 +18,59 @@ from pyswarm.workloads import STAYS_STOPPED
 
 
 def can_hold(task: Task) -> bool:
-    return STAYS_STOPPED.holds(task) and task.job_iteration is None and not task.layer
+    """Return whether the managers can keep the task's replica stopped."""
+    is_job_run = task.job_iteration is not None
+    # Only a standalone container has a `layer`. It is a whole service, which is stopped instead.
+    is_standalone = bool(task.layer)
+    return STAYS_STOPPED.holds(task) and not is_job_run and not is_standalone
 
 
 async def stop(client: Client, task: Task, grace: float | None, signal_name: str) -> bool:
     """Stop the task's replica, even between two restarts, and wait until it has exited. Returns False if it is stopped
     already."""
-    slot = await tasks_in_slot(client, task)
-    running = [other for other in slot if Container(task=other).running or is_lost(other.status)]
-    for other in running:  # fails if the node is unreachable, before anything has changed
-        request = StopLike(task=other.id, signal=signal_name, timeout=grace)
-        await node_client.ask(client, request, node=other.node_id)
-    if not running and not any(map(live, slot)):
+    slot_tasks = await tasks_in_slot(client, task)
+    running_tasks = list(filter(_may_be_running, slot_tasks))
+    # Between two restarts, nothing runs, but a task is waiting to start.
+    if not running_tasks and not any(map(live, slot_tasks)):
         return False
+    for running in running_tasks:  # fails if the node is unreachable, before anything has changed
+        request = StopLike(task=running.id, signal=signal_name, timeout=grace)
+        await node_client.ask(client, request, node=running.node_id)
     await client.hold_replica(task)
-    for other in running:
-        await wait_for_exit(client, Container(task=other))
+    for running in running_tasks:
+        await wait_for_exit(client, Container(task=running))
     return True
+
+
+def _may_be_running(task: Task) -> bool:
+    """A task whose node is lost counts, because only that node knows."""
+    return Container(task=task).running or is_lost(task.status)
 
 
 async def start(client: Client, task: Task) -> bool:
     """Start the task's replica as a new task, and wait for its process. Returns False if the replica has been started
     already. Raises Conflict if a stack's replica ended by itself, and NotStarted if it cannot start."""
-    slot = await tasks_in_slot(client, task)
-    if any(map(live, slot)):
+    slot_tasks = await tasks_in_slot(client, task)
+    if any(map(live, slot_tasks)):
         return False
-    newest = last_made(slot)
-    if newest is None or not (newest.held or newest.replica_container):
+    newest = last_made(slot_tasks)
+    if newest is None or not _starts_on_request(newest):
         raise Conflict(
             f"container {task.name} belongs to the service {task.service_name}: "
             "the service starts its containers automatically, or with `pyswarm compose start` in a project"
         )
     service = await _release(client, task)
     successor = last_made(await tasks_in_slot(client, task))
+    # A task that waits, such as for a dependency, may take any time to start.
     if successor is not None and not successor.waiting_for:
         await started(client, service, newest, slot=slot_key(task))
     return True
+
+
+def _starts_on_request(task: Task) -> bool:
+    """Return whether a client may start this ended task's replica. Otherwise only its restart policy does."""
+    is_project_container = bool(task.replica_container)
+    return task.held or is_project_container
 
 
 async def _release(client: Client, task: Task) -> Service:

@@ -7,12 +7,11 @@ delete.
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Collection, Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 
 from pyswarm.changed_files import UNTIL_CHANGED_LABEL, holds_changed_file
 from pyswarm.data.contents import place_of
 from pyswarm.data.mounts import is_system_path, written_sources
-from pyswarm.docker.labels import KEPT_OF
 from pyswarm.errors import Conflict
 from pyswarm.objects import SLOT_OF_LABEL, Node, NodeState, Reason, Service, Task, Volume, volume_name
 from pyswarm.objects.anonymous_volumes import (
@@ -52,22 +51,6 @@ def mounted_names(services: Iterable[Service]) -> Callable[[str], bool]:
             ):  # a per-task volume is never mounted again
                 patterns.append(re.compile(".+".join(map(re.escape, _ACTION.split(mount.source)))))
     return lambda name: name in names or any(pattern.fullmatch(name) for pattern in patterns)
-
-
-def kept_by_down(volume: Volume, declared: Collection[str] | None, external: Collection[str]) -> str:
-    """Return the reason why `compose down -v` must keep one of the project's volumes, or "" if the volume can be
-    deleted.
-
-    `declared` names the volumes that the Compose file's services use, and is None if the command runs without a Compose
-    file. `external` names the external volumes.
-    """
-    labels = volume.spec.labels
-    names = {volume.spec.name, labels.get(SLOT_OF_LABEL, volume.spec.name)}
-    if KEPT_OF in labels:
-        return f"it holds earlier data of {labels[KEPT_OF]}"
-    if not names.isdisjoint(external):
-        return "it is external"
-    return "no service in the file uses it" if declared is not None and names.isdisjoint(declared) else ""
 
 
 def anonymous_paths(spec: ServiceSpec, tasks: Iterable[Task]) -> list[str]:

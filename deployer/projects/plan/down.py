@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
+from typing import TYPE_CHECKING
 
 from deployer.projects.containers import short_name
 from deployer.projects.events import Status
@@ -10,16 +11,20 @@ from deployer.projects.observed import Observed, Resources
 from deployer.projects.options import DownOptions
 from deployer.projects.plan.stops import plan_removal, shut_down_providers
 from deployer.projects.steps import RemoveImage, RemoveUnused, RemoveVolume, Step, Warn
+from pyswarm.docker.labels import KEPT_OF
 from pyswarm.images.references import tagged
-from pyswarm.objects import Service
-from pyswarm.risks.data_loss import kept_by_down
+from pyswarm.objects import SLOT_OF_LABEL, Service, Volume
 from pyswarm.stack_names import read_stack_label, stack_of
+
+if TYPE_CHECKING:
+    from compose.project import Project
 
 
 def select_removed(observed: Observed, options: DownOptions) -> list[Service]:
     """Return the services that `down` removes. Orphans stay, unless they are named or asked for."""
-    chosen = observed.targets(options.names, one_offs=True, orphans=True)
-    return [service for service in chosen if service not in _spared_orphans(observed, options)]
+    targets = observed.targets(options.names, one_offs=True, orphans=True)
+    spared = _spared_orphans(observed, options)
+    return [service for service in targets if service not in spared]
 
 
 def _spared_orphans(observed: Observed, options: DownOptions) -> list[Service]:
@@ -27,68 +32,95 @@ def _spared_orphans(observed: Observed, options: DownOptions) -> list[Service]:
 
 
 def plan_down(observed: Observed, options: DownOptions) -> list[Step]:
-    orphans = ", ".join(sorted(orphan.spec.name for orphan in _spared_orphans(observed, options)))
-    warning = Warn(f"found orphan services ({orphans}) for this project: --remove-orphans removes them")
-    return [
-        *([warning] if orphans else []),
-        *plan_removal(observed, select_removed(observed, options), options.timeout, volumes=options.volumes),
-        *shut_down_providers(observed, options.names, "down"),
-    ]
+    steps: list[Step] = []
+    if orphans := _spared_orphans(observed, options):
+        names = ", ".join(sorted(orphan.spec.name for orphan in orphans))
+        steps.append(Warn(f"found orphan services ({names}) for this project: --remove-orphans removes them"))
+    steps += plan_removal(
+        observed, select_removed(observed, options), options.timeout, volumes=options.volumes
+    )
+    steps += shut_down_providers(observed, options.names, "down")
+    return steps
 
 
 def plan_clean_up(before: Observed, resources: Resources, options: DownOptions) -> list[Step]:
     """Remove the project's other objects. `before` is the snapshot for `plan_down`, and `resources` are from after."""
     steps: list[Step] = [
-        *(RemoveUnused("network", each.id, each.spec.name) for each in resources.networks),
-        *(RemoveUnused("secret", each.id, each.spec.name) for each in resources.secrets),
-        *(RemoveUnused("config", each.id, each.spec.name) for each in resources.configs),
+        *(RemoveUnused("network", network.id, network.spec.name) for network in resources.networks),
+        *(RemoveUnused("secret", secret.id, secret.spec.name) for secret in resources.secrets),
+        *(RemoveUnused("config", config.id, config.spec.name) for config in resources.configs),
     ]
     if options.volumes:
         steps += _remove_volumes(before, resources)
     if options.images is not None:
-        images = _images_to_remove(before, select_removed(before, options), options.names, options.images)
-        steps += map(RemoveImage, sorted(images))
+        steps += map(RemoveImage, sorted(_images_to_remove(before, options)))
     return steps
 
 
 def _remove_volumes(observed: Observed, resources: Resources) -> Iterator[Step]:
-    """Delete the project's volumes, except the external ones. Without a Compose file, a volume counts as external if
-    its mount lacks the project's label."""
-    declared: set[str] | None = None
-    mounts = [mount for service in observed.services for mount in service.spec.task.container.mounts]
-    external = {mount.source for mount in mounts if read_stack_label(mount.volume_labels) != observed.name}
-    if (project := observed.project) is not None:
-        used = {mount.source for service in project.services.values() for mount in service.volumes}
-        declared = {
-            volume.name for key, volume in project.volumes.items() if key in used or project.all_resources
-        }
-        external = {volume.name for volume in project.volumes.values() if volume.external}
-    spared = [service for service in observed.services if project and short_name(service) in project.disabled]
-    in_use = {mount.source for service in spared for mount in service.spec.task.container.mounts}
+    """Delete the project's volumes, and report each one that must stay."""
     for volume in resources.volumes:
-        if stack_of(volume) == observed.name:
-            reason = (
-                "it is in use" if volume.spec.name in in_use else kept_by_down(volume, declared, external)
-            )
-            yield Status("Volume", volume.spec.name, f"Kept: {reason}") if reason else RemoveVolume(volume)
+        if stack_of(volume) != observed.name:
+            continue
+        if (reason := _find_reason_to_keep(observed, volume)) is None:
+            yield RemoveVolume(volume)
+        else:
+            yield Status("Volume", volume.spec.name, f"Kept: {reason}")
 
 
-def _images_to_remove(
-    observed: Observed, removed: Sequence[Service], names: Sequence[str], rmi: str
-) -> set[str]:
-    """Return the images of the removed services and of those that `names` selects in the file. If `rmi` is "local",
-    return only the images that were named automatically (`<project>-<service>`)."""
+def _find_reason_to_keep(observed: Observed, volume: Volume) -> str | None:
+    name, labels = volume.spec.name, volume.spec.labels
+    if name in _volumes_of_disabled_services(observed):
+        return "it is in use"
+    if KEPT_OF in labels:
+        return f"it holds earlier data of {labels[KEPT_OF]}"
+    # The file knows a replica's own volume by the name that all replicas share.
+    names = {name, labels.get(SLOT_OF_LABEL, name)}
+    if names & _external_volumes(observed):
+        return "it is external"
+    # Without a Compose file, nothing tells a volume that was dropped from it from the others.
+    if observed.project is not None and not names & _volumes_used_in_file(observed.project):
+        return "no service in the file uses it"
+    return None
+
+
+def _volumes_of_disabled_services(observed: Observed) -> set[str]:
+    """`down` leaves the services of inactive profiles alone."""
+    if observed.project is None:
+        return set()
+    disabled = (service for service in observed.services if short_name(service) in observed.project.disabled)
+    return {mount.source for service in disabled for mount in service.spec.task.container.mounts}
+
+
+def _external_volumes(observed: Observed) -> set[str]:
+    """Without a Compose file, a volume counts as external if its mount lacks the project's label."""
+    if observed.project is not None:
+        return {volume.name for volume in observed.project.volumes.values() if volume.external}
+    mounts = (mount for service in observed.services for mount in service.spec.task.container.mounts)
+    return {mount.source for mount in mounts if read_stack_label(mount.volume_labels) != observed.name}
+
+
+def _volumes_used_in_file(project: Project) -> set[str]:
+    """With `--all-resources`, every volume of the file counts as used."""
+    mounted = {mount.source for service in project.services.values() for mount in service.volumes}
+    return {volume.name for key, volume in project.volumes.items() if key in mounted or project.all_resources}
+
+
+def _images_to_remove(observed: Observed, options: DownOptions) -> set[str]:
+    """Return the images of the removed services and of the selected ones in the file. For `--rmi local`, return only
+    those that were named automatically (`<project>-<service>`)."""
     from compose.builds import image_name  # slow to import, and only `--rmi` needs it
 
-    used = {service.spec.task.container.image for service in removed}
+    images = {service.spec.task.container.image for service in select_removed(observed, options)}
     if observed.project is None:
-        return {image for image in used if rmi == "all" or image.startswith(f"{observed.name}-")}
-    generated: set[str] = set()
-    for name, service in observed.project.services.items():
-        if names and name not in names:
-            continue
-        if service.image:
-            used.add(tagged(service.image))
-        elif service.build is not None:
-            generated.add(image_name(observed.name, name))
-    return generated if rmi == "local" else generated | used
+        auto_named = {image for image in images if image.startswith(f"{observed.name}-")}
+    else:
+        auto_named = set[str]()
+        for name, service in observed.project.services.items():
+            if options.names and name not in options.names:
+                continue
+            if service.image:
+                images.add(tagged(service.image))
+            elif service.build is not None:
+                auto_named.add(image_name(observed.name, name))
+    return auto_named if options.images == "local" else auto_named | images

@@ -34,7 +34,7 @@ class BackupCommands:
     _copies: Copies
     _pulls: Pulls
     _budget: DiskBudget
-    _cache: Path
+    _restic_cache: Path
 
     def handlers(self) -> Handlers:
         return {**on(ask.BackUpImage, self._back_up), **on(ask.RestoreImage, self._restore)}
@@ -42,41 +42,54 @@ class BackupCommands:
     async def _back_up(self, request: ask.BackUpImage, exchange: Exchange) -> ask.BackedUp:
         repository = Repository(to=request.to, secret=request.secret, series=request.series)
         image_id = f"sha256:{self._library.get(request.reference).id}"
-        async with self._library.buildah.scratch("backup") as work:
+        async with self._library.buildah.scratch("backup") as directory:
             async with self._budget.receiving(DOWNLOAD), aclosing(self._copies.export(image_id)) as pieces:
-                manifests = await Download(work).receive(pieces, lambda _: None)
-                await in_thread(write_manifests, work, manifests)
+                manifests = await Download(directory).receive(pieces, lambda _: None)
+                await in_thread(write_manifests, directory, manifests)
             snapshot = await image_snapshots.upload(
-                repository, self._cache, work, request.reference, image_id
+                repository, self._restic_cache, directory, request.reference, image_id
             )
         return {"snapshot": snapshot}
 
     async def _restore(self, request: ask.RestoreImage, exchange: Exchange) -> ask.Nothing:
-        store, wanted = self._library.store, parse(request.reference)
-        image = store.find(request.reference)  # several references can name one image
-        image_id = (
-            image.id
-            if image
-            else await self._budget.run(DOWNLOAD, partial(self._download, request, exchange))
-        )
-        by_id = image_id.startswith(request.reference.removeprefix("sha256:"))
-        if wanted.tag and not by_id and not any(map(store.named, wanted.local_names)):
-            # A registry's image may have been tagged in the cluster, with a name that no registry has.
-            repositories = self._library.provenance.repositories(self._library.get(image_id))
-            from_registry = wanted.repository in repositories.get(wanted.digest, ())
-            await self._library.names.give(image_id, stored_name(wanted, from_registry=from_registry))
+        # Several references can name one image, so an earlier request may have restored it.
+        if image := self._library.store.find(request.reference):
+            image_id = image.id
+        else:
+            image_id = await self._budget.run(DOWNLOAD, partial(self._download, request, exchange))
+        await self._restore_tag(image_id, request.reference)
         return {}
 
+    async def _restore_tag(self, image_id: str, text: str) -> None:
+        """Give the image the tag in the reference `text`, if that has one and no image on this node uses it."""
+        reference = parse(text)
+        # An id also parses as a name with a tag.
+        is_id = image_id.startswith(text.removeprefix("sha256:"))
+        if is_id or not reference.tag:
+            return
+        # The tag may have moved to a newer image since the backup, and must not be taken from that one.
+        if any(self._library.store.named(name) for name in reference.local_names):
+            return
+        # A registry's image may have been tagged in the cluster, with a name that no registry has.
+        repositories_by_digest = self._library.provenance.repositories(self._library.get(image_id))
+        from_registry = reference.repository in repositories_by_digest.get(reference.digest, ())
+        await self._library.names.give(image_id, stored_name(reference, from_registry=from_registry))
+
     async def _download(self, request: ask.RestoreImage, exchange: Exchange) -> str:
+        """Load the image from its snapshot into the store, and return its id."""
         meter = Meter(phase="downloading")
         repository = Repository(to=request.to, secret=request.secret)
-        async with self._library.buildah.scratch("restore") as work:
-            async with run_concurrently(_report(meter, exchange)):
-                await image_snapshots.download(repository, self._cache, work, request.snapshot, meter)
-            return await self._pulls.restore(request.reference, work, await in_thread(read_manifests, work))
+        async with self._library.buildah.scratch("restore") as directory:
+            async with run_concurrently(_report_progress(meter, exchange)):
+                await image_snapshots.download(
+                    repository, self._restic_cache, directory, request.snapshot, meter
+                )
+            return await self._pulls.restore(
+                request.reference, directory, await in_thread(read_manifests, directory)
+            )
 
 
-async def _report(meter: Meter, exchange: Exchange) -> None:
+async def _report_progress(meter: Meter, exchange: Exchange) -> None:
     while True:
         await asyncio.sleep(1)
         exchange.progress(json.dumps(meter.read()))
