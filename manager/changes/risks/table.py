@@ -10,8 +10,8 @@ from dataclasses import replace
 
 from manager.changes.risks import (
     arriving_databases,
+    closed_ports,
     database_versions,
-    domain_ports,
     drains,
     hidden_data,
     images,
@@ -53,7 +53,7 @@ ROWS: Sequence[Callable[[Staged], Iterable[Reason]]] = (
     openings.find_kept_guards,
     openings.find_database_ports,
     openings.find_ignored_traefik_guards,
-    domain_ports.find_closed_ports,
+    closed_ports.find_closed_ports,
     sign_in.find_broken_sign_ins,
     volumes.find_stopped_runs,
     volumes.find_empty_starts,
