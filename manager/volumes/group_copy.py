@@ -20,6 +20,7 @@ from manager.volumes.copy import (
     result_of,
 )
 from manager.volumes.stored_data import protect_replica, require_data
+from manager.volumes.work import KeptData
 from pyswarm.api import AnswerInput, NodeCommand
 from pyswarm.api.node_commands import SettleVolumes, SnapshotVolumes
 from pyswarm.clock import Clock, IdSource
@@ -43,8 +44,7 @@ class Replicated:
 
     copy: VolumeCopy
     """The record of the new replica, the same for each volume."""
-    kept: Mapping[str, str]
-    """For each volume, the name under which the target node preserved its own previous data, or ""."""
+    kept: KeptData
 
 
 class GroupCopy:
@@ -71,10 +71,12 @@ class GroupCopy:
             known = await self._live_passes(clock, ids)
             at, number = clock.now(), ids.new_id()
             freeze = await self._snapshot(number, known)
-            kept = await self._settle(at)
+            kept_names = await self._settle(at)
         except BaseException:  # also when cancelled: the volume may be about to be removed
             await within(CLEANUP_TIMEOUT, self._discard_incoming())
             raise
+        # The node answers "" for a volume of which it had no other data.
+        kept = KeptData(self._target, {volume: name for volume, name in kept_names.items() if name})
         return Replicated(
             copy=VolumeCopy(node_id=self._target, at=at, known=number, freeze=freeze), kept=kept
         )

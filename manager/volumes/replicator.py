@@ -73,6 +73,4 @@ class VolumeReplicator(ScheduledWork):
                 )
                 await self._record(volumes, partial(with_copy_failure, new=failure, now=self._clock.now()))
             else:
-                await self._record(
-                    volumes, partial(with_copy, copy=done.copy), replication.node_id, done.kept
-                )
+                await self._record(volumes, partial(with_copy, copy=done.copy), done.kept)

@@ -23,8 +23,19 @@ from pyswarm.objects import Cluster, Node, NodeState, Volume
 
 POLL = 60.0
 """Seconds between checks of what is due when nothing changes."""
+_MIN_PAUSE = 0.1
+"""Seconds that keep overdue work which cannot start from spinning the loop."""
 MAX_CONCURRENT = 2
 """Maximum number of volumes copied concurrently."""
+
+
+@dataclass(frozen=True, slots=True)
+class KeptData:
+    """The other data that a replica's node had under the volumes' names, and has saved as new volumes."""
+
+    node_id: str
+    names: Mapping[str, str]
+    """The new volume's name, by the name of each volume that has one."""
 
 
 @dataclass(eq=False)
@@ -39,12 +50,14 @@ class VolumeWork:
     _locks: Locks
     _unseal: Callable[[bytes], bytes]
     _waiting: Waiting = field(default_factory=Waiting)
-    """Clients see this as their progress."""
+    """What each queued volume waits for. Clients see this as their progress."""
     _turns: asyncio.Semaphore = field(init=False, default_factory=lambda: asyncio.Semaphore(MAX_CONCURRENT))
+    """Limits how many volumes are copied at once."""
     _wakeup: asyncio.Event = field(init=False, default_factory=asyncio.Event)
     _working: dict[str, asyncio.Task[None]] = field(
         init=False, default_factory=dict[str, "asyncio.Task[None]"]
     )
+    """The running work, by the id of each of its volumes."""
 
     def _start(
         self, group: asyncio.TaskGroup, volumes: Sequence[Volume], work: Coroutine[None, None, None]
@@ -101,7 +114,7 @@ class ScheduledWork(VolumeWork, ABC):
             while True:
                 self._wakeup.clear()
                 seconds = await self._start_due(group)
-                await within(min(POLL, max(seconds, 0.1)), self._wakeup.wait())
+                await within(min(POLL, max(seconds, _MIN_PAUSE)), self._wakeup.wait())
 
     @abstractmethod
     async def _start_due(self, group: asyncio.TaskGroup) -> float:
@@ -110,39 +123,35 @@ class ScheduledWork(VolumeWork, ABC):
     def _observe(self, revision: int, changes: Sequence[Changed]) -> None:
         del revision
         for change in changes:
-            if isinstance(change.obj, Node) and _ready(change.after) != _ready(change.before):
+            if isinstance(change.obj, Node) and _is_ready_node(change.after) != _is_ready_node(change.before):
                 self._wakeup.set()
             if isinstance(change.obj, Cluster):  # it has the default backup settings
                 self._wakeup.set()
             if isinstance(change.obj, Volume):
                 self._wakeup.set()
-                before, after = change.of(Volume)
-                leaves = after is None or after.move is not None or not _same_data(before or after, after)
-                if leaves and (work := self._working.get(change.obj.id)) is not None:
+                work = self._working.get(change.obj.id)
+                if work is not None and _outdates_work(*change.of(Volume)):
                     work.cancel()
 
     async def _record(
         self,
         volumes: Sequence[Volume],
         change: Callable[[Volume], Volume],
-        node_id: str = "",
-        kept: Mapping[str, str] | None = None,
+        kept: KeptData | None = None,
     ) -> None:
         """Apply `change` to the store record of each volume, in one transaction. A volume is skipped if it has moved to
-        another node or got other data since `volumes` was read.
-
-        `node_id` and `kept` are used after replication. If the receiving node `node_id` already had other data under a
-        volume's name, it has saved that data as a new volume. `kept` maps each volume's name to the name of that new
-        volume, or to "". The transaction also creates records for the new volumes.
-        """
+        another node or got other data since `volumes` was read. The transaction also records the `kept` volumes."""
 
         def write(tx: Transaction) -> None:
             for volume in volumes:
-                now = tx.view.get(Volume, volume.id)
-                if now is not None and _same_data(now, volume) and change(now) != now:
-                    tx.put(change(now))
-                if kept and (name := kept[volume.spec.name]):
-                    record_kept(tx, volume, name, node_id)
+                current = tx.view.get(Volume, volume.id)
+                if current is not None and _same_data(current, volume):
+                    changed = change(current)
+                    if changed != current:
+                        tx.put(changed)
+                # The node has that data, whatever became of the volume.
+                if kept is not None and volume.spec.name in kept.names:
+                    record_kept(tx, volume, kept.names[volume.spec.name], kept.node_id)
 
         with suppress(Conflict, Unavailable):  # the next leader does the work again
             await self._controller.submit(write)
@@ -176,15 +185,25 @@ def record_kept(tx: Transaction, volume: Volume, name: str, node_id: str) -> Non
     """Record that the node has kept replaced data of `volume` as the volume `name`."""
     # The node's description may have reported it first.
     kept = tx.view.by_name(Volume, name) or kept_volume(tx.view.new_id(), volume, name, node_id)
-    if kept.spec.labels.get(KEPT_OF) == volume.spec.name and not kept.kept_moment:
+    is_kept_of_volume = (
+        kept.spec.labels.get(KEPT_OF) == volume.spec.name
+    )  # a user's volume may have that name
+    if is_kept_of_volume and not kept.kept_moment:
         tx.put(replace(kept, kept_moment=moment_of_data(volume, node_id)))
     if (current := tx.view.get(Volume, volume.id)) and current.other_data:
         tx.put(with_kept_data(current, name, node_id))
+
+
+def _outdates_work(before: Volume | None, after: Volume | None) -> bool:
+    """Return whether a running copy or backup no longer reads the volume's live data, or is in the way of its move."""
+    if after is None or after.move is not None:
+        return True
+    return before is not None and not _same_data(before, after)
 
 
 def _same_data(first: Volume, second: Volume) -> bool:
     return (first.node_id, first.generation) == (second.node_id, second.generation)
 
 
-def _ready(node: object) -> bool:
+def _is_ready_node(node: object) -> bool:
     return isinstance(node, Node) and node.status.state == NodeState.READY
