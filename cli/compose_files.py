@@ -73,8 +73,8 @@ class Sources:
 
         `use` is the caller's next step, such as converting the project to specs. If loading fails, the loader may try
         that step too, so that its errors appear in the same report (see `compose.load.load_project`)."""
+        from compose.files import Disk
         from compose.load import ALL_PASSES, load_project
-        from compose.start import Disk
         from pyswarm.sops.keyring import Keyring
 
         with explained():

@@ -83,13 +83,14 @@ def _directory_project() -> str:
     """Return the name that a deploy in the working directory would choose, or "" outside a project.
 
     Only the name has to be valid: raises Invalid if it is not."""
-    from compose.start import begin
+    from compose.start import locate_project
     from pyswarm.validation.stacks import check_name
 
     name = os.environ.get("COMPOSE_PROJECT_NAME")
     if not name:
         try:
-            begin((), None, (), os.environ)  # outside a project, this fails before the loader is imported
+            # Outside a project, this fails before the loader is imported.
+            locate_project((), None, (), os.environ)
         except Invalid:
             return ""
         from compose.load import load_name

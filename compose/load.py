@@ -20,6 +20,7 @@ from compose import dotenv, model
 from compose.budget import Budget, OverBudget, byte_size
 from compose.check import check, check_container_names
 from compose.errors import NOWHERE, ComposeErrors, MissingVariable, Position, Report, Source, refusal
+from compose.files import DISK, Files, decrypt_secret, read_bytes, read_env_file, read_file, shown_path
 from compose.generate import Recipe, hidden_in_errors, read_recipes, without_values
 from compose.interpolate import Variable, interpolate, variables
 from compose.merge import drop_repeats, merge_definition, merge_files, merge_service, settle
@@ -30,16 +31,7 @@ from compose.read import decode_yaml, documents
 from compose.schema import canonical
 from compose.selection import is_enabled, read_profiles, select
 from compose.short_syntax import count_ports
-from compose.start import (
-    DISK,
-    Files,
-    begin,
-    decrypt_secret,
-    read_bytes,
-    read_env_file,
-    read_file,
-    shown_path,
-)
+from compose.start import locate_project
 from compose.tree import Node, below, child_path, mapping, plain, sequence
 from compose.typed import Typed
 from pyswarm import sops
@@ -266,10 +258,12 @@ class _Loader:
         self._variables: dict[str, Variable] = {}
         self._extended: dict[tuple[str, int], Node] = {}
         self._flat: dict[int, tuple[Node, dict[str, Node | None]]] = {}
-        start = begin(files, project_directory, env_files, environ, disk, self._budget, self._report.advice)
-        self._files = start.files
-        self._directory = start.directory
-        self._environment = dict(start.environment)
+        location = locate_project(
+            files, project_directory, env_files, environ, disk, self._budget, self._report.advice
+        )
+        self._files = location.files
+        self._directory = location.directory
+        self._environment = dict(location.environment)
         self._home = environ.get("HOME") or "/"
         self._has_own_name = True
         self._relative_binds: dict[str, str] = {}

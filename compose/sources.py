@@ -11,8 +11,8 @@ from typing import Literal
 
 from compose import model
 from compose.convert import StackSpecs, scoped_name
+from compose.files import DISK, Files, keyring_of
 from compose.project import Project
-from compose.start import DISK, Files, keyring_of
 from compose.tree import below, mapping
 from pyswarm.api import SourceFile, StackSources
 
@@ -34,8 +34,8 @@ class Recorder:
         self.absent: set[str] = set()
         """The files that the loader looked for in vain, such as an optional env file."""
 
-    def read(self, path: str, most: int) -> bytes:
-        data = self._files[_normal(path)] = self._disk.read(path, most)
+    def read(self, path: str, limit: int) -> bytes:
+        data = self._files[_normal(path)] = self._disk.read(path, limit)
         self._reads[_normal(path)] += 1
         return data
 

@@ -10,8 +10,9 @@ from pathlib import Path
 
 from compose.builds import Build, in_order
 from compose.convert import StackSpecs
+from compose.files import DISK
 from compose.paths import is_remote
-from compose.start import DEFAULT_FILES, DISK, OVERRIDE_FILES
+from compose.start import DEFAULT_FILES, OVERRIDE_FILES
 from pyswarm.errors import Invalid
 from pyswarm.images.build_network import BuildNetwork
 from pyswarm.images.dockerignore import DOCKERFILES
@@ -22,7 +23,7 @@ _URLS = ("https://", "http://", "docker-image://")
 
 @dataclass(frozen=True, slots=True)
 class Checkout:
-    """A commit's files, for the Compose loader (`compose.start.Files`). Files outside `root` cannot be read, not even
+    """A commit's files, for the Compose loader (`compose.files.Files`). Files outside `root` cannot be read, not even
     through a symbolic link."""
 
     root: Path
@@ -40,14 +41,14 @@ class Checkout:
             os.path.realpath(self.root)
         )
 
-    def read(self, path: str, most: int) -> bytes:
+    def read(self, path: str, limit: int) -> bytes:
         if not self.contains(path):
             raise PermissionError(errno.EACCES, "it is outside the repository")
         if (data := self.stand_in(path)) is not None:
-            return data[:most]
+            return data[:limit]
         if not DISK.has(path):
             self.missing.append(path)
-        return DISK.read(path, most)
+        return DISK.read(path, limit)
 
     def has(self, path: str) -> bool:
         return self.contains(path) and (DISK.has(path) or self.stand_in(path) is not None)

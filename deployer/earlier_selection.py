@@ -10,9 +10,9 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from compose.files import DISK
 from compose.selection import read_profiles
 from compose.sources import STDIN
-from compose.start import DISK
 from deployer import variables
 from deployer.selection import Part, Selection
 from pyswarm.api import StackSources

@@ -13,8 +13,8 @@ from dataclasses import replace
 from pathlib import Path
 
 from compose.errors import NOWHERE, ComposeErrors, Problem
+from compose.files import shown_path
 from compose.load import load_name
-from compose.start import shown_path
 from deployer.binds import device_volumes
 from deployer.binds.content import DiskReader
 from deployer.builds.images import log_lines

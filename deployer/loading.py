@@ -14,6 +14,7 @@ from typing import NamedTuple, TypeVar
 from compose.convert import StackSpecs
 from compose.deployment import specs_of
 from compose.errors import ComposeErrors, Problem, refusal
+from compose.files import DISK, Files, keyring_of, read_bytes
 from compose.importing.coolify import hints_in_errors, import_hints, is_coolify_variable
 from compose.load import load_name, load_project
 from compose.previews import without_fixed_names
@@ -22,16 +23,12 @@ from compose.selection import read_profiles
 from compose.sources import Recorder
 from compose.start import (
     DEFAULT_FILES,
-    DISK,
     OVERRIDE_FILES,
-    Files,
-    Start,
-    begin,
+    ProjectLocation,
     find_env_files,
     find_files,
-    keyring_of,
     load_environment,
-    read_bytes,
+    locate_project,
     read_variables,
 )
 from deployer.binds.content import DiskReader, Reader
@@ -189,7 +186,7 @@ class Loader:
         """Return the text of all files read so far. Reads the main ones, so that the keyring sees a locked `.env`."""
         piped = self._stdin() if self._stdin and "-" in map(str, self.paths) else ""
         with suppress(ComposeErrors):  # `load` reports them
-            for path in begin(
+            for path in locate_project(
                 self.paths, self.project_directory, self._env_files, self._environ, self._disk
             ).files:
                 read_bytes(str(Path(path).absolute()), None, disk=self._disk)
@@ -197,13 +194,15 @@ class Loader:
 
     def of_preview(self, preview: Preview) -> Loader:
         """Return a loader of the same project as a preview, which has neither the stack's key nor the user's."""
-        start = self._locate(
-            partial(begin, self.paths, self.project_directory, self._env_files, self._environ)
+        location = self._locate(
+            partial(locate_project, self.paths, self.project_directory, self._env_files, self._environ)
         )
-        overrides = (str(Path(start.directory, name)) for name in PREVIEW_FILES)
+        overrides = (str(Path(location.directory, name)) for name in PREVIEW_FILES)
         loader = copy(self)
-        loader.paths = list(dict.fromkeys([*start.files, *list(filter(self._disk.is_file, overrides))[:1]]))
-        loader.project_directory, loader._located_while_locked = Path(start.directory), []
+        loader.paths = list(
+            dict.fromkeys([*location.files, *list(filter(self._disk.is_file, overrides))[:1]])
+        )
+        loader.project_directory, loader._located_while_locked = Path(location.directory), []
         loader._name, loader._environ = preview.stack, self._environ | {"COMPOSE_PROJECT_NAME": preview.stack}
         loader.keyring = Keyring(remedy=advise_own_file(preview.of))
         loader._disk = _ReadOnce(self._disk, loader.keyring)
@@ -213,7 +212,9 @@ class Loader:
         """Return what `load` would read, even if the project is invalid that way. Locked env files count as empty."""
         environ = {**inputs.usable_variables, **self._environ}
         disk = _WithoutEncrypted(self._disk, self.keyring) if self.keyring.has_locked_files else self._disk
-        return self._select(begin(self.paths, self.project_directory, self._env_files, environ, disk))
+        return self._select(
+            locate_project(self.paths, self.project_directory, self._env_files, environ, disk)
+        )
 
     def with_selection(self, selection: Selection, parts: Collection[Part]) -> Loader:
         """Return a loader that takes these parts from `selection`. The user has confirmed the others as they are."""
@@ -228,9 +229,9 @@ class Loader:
             loader._env_files = [Path(path) for path in selection.env_files or [os.devnull]]
         return loader
 
-    def _select(self, start: Start) -> Selection:
-        variables = start.environment
-        env_files = find_env_files(start.directory, self._env_files, variables, self._disk)
+    def _select(self, location: ProjectLocation) -> Selection:
+        variables = location.environment
+        env_files = find_env_files(location.directory, self._env_files, variables, self._disk)
         is_named = {
             Part.FILES: variables.get("COMPOSE_FILE"),
             Part.PROFILES: self.profiles or "COMPOSE_PROFILES" in variables,
@@ -240,9 +241,9 @@ class Loader:
         }
         return Selection(
             disk=self.disk,
-            directory=os.path.normpath(start.directory),
+            directory=os.path.normpath(location.directory),
             files=tuple(
-                path if path == "-" else os.path.normpath(Path(path).absolute()) for path in start.files
+                path if path == "-" else os.path.normpath(Path(path).absolute()) for path in location.files
             ),
             profiles=tuple(sorted(set(self.profiles or read_profiles(variables)))),
             env_files=tuple(os.path.normpath(path) for path in env_files if path != os.devnull),
@@ -340,7 +341,9 @@ class Loader:
         specs = replace(specs, warnings=(*specs.warnings, *advice), advice=())
         if any(map(is_coolify_variable, project.blank_variables)):
             specs = replace(specs, warnings=(*specs.warnings, *import_hints([project.tree.pos.source])))
-        selection = self._select(Start(tuple(project.given_files), project.directory, project.environment))
+        selection = self._select(
+            ProjectLocation(tuple(project.given_files), project.directory, project.environment)
+        )
         names_env_files = self._env_files or environ.get("COMPOSE_ENV_FILES")
         return Stack(
             specs,
@@ -380,16 +383,16 @@ class _ReadOnce:
         self.contents: dict[str, bytes] = {}
         self.has, self.is_file = disk.has, disk.is_file
 
-    def read(self, path: str, most: int) -> bytes:
-        self.contents[path] = self._read(path, most)
+    def read(self, path: str, limit: int) -> bytes:
+        self.contents[path] = self._read(path, limit)
         return self.contents[path]
 
 
 class _WithoutEncrypted(_ReadOnce):
     """Reads the files that are encrypted with SOPS as empty."""
 
-    def read(self, path: str, most: int) -> bytes:
-        data = super().read(path, most)
+    def read(self, path: str, limit: int) -> bytes:
+        data = super().read(path, limit)
         return b"" if sops.is_encrypted(sops.text_of(data)) else data
 
 

@@ -10,8 +10,8 @@ from typing import TYPE_CHECKING
 
 from compose.convert_domains import exposed_port
 from compose.file_edits import Editor
+from compose.files import MemoryDisk
 from compose.load import Passes, load_project
-from compose.start import MemoryDisk
 from pyswarm.api import RevisionContent, StackSources
 from pyswarm.errors import Invalid
 from pyswarm.objects import Service

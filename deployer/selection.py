@@ -3,7 +3,7 @@
 from dataclasses import dataclass
 from enum import StrEnum
 
-from compose.start import Files
+from compose.files import Files
 
 
 class Part(StrEnum):

@@ -11,8 +11,8 @@ from functools import cache
 from pathlib import Path
 
 from compose.builds import Build, in_order
+from compose.files import MAX_POINTER_SIZE, is_lfs_pointer
 from compose.paths import is_remote
-from compose.start import MAX_POINTER_SIZE, is_lfs_pointer
 from deployer.builds.context_reads import ContextReads, context_reads
 from pyswarm.docker import human
 from pyswarm.errors import Invalid

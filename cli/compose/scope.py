@@ -71,10 +71,10 @@ def _name_without_file(sources: Sources) -> str:
     from pathlib import Path
 
     from compose.errors import ComposeErrors
-    from compose.start import begin, load_environment
+    from compose.start import load_environment, locate_project
 
     try:
-        begin([], sources.directory, sources.env_files, os.environ)
+        locate_project([], sources.directory, sources.env_files, os.environ)
     except ComposeErrors:
         environment = load_environment(
             sources.directory or Path.cwd(), [Path(each).absolute() for each in sources.env_files], os.environ

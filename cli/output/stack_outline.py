@@ -7,9 +7,9 @@ from collections.abc import Iterator, Mapping, Sequence
 from cli.output.wrap import paragraph
 from compose.builds import in_order
 from compose.convert import StackSpecs
+from compose.files import shown_path
 from compose.plan import start_order
 from compose.project import Project
-from compose.start import shown_path
 from pyswarm import hostport
 from pyswarm.specs import PortConfig, Route, ServiceSpec
 from pyswarm.stack_names import member_key

@@ -194,8 +194,8 @@ def _parse_assignment(argument: str) -> tuple[str, str]:
 
 def _read_files(paths: Sequence[str]) -> dict[str, str]:
     from compose import dotenv
+    from compose.files import read_env_file
     from compose.read import decode
-    from compose.start import read_env_file
 
     values: dict[str, str] = {}
     blank: set[str] = set()
@@ -220,7 +220,7 @@ def _read_value(name: str) -> str:
 
 
 def _read_stdin() -> bytes:
-    from compose.start import MAX_ENV_BYTES
+    from compose.files import MAX_ENV_BYTES
 
     data = sys.stdin.buffer.read(MAX_ENV_BYTES + 1)
     if len(data) > MAX_ENV_BYTES:

@@ -9,10 +9,10 @@ from dataclasses import replace
 from compose.convert_domains import entry_of
 from compose.deployment import specs_of
 from compose.errors import ComposeErrors
+from compose.files import MemoryDisk
 from compose.load import load_project
 from compose.plan import FieldChange, plan_stack
 from compose.revisions import declared_name, plan_inputs
-from compose.start import MemoryDisk
 from deployer.migration import swarm_file
 from deployer.migration.swarm_file import Entry, present
 from engine_api.structs.services import service_spec_json

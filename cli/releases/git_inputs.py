@@ -13,7 +13,7 @@ import click
 from cli.app import warn
 from cli.compose_files import explained
 from compose import dotenv
-from compose.start import read_env_file
+from compose.files import read_env_file
 from pyswarm.api import GitInputs, SourceFile
 from pyswarm.errors import Invalid
 from pyswarm.objects import GitSettings, GitSource

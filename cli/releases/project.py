@@ -143,7 +143,7 @@ def make_loader(sources: Sources, name: str | None) -> Loader:
 
 
 def show_loaded(stack: Stack, cluster: str = "") -> None:
-    from compose.start import shown_path
+    from compose.files import shown_path
 
     assert stack.project is not None
     files = ("standard input" if file == "-" else shown_path(file) for file in stack.project.given_files)

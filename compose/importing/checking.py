@@ -93,14 +93,14 @@ class _Result:
             return [*errors.problems, *(warning for warning in errors.warnings if warning.variables)]
         return unset
 
-    def read(self, path: str, most: int) -> bytes:
+    def read(self, path: str, limit: int) -> bytes:
         if Path(path) == self.path:
             return self._text.encode()
         if (data := self._read_bytes(os.path.relpath(path, self.path.parent))) is None:
             raise FileNotFoundError("no such file")
         # Any other file may be an env file. The loader does not see its values, so no message can quote one.
         is_checked = path.endswith((".yml", ".yaml", ".json")) or Path(path).name in self._secrets
-        return data[:most] if is_checked else b"#"
+        return data[:limit] if is_checked else b"#"
 
     def has(self, path: str) -> bool:
         return self._read_bytes(os.path.relpath(path, self.path.parent)) is not None

@@ -206,20 +206,20 @@ class Loaded:
 
 async def load(client: Client, given: Submission) -> Loaded:
     """Load the uploaded files the same way as `pyswarm stack deploy`."""
-    from compose import start
     from compose.errors import ComposeErrors
+    from compose.files import MemoryDisk
     from deployer import fetching, loading
     from deployer.binds.content import UploadReader
 
-    class Sent(start.MemoryDisk):
+    class Sent(MemoryDisk):
         """Serves the uploaded files to the loader, and records each file that the loader asks for but that was not
         uploaded.
         """
 
-        def read(self, path: str, most: int) -> bytes:
+        def read(self, path: str, limit: int) -> bytes:
             if not self.has(path) and path not in missing:
                 missing.append(path)
-            return super().read(path, most)
+            return super().read(path, limit)
 
     def path(name: str) -> str:
         return posixpath.normpath(posixpath.join(given.root, name))

@@ -16,7 +16,7 @@ async def parse_variables(text: str) -> dict[str, str]:
     """Parse text in the format of `.env`, without this process's environment. Raises Invalid with the line number."""
     from compose import dotenv
     from compose.errors import Source
-    from compose.start import MAX_ENV_BYTES
+    from compose.files import MAX_ENV_BYTES
 
     if len(text.encode()) > MAX_ENV_BYTES:
         raise Invalid(

@@ -7,8 +7,8 @@ from __future__ import annotations
 import pytest
 
 from compose.errors import ComposeErrors
+from compose.files import MemoryDisk
 from compose.load import load_project
-from compose.start import MemoryDisk
 
 LONG = "x" * 400_000
 APP = "services: {app: {image: x}}\n"

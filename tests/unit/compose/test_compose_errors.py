@@ -12,9 +12,10 @@ import pytest
 import yaml
 
 from compose.errors import ComposeErrors
+from compose.files import PIPE_TIMEOUT
 from compose.load import list_variables, load_project, load_template
 from compose.project import Project, render
-from compose.start import PIPE_TIMEOUT, find_files
+from compose.start import find_files
 from tests.unit.timing import cpu_limit
 
 

@@ -8,8 +8,8 @@ from pathlib import Path
 import pytest
 
 from compose.errors import ComposeErrors
+from compose.files import MemoryDisk
 from compose.load import list_variables, load_project, load_template
-from compose.start import MemoryDisk
 
 _APP = "services: {app: {image: 'x:$TAG'}, more: {image: x, profiles: [extra]}}\n"
 

@@ -5,10 +5,10 @@ from click.testing import CliRunner
 
 from cli.releases.importing import import_
 from compose.errors import ComposeErrors, Source
+from compose.files import MemoryDisk
 from compose.importing.conversion import import_file
 from compose.importing.document import Document
 from compose.importing.writing import write
-from compose.start import MemoryDisk
 from deployer import loading
 from pyswarm.errors import Invalid
 

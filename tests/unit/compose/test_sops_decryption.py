@@ -6,7 +6,7 @@ import re
 import pytest
 
 from compose.errors import ComposeErrors
-from compose.start import MemoryDisk
+from compose.files import MemoryDisk
 from deployer.loading import load
 from pyswarm.sops.keyring import Altered, Keyring, Locked
 from tests.sops_files import DECRYPTED, ENCRYPTED, KEY
