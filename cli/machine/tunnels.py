@@ -166,7 +166,7 @@ def _mtu_findings(one: str, other: str, directions: Sequence[Passed]) -> Iterato
     lossy = [result for result in directions if result["delay"] >= 0 and not result["large"]]
     if not lossy:
         return
-    mtu = min(result.get("mtu", 0) for result in lossy)
+    mtu = min(result["mtu"] for result in lossy)
     link, network = (mtu, mtu - _VXLAN_OVERHEAD) if mtu else ("PATH_MTU", f"PATH_MTU-{_VXLAN_OVERHEAD}")
     yield Finding(
         check="overlay",

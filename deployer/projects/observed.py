@@ -113,7 +113,7 @@ class Observed:
 
     def can_resume(self, service: Service) -> bool:
         """Return whether the managers start the service's containers again when it is no longer marked as stopped.
-        Those of a stack, or from a release up to 0.7.0, have to be replaced."""
+        Those without a `replica_container`, such as a stack's, have to be replaced."""
         return all(container.task.replica_container for container in self.containers_of(service))
 
     def dependencies(self, service: Service) -> list[Dependency]:

@@ -108,7 +108,7 @@ def select_services(specs: StackSpecs, names: Iterable[str]) -> StackSpecs:
 def with_bound_files(project: Project, deployed: Iterable[ServiceSpec] = ()) -> Project:
     """Return the project for a client on its node, where services bind the files of their secrets and configs.
 
-    A `deployed` service that has stored copies of them, from release 0.8.0 or a remote client, keeps those. Otherwise
+    A `deployed` service that has stored copies of them, as from a remote client, keeps those. Otherwise
     an unchanged `up` would recreate its containers, whose user may be unable to read the files themselves."""
     from compose.file_binds import (
         has_stored_copies,

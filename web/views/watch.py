@@ -498,8 +498,6 @@ class Watch:
 
 def _snapshot_objects(event: EventMessage) -> Sequence[Object]:
     """Return the objects in a snapshot event."""
-    if event.found is None:
-        return (unbox(event.object),)
     return tuple(obj for kind in KINDS for obj in getattr(event.found, f"{kind}s", ()))
 
 

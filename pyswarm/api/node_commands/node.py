@@ -58,8 +58,8 @@ class Passed(TypedDict):
     """Round-trip time in seconds; negative if there was no reply."""
     large: bool
     """Whether test packets as large as the link's MTU also got a reply."""
-    mtu: NotRequired[int]
-    """The largest MTU that was tried and worked on the path. Nodes of 0.2.0 do not measure it."""
+    mtu: int
+    """The largest MTU that was tried and worked on the path; 0 if none did."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -6,7 +6,6 @@ from dataclasses import replace
 import pytest
 
 from manager.changes import notes
-from pyswarm import __version__
 from pyswarm.api.node_commands import PathStatus, ProbePaths
 from pyswarm.objects import NodeState, StackOrder
 from pyswarm.status.note_codes import NoteCode
@@ -67,7 +66,6 @@ def site(swarm, project, monkeypatch):
         return status
 
     monkeypatch.setattr(stack_releases, "_next_status", with_image_volume)
-    describe_nodes(swarm, engine_version=__version__)
     write_site(project)
     script = """
         mkdir theme && echo a | tee uploads.ini theme/index.php theme/debug.log && echo '*.log' > .gitignore &&

@@ -24,7 +24,7 @@ def test_each_fault_is_reported_once() -> None:
     ]
     lost = {pair: UNREACHABLE for pair in permutations(("m1", "m2", "w1"), 2) if "w1" in pair}
     assert reported_faults(lost) == ["VXLAN packets are blocked between w1 and the other nodes"]
-    narrow = {"delay": 0.0005, "large": False}
+    narrow = {"delay": 0.0005, "large": False, "mtu": 0}
     assert reported_faults({("m1", "m2"): narrow}) == [
         "between m1 and m2 small packets pass, and large ones are lost"
     ]

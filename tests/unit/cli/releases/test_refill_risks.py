@@ -8,7 +8,6 @@ from unittest.mock import AsyncMock
 
 import pytest
 
-from pyswarm import __version__
 from pyswarm.client import Client
 from pyswarm.consent import Consent
 from pyswarm.errors import Unconfirmed
@@ -16,15 +15,13 @@ from pyswarm.objects import Service, Volume
 from pyswarm.operations.refilling import Refill, Replacement
 from pyswarm.specs import PortConfig, with_container
 from tests.unit.service_data import DATA, POSTGRES_16, image, postgres, report_content
-from tests.unit.stack_releases import NODES, service, specs, write
+from tests.unit.stack_releases import service, specs, write
 
 
 @pytest.fixture
 def shop(swarm, project, monkeypatch):
     """A stack in Swarm's form, whose anonymous volumes end with their tasks."""
     monkeypatch.setattr("pyswarm.operations.refilling.arrived", AsyncMock())  # no node would swap the data
-    for node in NODES:
-        swarm.note(node, description=replace(node.description, engine_version=__version__))
     write(
         project,
         {"db": postgres(16), "web": service(volumes=["files:/files"])},

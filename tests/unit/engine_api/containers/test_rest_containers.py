@@ -196,7 +196,6 @@ async def test_an_early_pull_failure_is_an_http_error_and_a_later_one_a_stream_l
     ("error", "words"),
     [
         (ManifestUnknown("any wording"), "manifest for web:1 not found: "),
-        (NotFound("registry r has no image web:1: manifest unknown"), "manifest for web:1 not found: "),
         (
             PermissionDenied("registry r refused access"),
             "pull access denied for web, repository does not exist",

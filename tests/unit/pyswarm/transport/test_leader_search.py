@@ -26,12 +26,6 @@ def test_a_redirect_is_followed_next_and_no_manager_is_tried_twice(pointers, ask
     assert found == asked.split()
 
 
-def test_redirect_messages_of_the_first_release_are_understood():
-    search = LeaderSearch([])
-    search.refused(Unavailable("manager 10.0.0.1:2378 leads: turn to it"))
-    assert list(search) == ["10.0.0.1:2378"]
-
-
 def test_a_redirect_is_followed_in_any_wording():
     sent = NodeReply.of_error(reworded(turn_to("10.0.0.1:2378"), "ask the leader"))
     search = LeaderSearch([])
