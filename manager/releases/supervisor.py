@@ -51,12 +51,34 @@ LOG_LINES, LOG_BYTES, LOG_TIMEOUT = 30, 4096, 5.0
 Logs = Callable[[LogsRequest, Peer], AsyncIterator[LogMessage]]
 
 
+@dataclass(frozen=True, slots=True)
+class _Step:
+    """Identifies a revision's current step: one of its `pre_deploy` commands, or the rollout of its services."""
+
+    revision_id: str
+    state: str
+    job: str
+    applied_at: float
+
+
+@dataclass(frozen=True, slots=True)
+class _StepEnded:
+    revision: StackRevision
+    outcome: Outcome
+
+
+@dataclass(frozen=True, slots=True)
+class _RouteChecksDue:
+    """The step has no outcome until the nodes have checked the routes of these tasks."""
+
+    tasks: Sequence[Task]
+
+
 @dataclass(slots=True)
 class _Watch:
-    """The timers for the current step of a stack's deploy. A step is either a `pre_deploy` command or the rollout of
-    the services."""
+    """The timers for the current step of a stack's deploy."""
 
-    step: object
+    step: _Step
     deadline: ProgressDeadline
     next_check: float = 0.0
     """The monotonic time of the next check."""
@@ -126,39 +148,48 @@ class RevisionSupervisor:
 
     async def advance(self, stack: str) -> None:
         """If the stack's running rollout or `pre_deploy` command has ended, record that and start the next step."""
-        found = await self._controller.read(partial(self._decide, stack))
-        if found is None:
-            return
-        revision, outcome = found
-        if isinstance(outcome, list):
-            await self._controller.submit(partial(_ask, outcome))
-        else:
-            output = await self._step_log(revision, outcome)
-            conclude = partial(self._conclude, revision, outcome, output)
-            if outcome.failure is not None and self._inventory is not None:
-                conclude = partial(conclude, lost_images=await self._inventory.lost_images(conclude))
-            # A request may get here first, but this step is not its caller's. After a refusal, the next check retries.
-            with requested_by(""), suppress(RemovalPending):
-                await self._controller.submit(conclude)
+        decision = await self._controller.read(partial(self._decide, stack))
+        if isinstance(decision, _RouteChecksDue):
+            await self._controller.submit(partial(_request_route_checks, decision.tasks))
+        elif decision is not None:
+            await self._end_step(decision.revision, decision.outcome)
 
-    def _decide(self, stack: str, view: View) -> tuple[StackRevision, Outcome | list[Task]] | None:
-        """Return the revision in progress with its outcome, or with the tasks whose routes must be checked first."""
+    def _decide(self, stack: str, view: View) -> _StepEnded | _RouteChecksDue | None:
+        """Return None if the stack has no revision in progress, or its step only needs more time."""
         revision = next(filter(in_progress, view.revisions(stack)), None)
         if revision is None:
             return None
         now, watch = self._clock.now(), self._watches.get(stack)
-        if watch is None or watch.step != _step(revision):
-            watch = self._watches[stack] = _Watch(_step(revision), ProgressDeadline(now))
+        if watch is None or watch.step != _step_of(revision):
+            watch = self._watches[stack] = _Watch(_step_of(revision), ProgressDeadline(now))
         if self._clock.monotonic() < watch.next_check:
             return None
         watch.next_check = self._clock.monotonic() + size(view, revision) // TASKS_PER_SECOND
         outcome = decide(view, revision, now, watch.deadline)
-        if outcome is None and (tasks := list_tasks_to_ask(view, revision, now, watch.deadline)):
-            return revision, tasks
-        inherited = 0 < revision.applied_at < self._leading_since
-        if outcome == Outcome() and inherited and 0 <= now - self._leading_since < RECONNECT_TIME:
+        if outcome is None:
+            tasks = list_tasks_to_ask(view, revision, now, watch.deadline)
+            return _RouteChecksDue(tasks) if tasks else None
+        is_success = outcome == Outcome()
+        if is_success and self._may_miss_crashes(revision, now):
             return None
-        return outcome and (revision, outcome)
+        return _StepEnded(revision, outcome)
+
+    def _may_miss_crashes(self, revision: StackRevision, now: float) -> bool:
+        """Return whether the rollout's tasks may have crashed while there was no leader, and still look healthy."""
+        began_under_earlier_leader = 0 < revision.applied_at < self._leading_since
+        # A clock that was set back must not hold the outcome up.
+        agents_are_reconnecting = 0 <= now - self._leading_since < RECONNECT_TIME
+        return began_under_earlier_leader and agents_are_reconnecting
+
+    async def _end_step(self, revision: StackRevision, outcome: Outcome) -> None:
+        output = await self._step_log(revision, outcome)
+        conclude = partial(self._conclude, revision, outcome, output)
+        # A failure may start a rollback, which needs its images.
+        if outcome.failure is not None and self._inventory is not None:
+            conclude = partial(conclude, lost_images=await self._inventory.lost_images(conclude))
+        # A request may get here first, but this step is not its caller's. After a refusal, the next check retries.
+        with requested_by(""), suppress(RemovalPending):
+            await self._controller.submit(conclude)
 
     def _conclude(
         self,
@@ -169,9 +200,11 @@ class RevisionSupervisor:
         lost_images: Collection[str] = (),
     ) -> None:
         revision = tx.view.get(StackRevision, decided.id)
-        if revision is None or _step(revision) != _step(decided):
-            return
-        owner = revision.guard if revision.guard and not revision.atomic else revision
+        if revision is None or _step_of(revision) != _step_of(decided):
+            return  # another deploy or a cancellation came first
+        # Without `--atomic`, only inherited changes are rolled back, with the permissions of their author.
+        inherited = revision.guard
+        owner = inherited if inherited and not revision.atomic else revision
         author = author_peer(owner.author, owner.author_id)
         for section in output:
             revision = release_logs.with_section(self._factory, revision, section)
@@ -184,6 +217,7 @@ class RevisionSupervisor:
         """Return the output of the step that has ended. The section that explains a failure comes last."""
         sections = [await self.command_log(revision)] if revision.state == "pre_deploy" else []
         task = await self._controller.read(lambda view: view.get(Task, outcome.task))
+        # The output of the command's own task is in the first section.
         if task is not None and task.service_id != revision.job:
             text = await self.last_lines(task.id)
             sections.append(LogSection(phase="task", service=task.service_name, text=text))
@@ -194,12 +228,13 @@ class RevisionSupervisor:
     async def output_keeper(self, stack: str) -> Callable[[Transaction], None]:
         """Fetch the output of a `pre_deploy` command before it is cancelled. Returns the change that stores it."""
         revisions = await self._controller.read(lambda view: view.revisions(stack))
-        by_job = {r.job: await self.command_log(r) for r in revisions if r.state == "pre_deploy"}
+        running = [revision for revision in revisions if revision.state == "pre_deploy"]
+        logs_by_job = {revision.job: await self.command_log(revision) for revision in running}
 
         def keep(tx: Transaction) -> None:
             for revision in tx.view.revisions(stack):
-                if revision.job in by_job:
-                    tx.put(release_logs.with_section(self._factory, revision, by_job[revision.job]))
+                if revision.job in logs_by_job:
+                    tx.put(release_logs.with_section(self._factory, revision, logs_by_job[revision.job]))
 
         return keep
 
@@ -219,25 +254,25 @@ class RevisionSupervisor:
             output.write(f"[the log cannot be read: {error}]\n".encode())
         return LogSection(phase="pre_deploy", service=revision.pre_deploy[0], text=output.text)
 
-    async def last_lines(self, task: str) -> str:
+    async def last_lines(self, task_id: str) -> str:
         """Return the end of a task's log; "" if its node does not answer."""
         data = b""
         with suppress(PyswarmError, TimeoutError):
             async with asyncio.timeout(LOG_TIMEOUT):
-                async for message in self._logs(LogsRequest(tasks=(task,), tail=LOG_LINES), Peer("admin")):
-                    data = data if message.warning else (data + message.data)[-LOG_BYTES:]
+                async for message in self._logs(LogsRequest(tasks=(task_id,), tail=LOG_LINES), Peer("admin")):
+                    if not message.warning:
+                        data = (data + message.data)[-LOG_BYTES:]
         text = data.decode(errors="replace")
         return text if text.endswith("\n") or not text else f"{text}\n"
 
 
-def _ask(tasks: Sequence[Task], tx: Transaction) -> None:
+def _request_route_checks(tasks: Sequence[Task], tx: Transaction) -> None:
     for task in filter(None, (tx.view.get(Task, task.id) for task in tasks)):
         tx.put(replace(task, asked_at=tx.now))
 
 
-def _step(revision: StackRevision) -> object:
-    """Return a value that identifies the revision's current step: a `pre_deploy` command or its rollout."""
-    return revision.id, revision.state, revision.job, revision.applied_at
+def _step_of(revision: StackRevision) -> _Step:
+    return _Step(revision.id, revision.state, revision.job, revision.applied_at)
 
 
 def _stacks(view: View) -> list[str]:
