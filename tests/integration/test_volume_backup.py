@@ -15,7 +15,7 @@ from pathlib import Path
 import pytest
 
 from node_agent.volumes.backup import BackupJob, VolumeBackups
-from pyswarm.backups.restic import Repository, run_restic
+from pyswarm.backups.restic import Repository, prepare_repository, run_restic
 from pyswarm.backups.volume_rules import choose_group
 from pyswarm.errors import Invalid, NotFound
 from tests.integration.volume_trees import describe_tree, fill_tree
@@ -33,6 +33,15 @@ async def _save(backups, repository, data, still, keep, provisional=False) -> st
     (snapshot,) = await backups.save([job], still)
     await backups.prune(job)
     return snapshot
+
+
+async def test_a_password_with_a_comment_opens_its_repository_but_creates_none(tmp_path: Path) -> None:
+    repository = Repository(to=str(tmp_path / "backups"), secret="RESTIC_PASSWORD=word # ours", volume="data")
+    with pytest.raises(Invalid, match="without quotes or a comment"):
+        await prepare_repository(repository, expected=False, command="")
+    assert not (tmp_path / "backups").exists()
+    await run_restic(repository, tmp_path, tmp_path, "init")  # as an earlier release did
+    await prepare_repository(repository, expected=True, command="")
 
 
 async def test_a_backup_restores_the_saved_data(tmp_path: Path) -> None:
