@@ -21,6 +21,8 @@ from contextlib import asynccontextmanager, suppress
 from dataclasses import replace
 from pathlib import Path
 
+import tenacity
+
 from node_agent.interfaces import ExecEvent, ExecInput, ExecRequest, Exit, Launch, Paths
 from node_agent.logs import rotation
 from node_agent.runtime import (
@@ -641,13 +643,13 @@ class Conmon:
 
 async def _eventually(condition: Callable[[], bool]) -> bool:
     """Return whether the condition holds within about a second."""
-    pause = 0.001
-    while not condition():
-        if pause >= 1:
-            return False
-        await asyncio.sleep(pause)
-        pause *= 2
-    return True
+    retrying = tenacity.AsyncRetrying(
+        retry=tenacity.retry_if_not_result(bool),
+        wait=tenacity.wait_exponential(0.001),
+        stop=tenacity.stop_after_attempt(11),
+        retry_error_callback=lambda _: False,
+    )
+    return await retrying(condition)
 
 
 def _log_limit(launch: Launch) -> int:
