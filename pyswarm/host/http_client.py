@@ -100,6 +100,7 @@ class HttpClient:
 
         A redirect to another scheme, host or port drops the Authorization header, and a login in the URL."""
         import aiohttp
+        from aiohttp.http import HttpProcessingError
 
         timeout = aiohttp.ClientTimeout(self.total_timeout, connect=self.timeout, sock_read=self.timeout)
         try:
@@ -129,14 +130,14 @@ class HttpClient:
                 yield response
         except aiohttp.ClientConnectorCertificateError as error:
             raise UntrustedServer(str(error.certificate_error)) from None
-        except (aiohttp.ClientError, aiohttp.http.HttpProcessingError, TimeoutError, ValueError) as error:
+        except (aiohttp.ClientError, HttpProcessingError, TimeoutError, ValueError) as error:
             raise RequestFailed(_describe(error)) from None
 
 
 async def _route(proxies: Proxies | None, request: ClientRequest, send: ClientHandlerType) -> ClientResponse:
     """Send a request through the proxy for its server, which may be another after each redirect."""
     url = request.url = _encoded(str(request.url))
-    if proxy := proxies and proxies.proxy_for(url.scheme, url.raw_authority):
+    if proxies and (proxy := proxies.proxy_for(url.scheme, url.raw_authority)):
         proxy, login = _split_login(proxy, "Proxy-Authorization")
         request.update_proxy(_encoded(proxy), None, login)
         if not request.is_ssl():  # there is no CONNECT request to carry the login
