@@ -206,6 +206,8 @@ def _of_status(status, text):
 
 def _of_stream(text):
     """A stream that has begun reports an error as a message, which has only text."""
+    if re.fullmatch(r'\{"failed":"revision \d+ of stack \S+ was removed"\}', text):
+        return NOT_FOUND, text
     error = re.search(r'^\{"error(Detail)?":.*', text, re.MULTILINE)
     if error is None:
         return OK, text
