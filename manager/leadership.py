@@ -17,7 +17,6 @@ from manager.changes.factory import ObjectFactory
 from manager.control.authorization import Authorizer
 from manager.control.manager_info import ManagerInfo
 from manager.controller import Controller
-from manager.data_path.admission import check_raft_join
 from manager.dispatcher.records import shift_down_times
 from manager.dispatcher.reports import LatestReports
 from manager.gc_tuning import GcTuner
@@ -37,6 +36,7 @@ from manager.raft.membership import Membership
 from manager.raft.role_manager import Resign, RoleManager
 from manager.state import Changed, State, View
 from manager.store import Change, Deposed, Fence, Leadership, Listing, Put, Records, StaleWrite, Store
+from manager.store.schema import check_joining_manager
 from pyswarm.clock import Clock, IdSource
 from pyswarm.errors import Unavailable
 from pyswarm.host.spans import timed
@@ -226,7 +226,7 @@ def _role_manager(context: LeaderContext, controller: Controller, leadership: Le
         context.clock,
         own_node_id=own_node_id,
         on_single_manager=set_single_manager,
-        admit=lambda node_id, schema: check_raft_join(controller.state.view, node_id, schema),
+        admit=lambda schema: check_joining_manager(controller.state.view.cluster, schema),
     )
 
 

@@ -6,7 +6,6 @@ from dataclasses import replace
 
 from manager.planner import Transaction
 from manager.state import View
-from pyswarm.compatibility import Feature, supports
 from pyswarm.objects import Node, Volume
 from pyswarm.objects.nodes import RemovedVolume
 from pyswarm.rules.generations import generation_of
@@ -16,7 +15,7 @@ def record_removal(tx: Transaction, volume: Volume) -> None:
     """Oblige the nodes to give up the volume's data. Call it in the transaction that deletes the volume."""
     removal = RemovedVolume(name=volume.spec.name, volume_id=generation_of(volume).volume_id, at=tx.now)
     for node in list(tx.view.nodes()):
-        if _may_have_data(node, volume) and supports(node, Feature.DURABLE_VOLUME_REMOVAL):
+        if _may_have_data(node, volume):
             tx.put(replace(node, removed_volumes=(*node.removed_volumes, removal)))
 
 

@@ -9,7 +9,6 @@ from collections.abc import Iterator
 
 from manager import replica_volumes
 from manager.state import View
-from pyswarm.compatibility import Feature, supports
 from pyswarm.objects import Service, Volume
 from pyswarm.objects.anonymous_volumes import (
     SHARED_SLOT,
@@ -46,7 +45,7 @@ def mounts(view: View, service: Service, slot: int | None = None) -> tuple[Mount
         path: Mount(source=name, target=path, read_only=source.read_only, volume_no_copy=True)
         for source, owner in sources(view, service)
         for path, name in replica_volumes.of_replica(view, owner, SHARED_SLOT, "").items()
-        if path not in source.except_paths and _is_shareable(view, name)
+        if path not in source.except_paths
     }
     if not offered:
         return ()
@@ -56,12 +55,6 @@ def mounts(view: View, service: Service, slot: int | None = None) -> tuple[Mount
     return tuple(
         offered[path] for path in sorted(offered.keys() - covered) if any(path not in paths for paths in own)
     )
-
-
-def _is_shareable(view: View, name: str) -> bool:
-    volume = view.by_name(Volume, name)
-    home = view.node(volume.node_id) if volume else None
-    return home is None or supports(home, Feature.SHARED_VOLUMES)
 
 
 def sharers(view: View, volume: Volume, *, readers: bool = True) -> list[Service]:
@@ -82,8 +75,7 @@ def awaited(view: View, service: Service) -> Iterator[str]:
         never_started = not any(task.status.started_at for task in tasks)
         just_created = owner.replicas and not view.tasks_of_service(owner.id)
         if just_created or any(
-            never_started
-            or (unwritten_paths(task) and supports(view.node(task.node_id), Feature.SHARED_VOLUMES))
+            never_started or (unwritten_paths(task) and view.node(task.node_id) is not None)
             for task in filter(live, tasks)
         ):
             yield source.service

@@ -158,9 +158,6 @@ class Tables:
             Service, lambda s: dict.fromkeys(name for route in s.routes for name in route.secrets)
         )
         self.services_with_domains = self._index(Service, lambda s: ("",) if s.routes else ())
-        self.services_with_wildcard_paths = self._index(
-            Service, lambda s: {"" for route in s.routes if route.has_wildcard_path}
-        )
         self.services_by_host = self._index(Service, lambda s: {r.host for r in s.spec.domains})
         self.services_by_wildcard = self._index(
             Service, lambda s: {wildcard_for(r.host) for r in s.spec.domains}
@@ -384,9 +381,6 @@ class View:
 
     def services_with_domains(self) -> list[Service]:
         return self._tables.services_with_domains.get("")
-
-    def services_with_wildcard_paths(self) -> list[Service]:
-        return self._tables.services_with_wildcard_paths.get("")
 
     def services_at_host(self, host: str) -> list[Service]:
         """Return the services whose domains match some of the requests for a host, which may be a wildcard. A service

@@ -81,7 +81,7 @@ class DescriptionMonitor:
         self._has_reflinks = disk.has_reflinks(self._volumes)
         self.certificate = self._config.cert("node.pem")
         self._stored = LastRead(self._read_stored)
-        self.reports = DescriptionReports(connection, self._stored.refresh, self.describe)
+        self.reports = DescriptionReports(self._stored.refresh, self.describe)
 
     @property
     def tls(self) -> TLS:

@@ -5,10 +5,8 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Awaitable, Callable
 
-from node_agent.manager_connection import ManagerConnection
 from node_agent.report_stream import Reports
 from pyswarm.api import SessionMessage, UpdateStatusRequest
-from pyswarm.compatibility import Feature, supports
 from pyswarm.objects import NodeDescription
 
 
@@ -17,12 +15,10 @@ class DescriptionReports:
 
     def __init__(
         self,
-        connection: ManagerConnection,
         refresh: Callable[[], Awaitable[None]],
         describe: Callable[[], NodeDescription],
     ) -> None:
         """`refresh` reads the files that `describe` needs."""
-        self._connection = connection
         self._refresh = refresh
         self._describe = describe
         self._changed = asyncio.Event()
@@ -46,12 +42,6 @@ class DescriptionReports:
         try:
             while True:
                 await self._changed.wait()
-                if not supports(session, Feature.DESCRIPTION_UPDATES):
-                    self._connection.reconnect(
-                        "this node's description has changed, and the manager runs an older version that "
-                        "accepts a new description only in a new session"
-                    )
-                    return
                 self._changed.clear()
                 await self._refresh()
                 description = self._describe()

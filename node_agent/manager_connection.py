@@ -22,7 +22,7 @@ from pyswarm.api import (
 )
 from pyswarm.clock import Clock
 from pyswarm.errors import PyswarmError, Unavailable
-from pyswarm.transport.compression import unpack, with_legacy_offer
+from pyswarm.transport.compression import unpack
 from pyswarm.transport.rpc import Stub
 
 
@@ -112,9 +112,8 @@ class ManagerConnection:
     ) -> AsyncGenerator[tuple[str, bytes]]:
         """Stream an image from another node, as (file name, chunk) pairs. Raises NotFound if no node has it."""
         stub, session = self._session(bulk=True)
-        # The node does not know the leader's version, and a 0.7.0 leader passes on only `have`.
         request = FetchImageRequest(
-            session_id=session, reference=reference, have=with_legacy_offer(have), token=token, compress=True
+            session_id=session, reference=reference, have=tuple(have), token=token, compress=True
         )
         pieces = stub.stream(methods.FETCH_IMAGE, request)
         async with aclosing(pieces):

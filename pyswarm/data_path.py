@@ -6,9 +6,8 @@ import base64
 from functools import lru_cache
 from ipaddress import IPv4Network
 
-from pyswarm.compatibility import Feature, supports
 from pyswarm.hostport import parse_ip
-from pyswarm.objects import Node, NodeState, PeerEntry
+from pyswarm.objects import Node, PeerEntry
 from pyswarm.specs import EncryptionMode
 
 TUNNEL_RANGE = IPv4Network("240.0.0.0/4")
@@ -46,16 +45,6 @@ def is_private_address(address: str) -> bool:
 def is_private(node: Node) -> bool:
     """Return whether a node's data path has a private IPv4 address that is not translated."""
     return is_private_address(node.data_path_addr) and not node.addresses.translated
-
-
-def is_legacy_manager(node: Node) -> bool:
-    """Return whether a node could become a leader that sends no peer table."""
-    has_registered = bool(node.data_path_addr) and node.status.state != NodeState.UNKNOWN
-    return (
-        has_registered
-        and (node.spec.role == "manager" or node.manager_status is not None)
-        and not supports(node, Feature.PEER_TABLE)
-    )
 
 
 def needs_tunnel(mode: EncryptionMode, node: Node | PeerEntry) -> bool:

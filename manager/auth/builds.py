@@ -16,7 +16,6 @@ from manager.auth.rbac import Access, is_privileged
 from manager.state import View
 from pyswarm.api import NodeCommand, node_commands
 from pyswarm.api.node_commands import BuildImage, BuildInSandbox
-from pyswarm.compatibility import Feature, supports
 from pyswarm.errors import Invalid, PermissionDenied
 from pyswarm.images.build_network import BuildNetwork
 from pyswarm.images.stack_images import find_owner, local_name
@@ -43,11 +42,14 @@ def sandboxed(access: Access, view: View, command: NodeCommand, arguments: Mappi
         raise PermissionDenied(
             f"{access.name} may not build with {', '.join(names)}: this requires the admin role"
         )
-    confined = {**json.loads(request.arguments()), "owner": access.user_id}
-    if all(supports(node, Feature.OWN_BASES) for node in view.nodes()):
-        own = access.stacks("operator")
-        others = (stack for stack in _list_stacks(view) if stack not in own and find_owner(f"{stack}-x", own))
-        confined |= {"own_stacks": list(own), "nested_stacks": sorted(others)}
+    own = access.stacks("operator")
+    others = (stack for stack in _list_stacks(view) if stack not in own and find_owner(f"{stack}-x", own))
+    confined = {
+        **json.loads(request.arguments()),
+        "owner": access.user_id,
+        "own_stacks": list(own),
+        "nested_stacks": sorted(others),
+    }
     return replace(command, verb=BuildInSandbox.verb, args=json.dumps(confined))
 
 

@@ -13,7 +13,6 @@ from manager.planner import Transaction
 from manager.state import View
 from pyswarm.api.node_commands import DumpDatabase
 from pyswarm.clock import Clock
-from pyswarm.compatibility import Feature, supports
 from pyswarm.data.contents import contents_of_task
 from pyswarm.dumps.tools import SUPPORTED, dumpable
 from pyswarm.errors import Conflict, Unavailable
@@ -55,8 +54,6 @@ def plan_dumps(view: View, volumes: Sequence[Volume], now: float) -> DumpPlan:
         content = dumpable(contents_of_task(task)) if task else None
         if task is None:
             plan.obstacles.append(f"cannot dump {name}: it has no running task")
-        elif not supports(view.node(task.node_id), Feature.DATABASE_DUMPS):
-            plan.obstacles.append(f"cannot dump {name}: its node is too old, run `pyswarm upgrade`")
         elif content is None or content.database is None:
             plan.obstacles.append(f"cannot dump {name}: no mount holds a database of {SUPPORTED}")
             plan.is_early |= now < task.status.started_at + REPORT_WAIT

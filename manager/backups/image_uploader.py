@@ -33,7 +33,6 @@ from pyswarm.backups.image_rules import (
 from pyswarm.backups.restic import Repository, is_missing
 from pyswarm.backups.volume_rules import data_settings, keeps_all
 from pyswarm.clock import Clock
-from pyswarm.compatibility import Feature, supports
 from pyswarm.concurrency import within
 from pyswarm.errors import Invalid, PyswarmError
 from pyswarm.objects import Cluster, ImageBackup, Node, Secret, Service
@@ -205,10 +204,8 @@ class ImageBackups:
         )
         causes: list[str] = []
         for node in (needs.nodes[id] for id in holders):
-            answer = Invalid("upgrade it with `pyswarm upgrade`")
-            if supports(node, Feature.IMAGE_BACKUPS):
-                async with self._locks.share(repository.to):
-                    answer = await self._ask(node.id, request, UPLOAD_TIMEOUT)
+            async with self._locks.share(repository.to):
+                answer = await self._ask(node.id, request, UPLOAD_TIMEOUT)
             if not isinstance(answer, PyswarmError):
                 return ImageBackup(reference=image, snapshot=answer["snapshot"][:8], at=self._clock.now())
             causes.append(f"node {node.description.hostname}: {_VANISHED if is_missing(answer) else answer}")

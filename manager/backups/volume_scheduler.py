@@ -36,7 +36,6 @@ from pyswarm.api.node_commands import (
 from pyswarm.backups.reference import LATEST, BackupReference
 from pyswarm.backups.volume_rules import choose_backup
 from pyswarm.clock import rfc3339
-from pyswarm.compatibility import Feature, supports
 from pyswarm.errors import NoSuchObject, NotFound, PermissionDenied, PyswarmError
 from pyswarm.objects import Volume, VolumeBackups
 from pyswarm.rules.generations import generation_of
@@ -136,12 +135,11 @@ class BackupScheduler(ScheduledWork):
             plain = backup_of(view, volume, self._unseal)
             # The user may yet want another of the backups, if a restore has brought the wrong one.
             is_new_data = any(map(is_untried, volumes))
-            would_displace = requested and not supports(view.node(home), Feature.REQUESTED_BACKUPS)
             # Pruning needs the repository for itself, so beside an image's upload it is left to the next backup.
             is_shared = self._locks.is_shared(plain.to)
             return replace(
                 plain,
-                keep={} if is_new_data or would_displace or is_shared or dumps.obstacles else plain.keep,
+                keep={} if is_new_data or is_shared or dumps.obstacles else plain.keep,
                 dumps={d.service: d.request.arguments() for d in dumps.dumps if d.volume == volume.spec.name},
                 requested=requested,
                 series=status[volume.id].series,
@@ -150,19 +148,10 @@ class BackupScheduler(ScheduledWork):
                 group=group_to_record(view, volume, volumes),
             )
 
-        current, requests = await self._controller.read(
-            lambda view: (
-                supports(view.node(home), Feature.BACKUP_SERIES),
-                [request(view, each) for each in volumes],
-            )
+        requests = await self._controller.read(lambda view: [request(view, each) for each in volumes])
+        return await ask_node(
+            self._broker, home, BackUpVolumes(volumes=tuple(r.arguments() for r in requests))
         )
-        if current:
-            return await ask_node(
-                self._broker, home, BackUpVolumes(volumes=tuple(r.arguments() for r in requests))
-            )
-        # An older agent does not support series, so it would also prune the backups of the volume's predecessors.
-        results = [await ask_node(self._broker, home, replace(request, keep={})) for request in requests]
-        return {"snapshots": [each["snapshot"] for each in results], "freeze": 0.0, "prune_error": ""}
 
     @asynccontextmanager
     async def _concurrency_slot(self) -> AsyncGenerator[None]:

@@ -21,7 +21,6 @@ from manager.volumes.work import ScheduledWork
 from pyswarm.api import NodeCommand, NodeReply
 from pyswarm.api.node_commands import VerifyBackup, read
 from pyswarm.backups.volume_rules import LATEST, backup_settings
-from pyswarm.compatibility import Feature, supports
 from pyswarm.errors import Conflict, Fatal, NoSpace, PyswarmError, Unavailable
 from pyswarm.objects import Verification, Volume
 from pyswarm.specs import BackupSpec
@@ -106,9 +105,7 @@ def _next_due(view: View) -> tuple[float, Volume | None]:
     schedule = (
         (verification_time(volume, backup_settings(volume, view.settings)), volume)
         for volume in view.volumes()
-        if volume.move is None
-        and view.is_ready(volume.node_id)
-        and supports(view.node(volume.node_id), Feature.BACKUP_SERIES)
+        if volume.move is None and view.is_ready(volume.node_id)
     )
     return min(schedule, key=lambda entry: (entry[0], entry[1].id), default=(math.inf, None))
 

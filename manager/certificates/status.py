@@ -13,17 +13,16 @@ from manager.orchestrator.domains.certificates import due_at, is_paused
 from manager.routing import certificate_sources, dns_names, ui_domain
 from manager.routing.members import healthy
 from manager.routing.previews import served_route
-from manager.routing.proxy_nodes import proxy_nodes, runs_proxy, understands_routes
+from manager.routing.proxy_nodes import proxy_nodes, runs_proxy
 from manager.routing.reachability import Reach, Reachability
 from manager.routing.targets import chosen_port
 from manager.state import View
 from pyswarm.api import Domain, DomainState
-from pyswarm.compatibility import Feature, supports
 from pyswarm.diagnosis.domains import utc
 from pyswarm.diagnosis.serving import find_outage
 from pyswarm.objects import Certificate, DnsName, ProxyReport, Reason, RouteTraffic, Service
 from pyswarm.rules import startup
-from pyswarm.specs import ProxySettings, Route
+from pyswarm.specs import Route
 from pyswarm.stack_names import stack_of
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason, task_error
@@ -74,18 +73,6 @@ def _blocks(problem: Reason, route: Route) -> bool:
     return problem.code == Code.PROXY_PASSWORDS_INVALID and _affects(problem, route)
 
 
-def _newer_options(view: View, route: Route) -> list[str]:
-    """Return the options that the route depends on and that need `Feature.PROXY_OPTIONS`."""
-    settings = view.settings.proxy or ProxySettings()
-    options = {
-        "`protocol: https`": route.protocol == "https",
-        "`rate_limit`": route.rate_limit,
-        "trusted proxies": settings.trusted_proxies,
-        "the PROXY protocol": settings.proxy_protocol_from,
-    }
-    return [name for name, used in options.items() if used]
-
-
 @dataclass(frozen=True, slots=True)
 class _Proxy:
     """The report of one node's proxy, indexed for look-ups."""
@@ -116,9 +103,6 @@ class _Proxies:
         """Each node's counters, by host and path."""
         self._proxies: list[_Proxy] = []
         self._nodes_by_problem: dict[Reason, list[str]] = defaultdict(list)
-        self._outdated = sorted(
-            view.hostname(node.id) for node in proxy_nodes(view) if not supports(node, Feature.PROXY_OPTIONS)
-        )
         self._absent = [n.id for n in view.nodes() if runs_proxy(view, n) and not view.is_ready(n.id)]
         for node in proxy_nodes(view):
             name, report = view.hostname(node.id), reports.get(node.id, ProxyReport())
@@ -128,10 +112,6 @@ class _Proxies:
                 self._nodes_by_problem[replace(problem, since=0.0)].append(name)
             routes = {(each.service_id, each.host, each.path) for each in report.routes}
             self._proxies.append(_Proxy(routes, set(report.certificates), report.problems))
-        for node in view.nodes():
-            if view.is_ready(node.id) and not understands_routes(view, node):
-                outdated = reason(Code.PROXY_NEEDS_UPGRADE, version=node.description.engine_version)
-                self._nodes_by_problem[outdated].append(view.hostname(node.id))
 
     def findings(self, service: Service, route: Route, certificate: str) -> Iterator[_Finding]:
         if other := self._other_owner(service, route):
@@ -143,13 +123,6 @@ class _Proxies:
         for problem, names in self._nodes_by_problem.items():
             if _affects(problem, route):
                 yield state, reason(Code.PROXY_PROBLEM, problem, nodes=", ".join(sorted(names)))
-        if self._outdated and (options := _newer_options(self._view, route)):
-            yield (
-                "warning",
-                reason(
-                    Code.OPTION_NEEDS_UPGRADE, nodes=", ".join(self._outdated), options=", ".join(options)
-                ),
-            )
         if self._absent and (route.allow or route.basic_auth):  # `sign_in` sets `basic_auth` too
             nodes = ", ".join(sorted(map(self._view.hostname, self._absent)))
             yield "warning", reason(Code.GUARD_UNCONFIRMED, nodes=nodes)

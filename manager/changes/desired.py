@@ -33,7 +33,6 @@ from pyswarm.objects import (
     Service,
     UpdateStatus,
 )
-from pyswarm.one_off import without_logging
 from pyswarm.risks.private_domains import describe_kept_guards
 from pyswarm.rules import canary
 from pyswarm.rules.exposure import keep_in_rollback, keep_in_service
@@ -51,10 +50,8 @@ from pyswarm.status.reasons import reason, with_update_reason
 from pyswarm.validation import validate
 from pyswarm.workloads import (
     CAN_BE_RENAMED,
-    ONE_OFF,
     is_project_service,
     keeps_replica_containers,
-    workload_of,
 )
 
 # ---------------------------------------------------------------------------------------------- services
@@ -264,12 +261,6 @@ def with_one_off_login(view: View, spec: ServiceSpec) -> ServiceSpec:
     The credentials are copied only if the job and the service are in the same stack. Otherwise a user could obtain the
     credentials of a service that the user has no permission to update."""
     return with_login(spec, one_offs.origin_of(view, spec))
-
-
-def with_private_output(spec: ServiceSpec) -> ServiceSpec:
-    """Turn off logging for the job of a `stack run`, which a 0.3.0 client leaves on."""
-    attached = workload_of(spec) is ONE_OFF and spec.task.container.attach_first
-    return without_logging(spec) if attached else spec
 
 
 def with_previous_login(spec: ServiceSpec, view: View) -> ServiceSpec:

@@ -6,7 +6,6 @@ from collections.abc import Iterable, Mapping
 
 from manager.planner import Transaction
 from manager.state import View
-from pyswarm.compatibility import Feature, manager_without, supports
 from pyswarm.errors import Conflict
 from pyswarm.objects import Service
 from pyswarm.specs import ServiceSpec
@@ -22,10 +21,9 @@ def check_domains(tx: Transaction, service: Service, leftovers: Mapping[str, str
 
     - another service already uses the same host and path, or the web UI uses the host;
     - a service publishes port 80 or 443, which the reverse proxies need as soon as any service has a domain;
-    - a domain gets `sign_in` while the web UI has no domain, or although it serves the OpenID Connect provider;
-    - a manager runs a version that does not support domains, or any node one that cannot match a new path.
+    - a domain gets `sign_in` while the web UI has no domain, or although it serves the OpenID Connect provider.
 
-    Releases before 0.5.0 allowed those ports in host mode beside domains. Such services can still be changed, so a port
+    A stored service may already publish those ports in host mode beside domains. It can still be changed, so a port
     in host mode conflicts only if the request adds it, or gives a service its first domain.
 
     Call it after all of a request's changes are staged, so that a domain can move between services."""
@@ -42,9 +40,6 @@ def check_domains(tx: Transaction, service: Service, leftovers: Mapping[str, str
         problem = reason(Code.SIGN_IN_NEEDS_UI)
         raise Conflict(f"service {spec.name}: {problem}. {wording.advice(problem)}")
     _check_provider(view, spec, newly_private)
-    if spec.domains and not (service.previous_spec and service.previous_spec.domains):
-        _check_managers(view, spec)
-    _check_wildcard_paths(view, before, spec)
     for address in (route.address for route in spec.domains):
         for other in _staying(view.services_at_address(address)):
             if other.id != service.id:
@@ -95,26 +90,6 @@ def _how_to_move(spec: ServiceSpec, owner: ServiceSpec) -> str:
     if recorded_stack(spec) and recorded_stack(spec) == recorded_stack(owner):
         return "remove it there in the same deploy"
     return f"move it with the domain's option `take_from: {owner.name}`"
-
-
-def _check_managers(view: View, spec: ServiceSpec) -> None:
-    if node := manager_without(view.nodes(), Feature.DOMAINS):
-        raise Conflict(
-            f"service {spec.name}: manager {view.hostname(node.id)} runs pyswarm "
-            f"{node.description.engine_version}, which does not support domains; none would be served "
-            "while that manager is the leader: run `pyswarm upgrade` first"
-        )
-
-
-def _check_wildcard_paths(view: View, before: ServiceSpec | None, spec: ServiceSpec) -> None:
-    added = {route.address for route in spec.domains if route.has_wildcard_path}
-    added -= {route.address for route in (before.domains if before else ())}
-    for node in view.nodes() if added else ():
-        if not supports(node, Feature.WILDCARD_PATHS):
-            raise Conflict(
-                f"service {spec.name}: node {view.hostname(node.id)} runs pyswarm "
-                f"{node.description.engine_version}, which cannot match {min(added)}: run `pyswarm upgrade` first"
-            )
 
 
 def check_ui_domain(host: str, spec: ServiceSpec) -> None:

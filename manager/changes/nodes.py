@@ -7,7 +7,6 @@ from contextlib import suppress
 from dataclasses import replace
 from ipaddress import ip_address
 
-from manager.data_path import admission
 from manager.keys import trust
 from manager.names import display_name
 from manager.planner import Transaction
@@ -32,7 +31,6 @@ def update_node(tx: Transaction, node: Node, spec: NodeSpec) -> Node:
     if node.spec.role != "manager" and spec.role == "manager":
         protocol.check(f"node {display_name(node)}", node.description.engine_version)
         check_promotion(display_name(node), node, tx.view.nodes())
-        admission.check_promotion(tx.view, node)
     changed = replace(node, spec=spec)
     tx.put(changed)
     return changed

@@ -11,7 +11,6 @@ from manager.changes import stacks
 from manager.planner import Transaction
 from manager.state import View
 from pyswarm.api import DeployResponse
-from pyswarm.compatibility import Feature, manager_without
 from pyswarm.errors import Conflict, Invalid, NotFound
 from pyswarm.objects import (
     IdleBranch,
@@ -94,8 +93,6 @@ def open_preview(tx: Transaction, stack: str, name: str, fallback: PreviewSettin
 
 def _new(tx: Transaction, record: StackPreviews, name: str, settings: PreviewSettings) -> Preview:
     stack = record.id
-    if manager_without(tx.view.nodes(), Feature.PREVIEWS):
-        raise Invalid("a manager is too old to isolate previews: run `pyswarm upgrade` first")
     if len(record.active) >= settings.limit:
         raise Conflict(
             f"stack {stack} has reached its limit of {settings.limit} previews: remove one with `pyswarm preview rm`, "

@@ -14,7 +14,6 @@ from manager.orchestrator.volumes.refills import stopped_tasks, volumes_of_refil
 from manager.planner import Transaction
 from manager.state import View
 from pyswarm.api import LEASE, RefillRequest
-from pyswarm.compatibility import Feature, manager_without, supports
 from pyswarm.docker.labels import BACKUP_LABEL
 from pyswarm.errors import Conflict, Invalid
 from pyswarm.objects import DatabaseUpgrade, Refill, Service, Volume, VolumeMove
@@ -105,8 +104,6 @@ def _find_obstacle(view: View, volume: Volume, node_id: str) -> str | None:
         return "it is being moved, restored or copied: wait for that to finish"
     if not view.is_ready(node_id):
         return f"node {view.hostname(node_id)} is unreachable"
-    if manager_without(view.nodes(), Feature.REFILLS) or not supports(view.node(node_id), Feature.REFILLS):
-        return "a manager or its node is too old: run `pyswarm upgrade`"
     return None
 
 

@@ -8,7 +8,6 @@ from dataclasses import replace
 from manager.changes.domains import check_ui_domain
 from manager.planner import Transaction
 from manager.state import View
-from pyswarm.compatibility import Feature, manager_without
 from pyswarm.errors import Conflict
 from pyswarm.objects import Cluster, UiLink
 from pyswarm.transport import pki
@@ -37,11 +36,6 @@ def new_link(cluster_id: str, now: float, seal: Callable[[bytes], bytes]) -> UiL
 
 
 def _check(view: View, host: str) -> None:
-    if node := manager_without(view.nodes(), Feature.UI_DOMAIN):
-        raise Conflict(
-            f"manager {view.hostname(node.id)} runs pyswarm {node.description.engine_version}, which cannot "
-            "serve the web UI on a domain: run `pyswarm upgrade` first"
-        )
     for service in view.services():
         if service.pending_delete:
             continue

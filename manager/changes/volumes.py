@@ -38,7 +38,6 @@ from pyswarm.backups.reference import LATEST, BackupReference
 from pyswarm.backups.series import is_copy
 from pyswarm.backups.volume_rules import OPTED_OUT, exclusion
 from pyswarm.changed_files import UNTIL_CHANGED_LABEL, holds_changed_file
-from pyswarm.compatibility import Feature, supports
 from pyswarm.errors import Conflict, Invalid
 from pyswarm.objects import Node, OtherData, Volume, VolumeMove
 from pyswarm.risks.left_data import left_on, with_left_on
@@ -245,8 +244,6 @@ def restore_volume(
             f"volume {name} cannot be restored on node {hostname}: the node is {reason}; "
             "specify another node with --node"
         )
-    if reference.volume and not supports(to, Feature.RENAMED_RESTORES):
-        raise Conflict(f"node {hostname} cannot restore another volume's backup: run `pyswarm upgrade`")
     # After the loss of all machines no node may fit the services, but restoring the data comes first
     if eligible and to not in eligible and not (in_use and to.id == volume.node_id):
         raise Conflict(

@@ -27,7 +27,6 @@ from pyswarm.backups import rehearsal, secret_file
 from pyswarm.backups.image_rules import final_outcomes
 from pyswarm.backups.restic import Repository
 from pyswarm.backups.volume_rules import KEEP_ALL, data_location, in_data_repository
-from pyswarm.compatibility import Feature, supports
 from pyswarm.errors import Conflict, Invalid
 from pyswarm.objects import Cluster, Secret
 from pyswarm.specs import BackupSpec, ClusterSpec, DataBackupSpec, SecretSpec
@@ -138,10 +137,6 @@ class BackupService:
 
     def _candidate(self, view: View, request: SetUpBackupsRequest) -> Candidate:
         setting, cluster = self._setting(view, request), cluster_of(view)
-        if old := [view.hostname(n.id) for n in view.nodes() if not supports(n, Feature.CLUSTER_BACKUPS)]:
-            raise Invalid(
-                f"these nodes are too old for `backup --to`: {', '.join(old)}. Run `pyswarm upgrade` first"
-            )
         to, before = setting.state.to, cluster.spec
         same = before.backup is not None and before.backup.to == to
         used = any(volume.backups.destination == data_location(to) for volume in view.volumes())

@@ -19,7 +19,6 @@ from manager.state import View
 from pyswarm.api import DnsResponse, Empty, SetUpDnsRequest, TakeOverDnsNameRequest
 from pyswarm.backups import rehearsal
 from pyswarm.clock import Clock
-from pyswarm.compatibility import Feature, manager_without
 from pyswarm.docker.names import did_you_mean
 from pyswarm.errors import Conflict, NoSuchObject
 from pyswarm.objects import DnsAddress, DnsName, Secret
@@ -77,7 +76,6 @@ class DnsService:
         """Return the cluster's settings after the request, and the provider's secret in plain text."""
         current, secret, settings = view.settings, None, None
         if request.settings.provider:
-            _check_managers(view)
             secret = self._secret(view, request)
             validate.secret(secret)
             settings = replace(
@@ -124,11 +122,3 @@ def _check_consent(view: View, request: SetUpDnsRequest) -> None:
     stop = cluster_of(view).dns_stop if same_provider and not request.resume else None
     if risk := stop or (None if request.allow_untested else dns_providers.new_risk(current, wanted)):
         raise Conflict(f"{risk}. {advice(risk)}")
-
-
-def _check_managers(view: View) -> None:
-    if node := manager_without(view.nodes(), Feature.DNS_RECORDS):
-        raise Conflict(
-            f"manager {view.hostname(node.id)} runs pyswarm {node.description.engine_version}, which would not "
-            "keep DNS records while it is the leader: run `pyswarm upgrade` first"
-        )

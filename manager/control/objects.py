@@ -145,7 +145,7 @@ class ObjectService:
                 raise Conflict("another user has already created an object with this idempotency key")
             return known
         if spec.service is not None:
-            service = desired.with_private_output(desired.with_one_off_login(tx.view, spec.service))
+            service = desired.with_one_off_login(tx.view, spec.service)
             return desired.create_service(tx, one_offs.with_inherited_volumes(tx.view, service), id)
         if spec.network is not None:
             return self.factory.network(tx, spec.network, id)

@@ -24,7 +24,6 @@ from manager.query import cluster_of
 from manager.state import View
 from pyswarm.api import RedirectResponse, SetUpSsoRequest, SignInResponse, SsoRequest, UsersResponse
 from pyswarm.clock import Clock
-from pyswarm.compatibility import Feature, manager_without
 from pyswarm.errors import Conflict, Invalid, PermissionDenied
 from pyswarm.objects import Issuer, Secret, SsoAccount, User
 from pyswarm.rules.sign_in import CALLBACK_PATH
@@ -93,10 +92,6 @@ class SsoService:
     def _setting(self, view: View, wanted: SsoSettings, client_secret: str) -> tuple[SsoSettings, SecretSpec]:
         """Return the settings to store, and the client secret in plain text. Raises Invalid or Conflict."""
         check_settings(wanted)
-        if node := manager_without(view.nodes(), Feature.SIGN_IN):
-            raise Conflict(
-                f"manager {view.hostname(node.id)} is too old for this: run `pyswarm upgrade` first"
-            )
         current = view.settings.sso.provider if view.settings.sso else SsoProvider()
         data = client_secret.encode()
         if not data and current.issuer == wanted.provider.issuer:

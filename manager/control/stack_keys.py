@@ -12,7 +12,6 @@ from manager.planner import Transaction
 from manager.state import View
 from pyswarm.api import StackKeyRequest, StackKeyResponse
 from pyswarm.clock import Clock
-from pyswarm.compatibility import Feature, manager_without
 from pyswarm.errors import Invalid, PermissionDenied
 from pyswarm.objects import StackVariables
 from pyswarm.sops import age
@@ -41,8 +40,6 @@ class StackKeyService:
                     raise Invalid(
                         f"all previews share one key: run `pyswarm stack key --previews {stack.owner}`"
                     )
-                if manager_without(tx.view.nodes(), Feature.STACK_KEYS):
-                    raise Invalid("a manager is too old to keep the key: run `pyswarm upgrade` first")
                 record = replace(record, age_key=self.factory.seal(age.new_private_key().encode()))
                 tx.put(record)
                 access.check_quota(tx.view, tx.changes)

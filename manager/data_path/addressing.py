@@ -10,7 +10,6 @@ from manager.data_path.paths import live_nodes
 from manager.state import View
 from pyswarm import hostport
 from pyswarm.api import SessionRequest
-from pyswarm.compatibility import Feature, supports
 from pyswarm.data_path import MAX_NODE_NUMBER, is_private_address, tunnel_address
 from pyswarm.errors import Conflict
 from pyswarm.node_addresses import transfer_host
@@ -43,8 +42,6 @@ def _shows_translation(address: str, request: SessionRequest) -> bool:
     """Return whether a node that is known by `address` must be assumed to be behind NAT."""
     if not _is_remote(address) or address == request.data_path_addr:
         return False
-    if not request.local_addrs:  # before 0.4.0: a private address may be one of its other interfaces
-        return address != request.addr and not is_private_address(address)
     # A home's IPv6 passes the router untranslated, which says nothing about its private IPv4 address.
     untested = ":" in address and is_private_address(request.addr)
     return untested or ip_address(address) not in map(ip_address, request.local_addrs)
@@ -67,7 +64,7 @@ def assign(view: View, stored: Node, node: Node) -> list[Node]:
 
 
 def _inputs(node: Node) -> object:
-    return node.data_path_addr, node.addresses.translated, supports(node, Feature.PEER_TABLE)
+    return node.data_path_addr, node.addresses.translated
 
 
 def _takes_tunnel_address(stored: Node, node: Node, rivals: Sequence[Node], *, usable: bool) -> bool:
@@ -75,8 +72,6 @@ def _takes_tunnel_address(stored: Node, node: Node, rivals: Sequence[Node], *, u
     with one address are a machine that has left and joined again."""
     if node.addresses.translated and rivals:
         return True
-    if not supports(node, Feature.PEER_TABLE):
-        return False
     if ":" in node.data_path_addr:
         return True
     serving = stored.status.state != NodeState.UNKNOWN and stored.data_path_addr == node.data_path_addr

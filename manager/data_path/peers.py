@@ -7,7 +7,6 @@ from dataclasses import replace
 
 from manager.data_path import claims
 from manager.state import Changed, View
-from pyswarm.compatibility import Feature, supports
 from pyswarm.data_path import is_private, is_private_address, needs_tunnel
 from pyswarm.objects import Cluster, Network, Node, NodeState, PathReport, PeerEntry, PeerPath, PeerTable
 
@@ -124,7 +123,7 @@ def _inputs(obj: object) -> object:
 
 def _relays(node: Node) -> bool:
     is_manager = node.role == node.spec.role == "manager"
-    return is_manager and bool(node.description.wireguard_key) and supports(node, Feature.PEER_TABLE)
+    return is_manager and bool(node.description.wireguard_key)
 
 
 def _plain_entry(node: Node) -> PeerEntry:
@@ -136,9 +135,8 @@ def _plain_entry(node: Node) -> PeerEntry:
         local_addr=node.data_path_addr,
         number=node.number,
         private=is_private(node),
-        legacy=not supports(node, Feature.PEER_TABLE),
         observed_addr="" if observed == node.data_path_addr or ":" in observed else observed,
-        answers_probes=supports(node, Feature.PLAIN_PATH_PROBES),
+        answers_probes=True,
     )
 
 

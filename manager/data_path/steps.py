@@ -12,15 +12,13 @@ from itertools import chain, islice
 from manager.data_path.paths import list_paths, live_nodes
 from manager.data_path.peers import registered_nodes
 from manager.state import View
-from pyswarm.compatibility import Feature, supports
-from pyswarm.data_path import is_legacy_manager, needs_tunnel
+from pyswarm.data_path import needs_tunnel
 from pyswarm.errors import Conflict
 from pyswarm.objects import (
     ENCRYPTED_SCHEMA,
     Cluster,
     EncryptionPolicy,
     EncryptionState,
-    Node,
     PathReport,
     Reason,
 )
@@ -40,19 +38,15 @@ def begin(view: View, cluster: Cluster, mode: EncryptionMode | None) -> Cluster:
     """Return the cluster, ready for its setting to become `mode`. Raises Conflict if a node could not follow."""
     if mode is None or mode not in ENCRYPTION_MODES or mode == mode_of(cluster.spec):
         return cluster
-    policy, registered, live = cluster.encryption.policy, registered_nodes(view), live_nodes(view)
-
-    def adds_pairs(nodes: list[Node]) -> bool:
-        added = (needs_tunnel(mode, node) and not needs_tunnel(policy.send, node) for node in nodes)
-        return len(nodes) > 1 and any(added)
-
-    affected = live if adds_pairs(live) else []
-    if adds_pairs(registered):  # a node that is Down may return while an old manager leads
-        affected += [node for node in registered if is_legacy_manager(node) and node not in affected]
+    live, sending = live_nodes(view), cluster.encryption.policy.send
+    adds_pairs = len(live) > 1 and any(
+        needs_tunnel(mode, node) and not needs_tunnel(sending, node) for node in live
+    )
+    affected = live if adds_pairs else []
     if obstacles := list(filter(None, map(tunnel_obstacle, affected))):
         listed = "; ".join(obstacle.text for obstacle in obstacles[:MAX_LISTED])
         raise Conflict(f"cannot encrypt the traffic between nodes, so nothing was changed: {listed}")
-    return replace(cluster, encryption=EncryptionState(policy=policy))
+    return replace(cluster, encryption=EncryptionState(policy=cluster.encryption.policy))
 
 
 def next_policy(policy: EncryptionPolicy, mode: EncryptionMode) -> EncryptionPolicy | None:
@@ -80,9 +74,7 @@ def waiting_for(view: View, cluster: Cluster, reports: Mapping[str, PathReport])
     behind = (
         reason(Code.ENCRYPTION_NOT_APPLIED, node=view.hostname(node.id))
         for node in live_nodes(view)
-        if serial
-        and supports(node, Feature.PEER_TABLE)
-        and reports.get(node.id, PathReport()).applied != serial
+        if serial and reports.get(node.id, PathReport()).applied != serial
     )
     unverified = _unverified(view, reports, mode_of(cluster.spec)) if is_verifying(cluster) else ()
     return tuple(islice(chain(unverified, behind), MAX_LISTED))
@@ -123,6 +115,4 @@ def _schema(view: View, cluster: Cluster) -> int:
     nodes = registered_nodes(view)
     if not encrypting_nodes(cluster, nodes):
         return 1 if cluster.schema_version == ENCRYPTED_SCHEMA else cluster.schema_version
-    if any(map(is_legacy_manager, nodes)):
-        return cluster.schema_version  # locking out a member could cost the quorum
     return max(cluster.schema_version, ENCRYPTED_SCHEMA)

@@ -341,8 +341,6 @@ class Tracker:
     def _service_changed(self, change: Changed) -> None:
         before, after = change.of(Service)
         self._services.setdefault(change.obj.id, {})
-        if _has_wildcard_path(before) != _has_wildcard_path(after):
-            self._all_nodes = True  # older nodes stop or start their proxies
         if before is not None and after is not None:
             if name_ownership(before) != name_ownership(after):
                 self._renamed_services[after.id] = None
@@ -486,10 +484,6 @@ class Tracker:
             ingress=ingress,
             ingress_changes=ingress_changes,
         )
-
-
-def _has_wildcard_path(service: Service | None) -> bool:
-    return service is not None and any(route.has_wildcard_path for route in service.routes)
 
 
 def _same_selector(change: Changed) -> bool:

@@ -14,7 +14,6 @@ from manager.dispatcher.broker import LogBroker
 from manager.state import Changed, View
 from pyswarm.api import Demand
 from pyswarm.api.node_commands import EnsureImage
-from pyswarm.compatibility import Feature, supports
 from pyswarm.errors import PyswarmError
 from pyswarm.objects import Service, TaskState
 
@@ -62,7 +61,7 @@ class ImagePrefetch:
             reference=task.container.image,
             policy=task.pull_policy,
             auth=task.registry_auth,
-            mount=supports(view.node(node_id), Feature.PREFETCH_MOUNTS),
+            mount=True,
         )
         try:
             async with self._broker.ask(

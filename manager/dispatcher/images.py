@@ -14,7 +14,7 @@ import asyncio
 import contextlib
 from collections import Counter
 from collections.abc import AsyncGenerator, Generator, Mapping, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 
 from manager.controller import Controller
 from manager.data_path.addressing import transfer_address
@@ -23,12 +23,10 @@ from manager.orchestrator.tasks import preflight_successors
 from manager.orchestrator.volumes.users import users
 from manager.state import View
 from pyswarm.api import Demand, ImagePiece
-from pyswarm.api.node_commands import CopyImage, SendImage
-from pyswarm.compatibility import Feature, supports
+from pyswarm.api.node_commands import SendImage
 from pyswarm.concurrency import within
 from pyswarm.errors import NotFound, PermissionDenied, PyswarmError, Unavailable
 from pyswarm.objects import Node, Service, Task, TaskState
-from pyswarm.transport.compression import with_legacy_offer
 
 MAX_TRANSFERS = 32
 """The most concurrent transfers that this manager arranges. Further transfers wait."""
@@ -127,17 +125,15 @@ class ImageRelay:
         try:
             while source := await distribution.source(candidates, tried):
                 tried.append(source)
-                request: CopyImage | SendImage = CopyImage(reference=reference, have=have)
-                if supports(view.node(source), Feature.DIRECT_IMAGE_TRANSFER):
-                    address, arriving = (
-                        transfer_address(view, source, node_id),
-                        source in distribution.received,
-                    )
-                    request = SendImage(
-                        reference=reference, have=have, to=node_id, at=address, token=token, arriving=arriving
-                    )
-                if compress:
-                    request = _with_compression(request, view.node(source))
+                request = SendImage(
+                    reference=reference,
+                    have=have,
+                    to=node_id,
+                    at=transfer_address(view, source, node_id),
+                    token=token,
+                    arriving=source in distribution.received,
+                    compress=compress,
+                )
                 distribution.sending[source] += 1
                 try:
                     async with contextlib.aclosing(self._fetch_from(source, request)) as chunks:
@@ -160,9 +156,7 @@ class ImageRelay:
                 del self._distributions[key]
         raise NotFound(f"no other node has the image {reference}: build it again, or push it to a registry")
 
-    async def _fetch_from(
-        self, source: str, request: CopyImage | SendImage
-    ) -> AsyncGenerator[ImagePiece | None]:
+    async def _fetch_from(self, source: str, request: SendImage) -> AsyncGenerator[ImagePiece | None]:
         """Request an image from the `source` node and yield its chunks. Yields None when the source starts sending
         directly to the target node instead."""
         demand = Demand(id="", command=request.command(source, eof=False))
@@ -180,12 +174,6 @@ class ImageRelay:
                 elif reply.kind == "error":
                     raise NotFound(reply.text)
             raise Unavailable(f"the connection to node {source} was lost")
-
-
-def _with_compression(request: CopyImage | SendImage, source: Node | None) -> CopyImage | SendImage:
-    if supports(source, Feature.IMAGE_COMPRESSION_FIELD):
-        return replace(request, compress=True)
-    return replace(request, have=with_legacy_offer(request.have))
 
 
 def holders(view: View, reference: str, node_id: str) -> list[str]:

@@ -9,12 +9,9 @@ import asyncio
 from collections.abc import Callable
 from dataclasses import replace
 
-from manager.data_path import legacy
 from manager.data_path.peers import PeerDirectory
 from manager.state import View
-from pyswarm.compatibility import Feature, supports
-from pyswarm.data_path import needs_tunnel
-from pyswarm.objects import Assignments, Node, PeerTable
+from pyswarm.objects import Assignments, PeerTable
 
 MAX_IMMEDIATE = 50
 """The number of nodes up to which all get a change at once."""
@@ -23,14 +20,11 @@ MESSAGE_RATE = 500
 
 
 class PeerFeed:
-    def __init__(self, send: Callable[[str, Assignments], None], restart: Callable[[str], None]) -> None:
-        """`send` must pass its update through `completed`. `restart` ends a node's stream."""
+    def __init__(self, send: Callable[[str, Assignments], None]) -> None:
+        """`send` must pass its update through `completed`."""
         self.directory = PeerDirectory()
-        self._send, self._restart = send, restart
+        self._send = send
         self._sent: dict[str, PeerTable] = {}
-        self._hidden: dict[str, frozenset[str]] = {}
-        """For each agent without the peer table, the nodes that are left out of its tables."""
-        self._encrypting = False
         self._timer: asyncio.TimerHandle | None = None
 
     def open(self, view: View, node_id: str, assignments: Assignments) -> Assignments:
@@ -38,34 +32,18 @@ class PeerFeed:
         self.close(node_id)
         self.refresh(view)
         self.announce()
-        if (node := view.node(node_id)) is not None and not supports(node, Feature.PEER_TABLE):
-            self._hidden[node_id] = self._hidden_from(node)
-            return self.completed(view, node_id, assignments)
         self._sent[node_id] = self.directory.table
         return replace(assignments, peers=self.directory.table)
 
     def close(self, node_id: str) -> None:
         self._sent.pop(node_id, None)
-        self._hidden.pop(node_id, None)
 
     def refresh(self, view: View) -> None:
         """Bring the table up to date. Call this before sending the updates of a commit, and `announce` afterwards."""
-        if not self.directory.refresh(view):
-            return
-        table = self.directory.table
-        self._encrypting = any(needs_tunnel(table.policy.send, peer) for peer in table.peers)
-        for node_id, before in self._hidden.items():
-            if (node := view.node(node_id)) is not None and (hidden := self._hidden_from(node)) != before:
-                self._hidden[node_id] = hidden
-                self._restart(node_id)
+        self.directory.refresh(view)
 
-    def _hidden_from(self, node: Node) -> frozenset[str]:
-        return legacy.hidden_addresses(self.directory.table, node) if self._encrypting else frozenset()
-
-    def completed(self, view: View, node_id: str, update: Assignments) -> Assignments:
+    def completed(self, node_id: str, update: Assignments) -> Assignments:
         """Return an update as the node must get it."""
-        if hidden := self._hidden.get(node_id):
-            return legacy.without_nodes(view, update, hidden)
         table = self.directory.table
         if self._sent.get(node_id, table) is table:
             return update

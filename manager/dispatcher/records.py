@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterable
 from dataclasses import replace
 
 from manager import replica_volumes
-from manager.data_path import addressing, admission, claims
+from manager.data_path import addressing, claims
 from manager.dispatcher import registration
 from manager.dispatcher.clones import with_clone_finding
 from manager.mount_contents import record_contents
@@ -55,8 +55,6 @@ def register(
         addresses=addressing.classify(node, request, peer.address),
     )
     changed, *displaced = addressing.assign(tx.view, node, changed)
-    if not node.data_path_addr:
-        admission.check_new_node(tx.view, changed)
     for other in displaced:
         tx.put(other)
     others = (other for other in tx.view.nodes() if other.id != node.id)

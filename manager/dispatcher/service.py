@@ -28,7 +28,6 @@ from manager.dispatcher.clones import CloneGuard
 from manager.dispatcher.connection_draining import ConnectionDraining
 from manager.dispatcher.docker_socket import DockerSocket
 from manager.dispatcher.images import ImageRelay
-from manager.dispatcher.older_proxies import encode_refusals
 from manager.dispatcher.peer_feed import PeerFeed
 from manager.dispatcher.proxy_table import unsealed
 from manager.dispatcher.records import (
@@ -41,7 +40,6 @@ from manager.dispatcher.records import (
     update_description,
 )
 from manager.dispatcher.reports import LatestReports
-from manager.dispatcher.tables import with_single_ports
 from manager.dispatcher.usage_history import UsageHistory
 from manager.dns_records import withdrawals
 from manager.heartbeats import MAX_HEARTBEAT_RATE, registration_time
@@ -73,7 +71,6 @@ from pyswarm.api import (
 )
 from pyswarm.api.dispatcher import ManagerHosts
 from pyswarm.clock import Clock, IdSource, in_step
-from pyswarm.compatibility import Feature, supports
 from pyswarm.errors import Invalid, NotAdmitted, NotFound, PermissionDenied, Taken, Unavailable
 from pyswarm.objects import (
     Assignments,
@@ -89,7 +86,6 @@ from pyswarm.objects import (
     TaskState,
 )
 from pyswarm.specs import ClusterSpec
-from pyswarm.transport.compression import split_legacy_offer
 from pyswarm.transport.rpc import Peer
 
 log = logging.getLogger(__name__)
@@ -206,7 +202,7 @@ class Dispatcher:
         self.stats, self.proxies = reports.stats, reports.proxies
         self.usage_history = UsageHistory(clock)
         self._draining = ConnectionDraining()
-        self._peer_feed = PeerFeed(self._send, lambda node_id: abort_stream(self._streams[node_id]))
+        self._peer_feed = PeerFeed(self._send)
         self.peers = self._peer_feed.directory
         controller.observe(self._observe)
 
@@ -499,12 +495,10 @@ class Dispatcher:
                 self._peer_feed.close(peer.node_id)
 
     def _decrypted(self, assignments: Assignments, node_id: str) -> Assignments:
-        """Return the assignments with their secrets decrypted, in the format that the node's agent supports."""
-        if not supports(self._controller.state.view.node(node_id), Feature.PORT_RANGES):
-            assignments = with_single_ports(assignments)
+        """Return the assignments with their secrets decrypted."""
         if assignments.proxy is not None:
             table = ui_domain.for_node(self._controller.state.view, assignments.proxy, node_id)
-            assignments = replace(assignments, proxy=unsealed(encode_refusals(table), self._unseal))
+            assignments = replace(assignments, proxy=unsealed(table, self._unseal))
         if not assignments.secrets:
             return assignments
         secrets = [
@@ -591,7 +585,7 @@ class Dispatcher:
         if deltas is None:
             return
         try:
-            deltas.put_nowait(self._peer_feed.completed(self._controller.state.view, node_id, delta))
+            deltas.put_nowait(self._peer_feed.completed(node_id, delta))
         except asyncio.QueueFull:
             log.warning(
                 "node %s is not reading its task assignments fast enough: closing its assignment stream",
@@ -678,11 +672,10 @@ class Dispatcher:
     async def fetch_image(self, request: FetchImageRequest, peer: Peer) -> AsyncIterator[ImagePiece]:
         """Yield a copy of an image that one of the node's tasks needs, from a node that has it."""
         self._session(request.session_id, peer)
-        have, legacy_offer = split_legacy_offer(request.have)
-        compress = request.compress or legacy_offer
-        async with contextlib.aclosing(
-            self.image_relay.copy(request.reference, peer.node_id, have, request.token, compress=compress)
-        ) as chunks:
+        copy = self.image_relay.copy(
+            request.reference, peer.node_id, request.have, request.token, compress=request.compress
+        )
+        async with contextlib.aclosing(copy) as chunks:
             async for chunk in chunks:
                 yield chunk
 

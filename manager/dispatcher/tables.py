@@ -8,7 +8,6 @@ from __future__ import annotations
 
 from bisect import bisect_left, insort
 from collections.abc import Iterable, Mapping
-from dataclasses import replace
 
 from manager.data_path import claims
 from manager.data_path.peers import registered_nodes
@@ -22,7 +21,6 @@ from manager.routing.members import (
 )
 from manager.state import View
 from pyswarm.objects import (
-    Assignments,
     IngressChange,
     IngressPort,
     IngressTarget,
@@ -36,7 +34,6 @@ from pyswarm.objects import (
     Task,
     TunnelEnd,
     ingress_order,
-    single_ports,
 )
 from pyswarm.specs import PortConfig
 
@@ -270,24 +267,6 @@ class IngressTable:
             every = (port for ports in self._ports.values() for port in ports)
             self._value = tuple(sorted(every, key=ingress_order))
         return self._value
-
-
-def with_single_ports(assignments: Assignments) -> Assignments:
-    """Return the assignments with one port per entry of the ingress table, for an agent without port ranges."""
-
-    def single(table: tuple[IngressPort, ...]) -> tuple[IngressPort, ...]:
-        return tuple(sorted(single_ports(table), key=ingress_order))
-
-    tables = (assignments.ingress or (), *(change.ports for change in assignments.ingress_changes))
-    if not any(entry.more_ports for table in tables for entry in table):
-        return assignments
-    return replace(
-        assignments,
-        ingress=assignments.ingress and single(assignments.ingress),
-        ingress_changes=tuple(
-            replace(each, ports=single_ports(each.ports)) for each in assignments.ingress_changes
-        ),
-    )
 
 
 def _mesh_ports(service: Service) -> tuple[PortConfig, ...]:

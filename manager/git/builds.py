@@ -15,11 +15,10 @@ from manager.state import View
 from pyswarm.api import GitInputs, NodeCommand
 from pyswarm.api.node_commands import BuildImage, BuildInSandbox, BuildSubject, read
 from pyswarm.backups.image_rules import images_of
-from pyswarm.compatibility import Feature, supports
 from pyswarm.errors import Conflict, Invalid, PermissionDenied
 from pyswarm.images.build_network import BuildNetwork
 from pyswarm.images.references import parse
-from pyswarm.objects import Node, Preview
+from pyswarm.objects import Preview
 from pyswarm.rules.previews import image_prefix, sandbox_of
 from pyswarm.stack_names import stack_of
 from pyswarm.transport.wire import from_bytes
@@ -40,8 +39,7 @@ def confined(view: View, factory: ObjectFactory, command: NodeCommand) -> NodeCo
     if preview := view.stack(stack).preview:
         _check_preview_build(view, preview, read(BuildImage, command.args))
         # The cache and the images of other deploys may have been made with secrets.
-        is_supported = supports(view.get(Node, command.node), Feature.SUPPLIED_BASES)
-        return _in_sandbox(command, sandbox_of(stack, is_preview=True), supplied_bases=is_supported)
+        return _in_sandbox(command, sandbox_of(stack, is_preview=True), supplied_bases=True)
     source = view.stack(stack).repository
     if source is None:
         raise Conflict(f"stack {stack} was disconnected from its repository")
@@ -66,7 +64,6 @@ def _in_sandbox(command: NodeCommand, owner: str, **bases: bool) -> NodeCommand:
     if request.mirror:  # the client then sends an archive
         raise Invalid("this build runs in a sandbox, and needs its build context sent as an archive")
     arguments = json.dumps({**json.loads(request.arguments()), "owner": owner, **bases})
-    # This leaves out the defaults, which an older node may not know.
     return replace(command, verb=BuildInSandbox.verb, args=read(BuildInSandbox, arguments).arguments())
 
 

@@ -10,7 +10,6 @@ from manager.logs import gaps
 from manager.logs.selection import NodePart
 from pyswarm.api import Demand, LogMessage, LogsRequest
 from pyswarm.clock import Clock
-from pyswarm.compatibility import Feature, supports
 from pyswarm.errors import Outage, Unavailable
 from pyswarm.logs.following import MAX_QUEUED_BATCHES, Log
 from pyswarm.objects import Task
@@ -29,7 +28,7 @@ async def read_node(
     names = _Names(part, recorded)
     request = replace(request, services=tuple(names.services), tasks=tuple(names.tasks), nodes=(), stacks=())
     depth = MAX_QUEUED_BATCHES if request.batches else MAX_QUEUED_LINES
-    awaits_end = request.kept and supports(part.node, Feature.KEPT_LOGS)
+    awaits_end = request.kept
     try:
         async with broker.ask(part.node_id, Demand(id="", logs=request), depth) as conversation:
             async for answer in conversation.answers():

@@ -18,7 +18,6 @@ from manager.logs.node_log import labelled, read_node
 from manager.logs.selection import NodePart, Sees, Selection, check, select, selected_tasks
 from manager.state import Changed, View
 from pyswarm.api import LogMessage, LogsRequest, StoredFailure
-from pyswarm.compatibility import Feature, supports
 from pyswarm.concurrency import within
 from pyswarm.grouping import group_by
 from pyswarm.logs.batches import merged, unpacked
@@ -138,7 +137,7 @@ class LogQuery:
     async def _of_connected_node(
         self, part: NodePart, request: LogsRequest, recorded: Collection[str], tails: Tails
     ) -> Log:
-        if request.follow and not (request.kept and supports(part.node, Feature.KEPT_LOGS)):
+        if request.follow and not request.kept:
             yield LIVE  # the node will not say where its past ends
         async with aclosing(read_node(self._broker, self._controller.clock, part, request, recorded)) as log:
             async for message in log:

@@ -13,7 +13,6 @@ from manager.logs.selection import removed_services
 from manager.state import Changed, View
 from manager.volumes.copy import ask_node
 from pyswarm.api.node_commands import ForgetLogs
-from pyswarm.compatibility import Feature, supports
 from pyswarm.concurrency import run_all, within
 from pyswarm.errors import PyswarmError
 from pyswarm.objects import Service, StackOrder
@@ -48,11 +47,7 @@ class LogRemover:
             removed.clear()
             await asyncio.sleep(DELAY)
             nodes = await self._controller.read(lambda view: list(view.nodes()))
-            await run_all(
-                self._clean(node.id)
-                for node in nodes
-                if self._broker.connected(node.id) and supports(node, Feature.KEPT_LOGS)
-            )
+            await run_all(self._clean(node.id) for node in nodes if self._broker.connected(node.id))
 
     async def _clean(self, node_id: str) -> None:
         try:

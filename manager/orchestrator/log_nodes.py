@@ -7,7 +7,6 @@ from collections.abc import Collection, Iterable
 from dataclasses import replace
 
 from manager.state import Changed, Key, Plan, View
-from pyswarm.compatibility import Feature, supports
 from pyswarm.objects import Node, Service, Task, TaskState
 from pyswarm.specs import keeps_logs
 from pyswarm.workloads import KEEPS_ENDED_LOGS
@@ -37,7 +36,7 @@ class LogRecorder:
             service = changed.get(service_id) or view.get(Service, service_id)
             if service is None or service.pending_delete:
                 continue
-            if not supports(view.node(node_id), Feature.KEPT_LOGS):
+            if view.node(node_id) is None:
                 others = tuple(id for id in service.log_nodes if id != node_id)
                 changed[service_id] = replace(service, log_nodes=others, logs_lost_at=now)
             elif node_id not in service.log_nodes:

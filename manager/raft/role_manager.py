@@ -70,7 +70,7 @@ class RoleManager:
         seal_keys: Callable[[], Sequence[bytes]],
         clock: Clock,
         *,
-        admit: Callable[[str, int], None],
+        admit: Callable[[int], None],
         own_node_id: str = "",
         on_single_manager: Callable[[bool], Awaitable[None]] = _ignore_single_manager,
         period: float = CHECK_PERIOD,
@@ -119,7 +119,7 @@ class RoleManager:
             )
         if peer.protocol is None:
             previous_release.check_joining_manager(peer.node_id, await self._nodes())
-        self._admit(peer.node_id, request.schema_version)
+        self._admit(request.schema_version)
         joiner = Joiner(
             peer.node_id, request.peer_url, request.member_id, request.join_addr, request.api_addr
         )

@@ -13,7 +13,6 @@ from manager.planner import Transaction
 from manager.release_images.plan import added_images, lasting_images, refuse_lost_images
 from pyswarm.api.node_commands import DescribeImage, Located
 from pyswarm.backups.image_rules import service_images
-from pyswarm.compatibility import Feature, supports
 from pyswarm.errors import PyswarmError
 from pyswarm.remote.image_sources import locate
 from pyswarm.specs import ServiceSpec
@@ -41,10 +40,6 @@ class Inventory:
     def ready_nodes(self) -> list[str]:
         view = self._controller.state.view
         return sorted(node.id for node in view.nodes() if view.is_ready(node.id))
-
-    def tracks_images(self, node_id: str) -> bool:
-        """Return whether a node knows `LocateImages` and `CollectImages`."""
-        return supports(self._controller.state.view.node(node_id), Feature.RELEASE_IMAGES)
 
     async def survey(self, images: Collection[str]) -> Survey:
         nodes, references = self.ready_nodes() if images else [], tuple(sorted(images))

@@ -151,6 +151,6 @@ class ImageKeeper:
 
     async def _send_needs(self, seconds: float, *, defer: bool) -> bool:
         request = replace(await self._controller.read_latest(plan.collect_request), defer=defer)
-        nodes = filter(self._inventory.tracks_images, self._inventory.ready_nodes())
+        nodes = self._inventory.ready_nodes()
         answers = await asyncio.gather(*(self._inventory.ask(id, request, seconds) for id in nodes))
         return not any(isinstance(answer, PyswarmError) or answer["remaining"] for answer in answers)

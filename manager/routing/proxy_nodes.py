@@ -3,20 +3,14 @@
 from __future__ import annotations
 
 from manager.state import View
-from pyswarm.compatibility import Feature, supports
 from pyswarm.objects import Node
 from pyswarm.validation.constraints import node_matches
-
-
-def understands_routes(view: View, node: Node) -> bool:
-    """Return whether the node can match every route. An older proxy would give `/admin*`'s requests to an open `/`."""
-    return supports(node, Feature.WILDCARD_PATHS if view.services_with_wildcard_paths() else Feature.DOMAINS)
 
 
 def runs_proxy(view: View, node: Node | None) -> bool:
     """Return whether the node should run the reverse proxy, provided that some service has a domain."""
     selector = view.settings.ingress_node_selector
-    return node is not None and understands_routes(view, node) and node_matches(selector, node)
+    return node is not None and node_matches(selector, node)
 
 
 def proxy_nodes(view: View) -> list[Node]:

@@ -9,7 +9,6 @@ from dataclasses import replace
 from manager.routing.proxy_nodes import proxy_nodes
 from manager.state import View
 from pyswarm.api import DomainState
-from pyswarm.compatibility import Feature, supports
 from pyswarm.node_addresses import manager_host
 from pyswarm.objects import (
     Gate,
@@ -47,10 +46,7 @@ def targets(view: View) -> tuple[ProxyTarget, ...]:
     return tuple(
         ProxyTarget(task_id=node.id, address=node.status.addr, port=UI_LINK_PORT)
         for node in sorted(view.nodes(), key=lambda node: node.id)
-        if node.role == "manager"
-        and node.status.addr
-        and supports(node, Feature.UI_DOMAIN)
-        and _is_live(view, node)
+        if node.role == "manager" and node.status.addr and _is_live(view, node)
     )
 
 
@@ -85,12 +81,10 @@ def _visitors(users: Iterable[User]) -> Iterator[Visitor]:
 def for_node(view: View, table: ProxyTable, node_id: str) -> ProxyTable:
     """Return the table with the addresses at which one node reaches the managers."""
     node = view.node(node_id)
-    if node is None or not supports(node, Feature.UI_DOMAIN):
-        return for_old_agent(table)
 
     def reachable(target: ProxyTarget) -> ProxyTarget:
         manager = view.node(target.task_id)
-        return replace(target, address=manager_host(node, manager)) if manager else target
+        return replace(target, address=manager_host(node, manager)) if node and manager else target
 
     services = (
         replace(entry, targets=tuple(map(reachable, entry.targets))) if entry.link else entry
@@ -99,20 +93,9 @@ def for_node(view: View, table: ProxyTable, node_id: str) -> ProxyTable:
     return replace(table, services=tuple(services))
 
 
-def for_old_agent(table: ProxyTable) -> ProxyTable:
-    """Return the table without the managers, which an older agent would take for tasks and call without TLS. The route
-    stays, so that no wildcard gets the UI's requests."""
-    services = (
-        replace(entry, targets=(), link=None, gate=None) if entry.link else entry for entry in table.services
-    )
-    return replace(table, services=tuple(services))
-
-
 def findings(view: View, reports: Mapping[str, ProxyReport]) -> Iterator[tuple[DomainState, Reason]]:
     """Yield what keeps the nodes' proxies from reaching the managers."""
     nodes, managers = proxy_nodes(view), [target.task_id for target in targets(view)]
-    if outdated := sorted(view.hostname(node.id) for node in nodes if not supports(node, Feature.UI_DOMAIN)):
-        yield "warning", reason(Code.UI_NEEDS_UPGRADE, nodes=", ".join(outdated))
     reached = {
         (node.id, probe.task_id): probe.outcome == "reached"
         for node in nodes
@@ -135,5 +118,3 @@ def sign_in_findings(view: View) -> Iterator[tuple[DomainState, Reason]]:
     """Yield what makes the proxies refuse all visitors of a route with `sign_in`."""
     if not view.settings.ui_domain:
         yield "failed", reason(Code.SIGN_IN_NEEDS_UI)
-    if outdated := sorted(view.hostname(n.id) for n in proxy_nodes(view) if not supports(n, Feature.SIGN_IN)):
-        yield "warning", reason(Code.OPTION_NEEDS_UPGRADE, nodes=", ".join(outdated), options="`sign_in`")

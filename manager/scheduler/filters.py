@@ -16,8 +16,6 @@ from manager.scheduler.path_affinity import required_nodes
 from manager.scheduler.usage import HostPort, Load, Usage, host_ports, volumes_of
 from manager.scheduler.volume_affinity import Homes, exclusive_volume
 from manager.state import Changed, View
-from pyswarm.bundles import is_project_mount
-from pyswarm.compatibility import Feature, supports
 from pyswarm.data_path import needs_tunnel
 from pyswarm.errors import Invalid
 from pyswarm.objects import Network, Node, NodeState, Reason, Service, Task, TaskState
@@ -78,16 +76,10 @@ class Static:
     """Whether the task mounts the Docker socket."""
     follows_availability: bool = True
     """Whether the task must stay off drained and paused nodes."""
-    project_files: bool = False
-    """Whether the task mounts a bundle or a project volume."""
     encryption: EncryptionMode | None = None
     """The cluster's encryption mode, if the task is on an overlay network in a cluster with several nodes."""
-    inherited_volumes: bool = False
-    """Whether the task has anonymous volumes that its replica keeps."""
     avoids_reboots: bool = False
     """Whether the task stays off a node that is about to reboot. One that is tied to its node runs until the end."""
-    pre_start: bool = False
-    """Whether the task has `pre_start` hooks."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -162,11 +154,8 @@ def _static(task: Task, view: View, *, has_data: bool) -> Static:
         ),
         bool(docker_socket.mounted(container)),
         FOLLOWS_AVAILABILITY.holds(task),
-        any(map(is_project_mount, container.mounts)),
         view.encryption.send if shared else None,
-        inherited_volumes=bool(task.inherited_volumes or task.status.written_volumes),
         avoids_reboots=bool(task.slot) and FOLLOWS_AVAILABILITY.holds(task) and not has_data,
-        pre_start=bool(container.pre_start),
     )
 
 
@@ -283,8 +272,6 @@ def plugins(static: Static, node: Node) -> Reason | None:
 def wireguard(static: Static, node: Node) -> Reason | None:
     """Require WireGuard on the node if the task is on an encrypted network, or all of the node's paths are."""
     tunnel_only = static.encryption is not None and needs_tunnel(static.encryption, node)
-    if tunnel_only and not supports(node, Feature.PEER_TABLE):
-        return _refusal(Code.ENCRYPTION_UNSUPPORTED)
     if (static.encrypted or tunnel_only) and not node.description.wireguard_key:
         return _refusal(Code.MISSING_WIREGUARD)
     return None
@@ -312,17 +299,6 @@ def socket(static: Static, node: Node) -> Reason | None:
     return None
 
 
-def agent_features(static: Static, node: Node) -> Reason | None:
-    """Keep a task off older agents, which would start it without its project files, hooks or inherited volumes."""
-    if static.project_files and not supports(node, Feature.PROJECT_FILES):
-        return _refusal(Code.PROJECT_FILES_UNSUPPORTED)
-    if static.pre_start and not supports(node, Feature.PRE_START):
-        return _refusal(Code.PRE_START_UNSUPPORTED)
-    if static.inherited_volumes and not supports(node, Feature.INHERITED_VOLUMES):
-        return _refusal(Code.INHERITED_VOLUMES_UNSUPPORTED)
-    return None
-
-
 def _has_device(node: Node, wanted: DeviceRequirement) -> bool:
     available = node.description.devices
     if wanted.driver == "cdi":
@@ -342,7 +318,6 @@ STATIC: tuple[Callable[[Static, Node], Reason | None], ...] = (
     wireguard,
     devices,
     socket,
-    agent_features,
 )
 
 

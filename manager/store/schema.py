@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from pyswarm import __version__
-from pyswarm.errors import Fatal
+from pyswarm.errors import Conflict, Fatal
 from pyswarm.objects import SCHEMA_VERSION, Cluster, Object
 
 
@@ -23,3 +23,12 @@ def refuse_newer(objects: Iterable[Object]) -> None:
                 f"({__version__}) reads only schemas up to {SCHEMA_VERSION}: "
                 "install the version that the other managers run"
             )
+
+
+def check_joining_manager(cluster: Cluster | None, schema_version: int) -> None:
+    """Raise Conflict if a manager that reads schemas up to `schema_version` could not read this cluster's state."""
+    if cluster is not None and schema_version < cluster.schema_version:
+        raise Conflict(
+            f"this node cannot be a manager, because the cluster's state has schema {cluster.schema_version}, and "
+            f"the node reads only schemas up to {schema_version}: upgrade it first"
+        )

@@ -46,7 +46,6 @@ from pyswarm.backups.volume_rules import (
     exclusion,
     in_data_repository,
 )
-from pyswarm.compatibility import Feature, supports
 from pyswarm.concurrency import run_concurrently, until_first
 from pyswarm.errors import Conflict, Invalid, Unavailable
 from pyswarm.objects import Generation, Secret, Task, Volume
@@ -135,19 +134,8 @@ def non_credential_variable(secret: str) -> str:
 
 def copy_between(view: View, broker: LogBroker, volume: Volume, target: str) -> Copy:
     """Return a `Copy` that transfers the volume from its home node to the node `target`."""
-    blocks = all(supports(view.node(id), Feature.BLOCK_TRANSFER) for id in (volume.node_id, target))
     address = transfer_address(view, volume.node_id, target)
-    compress = supports(view.node(target), Feature.COMPRESSION)
-    return Copy(
-        broker,
-        volume.spec.name,
-        volume.node_id,
-        target,
-        address,
-        blocks=blocks,
-        compress=compress,
-        moving=volume.move is not None,
-    )
+    return Copy(broker, volume.spec.name, volume.node_id, target, address, moving=volume.move is not None)
 
 
 class Copy:
@@ -161,18 +149,12 @@ class Copy:
         target: str,
         at: str = "",
         *,
-        blocks: bool = False,
-        compress: bool = False,
         moving: bool = False,
     ) -> None:
         """Set up a copy of the volume `name` from the node `source` to the node `target`.
 
-        `at` is the address at which the source reaches the target. Set `blocks` if both nodes support sending just the
-        changed blocks of a large file, and `compress` if the target unpacks compressed chunks. Set `moving` if the
-        volume is leaving the source.
+        `at` is the address at which the source reaches the target. Set `moving` if the volume is leaving the source.
         """
-        self._blocks = blocks
-        self._compress = compress
         self._moving = moving
         self.name = name
         self._at = at
@@ -198,12 +180,6 @@ class Copy:
             await self._transfer(number, "")
         return number
 
-    async def finish(self, number: str, since: str, spec: VolumeSpec) -> str:
-        """Run the last incremental transfer of a volume that is still in use. The source node takes a snapshot of the
-        volume, with the volume's containers paused meanwhile, and sends the changes from that snapshot."""
-        await self._transfer(number, since, freeze_hooks_of(spec))
-        return await self._checked(number)
-
     async def send_staged(self, number: str, since: str) -> str:
         """Transfer this volume's data from a snapshot that the source node has already taken.
 
@@ -221,27 +197,22 @@ class Copy:
             )
         return number
 
-    async def _transfer(
-        self, number: str, since: str, freeze_hooks: Still | None = None, *, staged: bool = False
-    ) -> None:
-        if self._blocks and not since:
+    async def _transfer(self, number: str, since: str, *, staged: bool = False) -> None:
+        if not since:
             size = await ask_node(self._broker, self.source, MeasureVolume(name=self.name))
             await ask_node(self._broker, self._target, MakeSpace(name=self.name, size=size))
         send = SendVolume(
             name=self.name,
             number=number,
             since=since,
-            still=freeze_hooks,
             to=self._target,
             at=self._at,
-            blocks=self._blocks,
+            blocks=True,
             staged=staged,
-            compress=self._compress,
+            compress=True,
             moving=self._moving,
         )
-        receive = ReceiveVolume(
-            name=self.name, number=number, since=since, source=self.source, blocks=self._blocks
-        )
+        receive = ReceiveVolume(name=self.name, number=number, since=since, source=self.source, blocks=True)
         async with (
             open_command(self._broker, self._target, receive, eof=False) as receiving,
             open_command(self._broker, self.source, send) as sending,
@@ -288,7 +259,7 @@ class Copy:
         request = SettleVolume(
             name=self.name, labels=dict(labels), copied=copied, generation=to_json(generation)
         )
-        return (await ask_node(self._broker, self._target, request)).get("kept", "")  # older agents omit it
+        return (await ask_node(self._broker, self._target, request))["kept"]
 
     async def keep_as_replica(self, labels: Mapping[str, str], generation: Generation, now: float) -> None:
         """Keep the source's data as a replica, after the volume has moved to another node."""
@@ -330,7 +301,7 @@ class Copy:
                 source="" if request.name == self.name else request.name,
             ),
         )
-        return restored.get("series", "")  # agents before 0.3.0 report none
+        return restored["series"]
 
 
 async def ask_node(broker: LogBroker, node: str, request: NodeRequest[Answer]) -> Answer:

@@ -21,7 +21,6 @@ from manager.state import View
 from manager.volume_generations import with_generation
 from manager.volumes.stored_data import read_disk
 from manager.volumes.work import ScheduledWork
-from pyswarm.compatibility import Feature, supports
 from pyswarm.errors import PyswarmError
 from pyswarm.objects import Generation, OtherData, Volume, VolumeCopy
 from pyswarm.rules.generations import StoredData, continues, generation_of, may_serve
@@ -64,8 +63,7 @@ def _due(view: View) -> tuple[Sequence[Volume], Sequence[str]]:
 
 
 def _nodes_to_ask(view: View, volume: Volume) -> set[str]:
-    ready = filter(view.is_ready, (volume.node_id, *volume.unchecked_nodes))
-    return {node_id for node_id in ready if supports(view.node(node_id), Feature.GENERATIONS)}
+    return set(filter(view.is_ready, (volume.node_id, *volume.unchecked_nodes)))
 
 
 def _record_check(tx: Transaction, volume: Volume, disks: Disks) -> None:

@@ -24,7 +24,6 @@ from manager.volumes.work import KeptData
 from pyswarm.api import AnswerInput, NodeCommand
 from pyswarm.api.node_commands import SettleVolumes, SnapshotVolumes
 from pyswarm.clock import Clock, IdSource
-from pyswarm.compatibility import Feature, supports
 from pyswarm.concurrency import within
 from pyswarm.errors import PyswarmError
 from pyswarm.objects import VolumeCopy
@@ -103,13 +102,8 @@ class GroupCopy:
 
         Returns the number of seconds for which the volumes' containers were paused.
         """
-        if not supports(self._source_node, Feature.VOLUME_GROUPS):
-            for name, copy in self._copies.items():
-                await copy.finish(number, known[name], self._volumes[name].spec)
-            return 0.0
         hooks = {name: freeze_hooks_of(volume.spec) for name, volume in self._volumes.items()}
-        blocks = supports(self._target_node, Feature.BLOCK_TRANSFER)
-        request = SnapshotVolumes(number=number, since=known, hooks=hooks, blocks=blocks)
+        request = SnapshotVolumes(number=number, since=known, hooks=hooks, blocks=True)
         async with open_command(self._broker, self._source, request, eof=False) as snapshot:
             freeze = float(await first_data(snapshot))
             for name, copy in self._copies.items():
@@ -123,12 +117,7 @@ class GroupCopy:
         generations = {name: generation_of(volume) for name, volume in self._volumes.items()}
         for name, volume in self._volumes.items():
             await protect_replica(self._broker, self._target_node, volume, generations[name])
-        if supports(self._target_node, Feature.VOLUME_GROUPS):
-            marks = {name: to_json(generation) for name, generation in generations.items()}
-            return await ask_node(
-                self._broker, self._target, SettleVolumes(labels=labels, copied=at, generations=marks)
-            )
-        return {
-            name: await copy.settle(labels[name], generations[name], at)
-            for name, copy in self._copies.items()
-        }
+        marks = {name: to_json(generation) for name, generation in generations.items()}
+        return await ask_node(
+            self._broker, self._target, SettleVolumes(labels=labels, copied=at, generations=marks)
+        )

@@ -29,7 +29,6 @@ from manager.volumes.work import VolumeWork, record_kept
 from pyswarm.api.node_commands import ListBackups, SettleVolumes
 from pyswarm.backups.reference import LATEST, BackupReference
 from pyswarm.backups.volume_rules import choose_group
-from pyswarm.compatibility import Feature, supports
 from pyswarm.concurrency import Background, within
 from pyswarm.errors import Conflict, PyswarmError, Unavailable
 from pyswarm.grouping import group_by
@@ -301,8 +300,7 @@ class VolumeMover(VolumeWork):
 
         def requests(view: View) -> tuple[Volume | None, Sequence[ListBackups]]:
             group = [v for v in view.volumes() if v.move is not None and v.move.group == move.group]
-            can_list = supports(view.node(move.to), Feature.BACKUP_SERIES)
-            needed = can_list if reference.snapshot == LATEST else len(group) > 1 or bool(reference.volume)
+            needed = reference.snapshot == LATEST or len(group) > 1 or bool(reference.volume)
             named = next((v for v in group if needed and (v.id == move.group or len(group) == 1)), None)
             listing = [list_request(view, source_of(view, v), self._unseal) for v in group]
             if move.any_stack:

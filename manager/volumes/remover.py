@@ -19,7 +19,6 @@ from manager.state import Changed, View
 from manager.volumes.copy import ask_node
 from pyswarm.api.node_commands import TrashRemovedVolume
 from pyswarm.clock import Clock
-from pyswarm.compatibility import Feature, supports
 from pyswarm.errors import PyswarmError
 from pyswarm.objects import Node, Volume
 from pyswarm.objects.nodes import RemovedVolume
@@ -65,8 +64,6 @@ class VolumeRemover:
 
     async def _trash(self, node: Node, removal: RemovedVolume) -> bool:
         """Ask the node to give up the data, and return whether the removal is settled."""
-        if not supports(node, Feature.DURABLE_VOLUME_REMOVAL):
-            return True  # it has been downgraded, and must not block the name for ever
         request = TrashRemovedVolume(
             name=removal.name, volume_id=removal.volume_id, removed_at=removal.at, sent_at=self._clock.now()
         )

@@ -8,7 +8,6 @@ from manager.dispatcher.broker import LogBroker
 from manager.volume_generations import copy_on
 from manager.volumes.copy import ask_node
 from pyswarm.api.node_commands import KeepReplica, VolumeCopies
-from pyswarm.compatibility import Feature, supports
 from pyswarm.docker.time_parsing import parse_rfc3339
 from pyswarm.errors import Invalid
 from pyswarm.objects import Generation, Node, Volume
@@ -34,7 +33,7 @@ async def read_disk(broker: LogBroker, node_id: str, names: Sequence[str]) -> Ma
 
 async def require_data(broker: LogBroker, home: Node | None, volumes: Sequence[Volume]) -> None:
     """Raise Invalid if the volumes' home node lacks their data. Whatever it sent would pass for their generation."""
-    if home is None or not supports(home, Feature.GENERATIONS) or not any(map(has_data, volumes)):
+    if home is None or not any(map(has_data, volumes)):
         return
     disk = await read_disk(broker, home.id, [volume.spec.name for volume in volumes])
     for volume in volumes:
@@ -45,7 +44,7 @@ async def require_data(broker: LogBroker, home: Node | None, volumes: Sequence[V
 async def protect_replica(broker: LogBroker, node: Node | None, volume: Volume, incoming: Generation) -> None:
     """Judge a replica that an older release has stored without its generation: make the node keep it, unless the
     record shows it to be an earlier state of the incoming data."""
-    if node is None or not supports(node, Feature.KEPT_REPLICAS):
+    if node is None:
         return
     replica = copy_on(volume, node.id)
     if replica is None or not continues(incoming, replica.generation or volume.id, replica.at):

@@ -303,7 +303,7 @@ class Node(Message):
     removed_volumes: tuple[RemovedVolume, ...] = ()
     """The removed volumes whose data the node has yet to give up."""
     drain: NodeDrain | None = None
-    """Set while the availability is `drain`, unless a manager lacks `Feature.DRAIN_OUTCOMES`."""
+    """Set while the availability is `drain`."""
 
     @property
     def hostname_or_id(self) -> str:

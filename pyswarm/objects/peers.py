@@ -50,8 +50,6 @@ class PeerEntry(Message):
     """See `Node.number`."""
     private: bool = False
     """Whether `local_addr` is a private IPv4 address that is not translated."""
-    legacy: bool = False
-    """Whether its agent is older than 0.4.0, and so has no tunnel address and answers no probes."""
     key: str = ""
     """Its WireGuard public key; "" without WireGuard. This and the following fields are set only while the cluster
     has a use for tunnels."""

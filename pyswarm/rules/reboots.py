@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable
 
-from pyswarm.compatibility import Feature, manager_without, supports
 from pyswarm.docker import human
 from pyswarm.objects import Node, NodeReboot, NodeState, Reason
 from pyswarm.specs import ClusterSpec
@@ -27,11 +26,6 @@ def find_obstacle(node: Node, nodes: Collection[Node], settings: ClusterSpec) ->
     """Return why the node must not be rebooted now. `nodes` are all nodes of the cluster."""
     if node.status.state != NodeState.READY:
         return reason(Code.REBOOT_NODE_NOT_READY)
-    older = manager_without(nodes, Feature.REBOOTS) if supports(node, Feature.REBOOTS) else node
-    if older is not None:
-        return reason(
-            Code.REBOOT_UNSUPPORTED, node=older.hostname_or_id, version=older.description.engine_version
-        )
     if node.manager_status is None:
         return None
     if settings.autolock:

@@ -139,8 +139,6 @@ _LASTING_REFUSALS = (
     Code.MISSING_WIREGUARD,
     Code.MISSING_DEVICE,
     Code.MISSING_DOCKER_SOCKET,
-    Code.PROJECT_FILES_UNSUPPORTED,
-    Code.INHERITED_VOLUMES_UNSUPPORTED,
 )
 """What a node lacks until an administrator acts. The scheduler checks these only on nodes that meet the constraints."""
 

@@ -32,12 +32,8 @@ class Code(StrEnum):
     WRONG_PLATFORM = auto()
     MISSING_PLUGIN = auto()
     MISSING_WIREGUARD = auto()
-    ENCRYPTION_UNSUPPORTED = auto()
     MISSING_DEVICE = auto()
     MISSING_DOCKER_SOCKET = auto()
-    PRE_START_UNSUPPORTED = auto()
-    PROJECT_FILES_UNSUPPORTED = auto()
-    INHERITED_VOLUMES_UNSUPPORTED = auto()
     VOLUME_ELSEWHERE = auto()
     VOLUME_BUSY = auto()
     PATH_ELSEWHERE = auto()
@@ -226,7 +222,6 @@ class Code(StrEnum):
     PROXY_NOT_INSTALLED = auto()
     PROXY_PORT_HELD = auto()
     PROXY_FAILED = auto()
-    PROXY_NEEDS_UPGRADE = auto()
     PROXY_PASSWORDS_INVALID = auto()
     PROXY_CERTIFICATE_INVALID = auto()
 
@@ -240,8 +235,6 @@ class Code(StrEnum):
     TASK_PORT_REFUSED = auto()
     TASK_PORT_SILENT = auto()
     UI_UNREACHABLE = auto()
-    OPTION_NEEDS_UPGRADE = auto()
-    UI_NEEDS_UPGRADE = auto()
     SIGN_IN_NEEDS_UI = auto()
     NO_HEALTHY_TASK = auto()
     CERTIFICATE_PENDING = auto()
@@ -306,7 +299,6 @@ class Code(StrEnum):
 
     # Planned reboots
     REBOOT_NODE_NOT_READY = auto()
-    REBOOT_UNSUPPORTED = auto()
     REBOOT_WOULD_LOCK = auto()
     REBOOT_ENDS_QUORUM = auto()
     REBOOT_REFUSED = auto()

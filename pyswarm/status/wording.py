@@ -17,7 +17,6 @@ import re
 from collections.abc import Callable, Mapping
 from dataclasses import replace
 
-from pyswarm.compatibility import Feature
 from pyswarm.objects import Reason
 from pyswarm.status.codes import CHECK_TIMED_OUT, Code, DiskProblem, PullProblem
 
@@ -251,14 +250,8 @@ TEXT: dict[str, Template] = {
     Code.WRONG_PLATFORM: "not of platform {platforms}",
     Code.MISSING_PLUGIN: "missing plugin {plugin}",
     Code.MISSING_WIREGUARD: "without WireGuard for an encrypted network (packages wireguard-tools, wireguard-go)",
-    Code.ENCRYPTION_UNSUPPORTED: "too old to encrypt traffic between nodes (run `pyswarm upgrade`)",
     Code.MISSING_DEVICE: "without {device}",
     Code.MISSING_DOCKER_SOCKET: "without Docker's socket (managers have it, and workers labelled {label}=true)",
-    Code.PRE_START_UNSUPPORTED: f"too old to run pre_start hooks (upgrade to {Feature.PRE_START.release})",
-    Code.PROJECT_FILES_UNSUPPORTED: f"too old to mount a project's files (upgrade to {Feature.PROJECT_FILES.release})",
-    Code.INHERITED_VOLUMES_UNSUPPORTED: (
-        f"too old to keep anonymous volumes (upgrade to {Feature.INHERITED_VOLUMES.release})"
-    ),
     Code.VOLUME_ELSEWHERE: "not holding the volume {volume}",
     Code.VOLUME_BUSY: "still using the volume {volume} for a removed task",
     Code.PATH_ELSEWHERE: "without the data in {source}",
@@ -476,8 +469,6 @@ TEXT: dict[str, Template] = {
     Code.TASK_PORT_REFUSED: "a task on {node} refuses connections to port {port} from {nodes}",
     Code.TASK_PORT_SILENT: "a task on {node} does not answer connections to port {port} from {nodes}",
     Code.UI_UNREACHABLE: "{nodes} cannot reach manager {node} on port {port}/tcp",
-    Code.OPTION_NEEDS_UPGRADE: "pyswarm on {nodes} is too old for {options}",
-    Code.UI_NEEDS_UPGRADE: "pyswarm on {nodes} is too old to serve the web UI",
     Code.SIGN_IN_NEEDS_UI: "nobody can sign in, because the web UI has no domain",
     Code.NO_HEALTHY_TASK: "{service} has no healthy task",
     Code.CERTIFICATE_PENDING: "waiting for its certificate",
@@ -529,7 +520,6 @@ TEXT: dict[str, Template] = {
     Code.DNS_HIDES_WILDCARD: "with its DNS records, {wildcard} ({records}) would no longer answer for {host} and the "
     "names below it",
     Code.REBOOT_NODE_NOT_READY: "the node is not ready",
-    Code.REBOOT_UNSUPPORTED: "{node} runs pyswarm {version}: run `pyswarm upgrade` first",
     Code.REBOOT_WOULD_LOCK: "autolock would lock its manager: reboot it yourself, and run `pyswarm swarm unlock`",
     Code.REBOOT_ENDS_QUORUM: "the managers would lose their quorum: first bring back {managers}",
     Code.REBOOT_REFUSED: "the node has refused: {detail}",
@@ -563,7 +553,6 @@ TEXT: dict[str, Template] = {
     Code.PROXY_NOT_INSTALLED: "HAProxy is not installed",
     Code.PROXY_PORT_HELD: _with("port {port} is held", "holder", " by {holder}"),
     Code.PROXY_FAILED: "the proxy failed: {detail}",
-    Code.PROXY_NEEDS_UPGRADE: "pyswarm {version} does not support the cluster's domains",
     Code.PROXY_PASSWORDS_INVALID: "all requests are refused, because the basic_auth secret {secret} is "
     "invalid: {detail}",
     Code.PROXY_CERTIFICATE_INVALID: "OpenSSL rejects the certificate of {host}: it is damaged or too weak, or does not "
@@ -841,8 +830,6 @@ ADVICE: Mapping[str, Template] = {
     Code.PROXY_NOT_INSTALLED: "Install HAProxy on the node with `pyswarm doctor --fix`.",
     Code.PROXY_PORT_HELD: "Stop the program that uses the port. The proxy then starts by itself.",
     Code.SIGN_IN_NEEDS_UI: "Give it one with `pyswarm swarm update --ui-domain HOST`.",
-    Code.OPTION_NEEDS_UPGRADE: "Upgrade all nodes with `pyswarm upgrade`.",
-    Code.PROXY_NEEDS_UPGRADE: "Upgrade all nodes with `pyswarm upgrade`.",
     Code.OVERLAY_BLOCKED: "Allow UDP port {port} in both directions between {node} and {nodes}.",
     Code.TASK_PORT_REFUSED: "Make the application listen on 0.0.0.0:{port}, or correct the domain's `port`.",
     Code.TASK_PORT_SILENT: "Check whether the application is stuck or overloaded.",
@@ -854,7 +841,6 @@ ADVICE: Mapping[str, Template] = {
     Code.DOMAIN_RESOLVES_ELSEWHERE: "Point {host} at the nodes. If {address} is your CDN, load balancer or router, "
     "check that it forwards ports 80 and 443 to them.",
     Code.UI_UNREACHABLE: "Open port {port}/tcp on {node} to all nodes, and check that its manager runs.",
-    Code.UI_NEEDS_UPGRADE: "Upgrade all nodes with `pyswarm upgrade`.",
     Code.CHALLENGE_FAILED: _challenge_advice,
     Code.WILDCARD_NEEDS_DNS: "Connect its zone with `pyswarm domain dns`, set a command with `pyswarm domain acme "
     "--dns-command PATH`, or use your own certificate.",

@@ -1,14 +1,13 @@
 """Compresses bulk data with zstd, as strongly as the link leaves time for.
 
-A transfer consists of named pieces. Each is compressed on its own, and then has `ZSTD` after its name, as in 0.7.0. A
-separate field would be lost on the way: older leaders relay only a piece's name and data, and the frames of a direct
-transfer hold nothing else. A sender compresses only if it knows that the receiver can unpack."""
+A transfer consists of named pieces. Each is compressed on its own, and then has `ZSTD` after its name,
+because a relayed piece and the frame of a direct transfer hold only a name and data."""
 
 from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import AsyncGenerator, AsyncIterator, Callable, Generator, Sequence
+from collections.abc import AsyncGenerator, AsyncIterator, Callable, Generator
 from contextlib import contextmanager, suppress
 
 import zstandard
@@ -90,13 +89,3 @@ def unpack(name: str, data: bytes) -> Piece:
                 data, allow_extra_data=False
             )
     raise Invalid(f"a compressed piece of the transfer is damaged, or has more than {MAX_PIECE >> 20} MiB")
-
-
-def with_legacy_offer(digests: Sequence[str]) -> tuple[str, ...]:
-    """Encode an image request's `compress` for 0.7.0, which expects it among the digests of the receiver's layers."""
-    return (*digests, ZSTD)
-
-
-def split_legacy_offer(entries: Sequence[str]) -> tuple[tuple[str, ...], bool]:
-    """Undo `with_legacy_offer`: return the digests, and whether the offer was among them."""
-    return tuple(entry for entry in entries if entry != ZSTD), ZSTD in entries

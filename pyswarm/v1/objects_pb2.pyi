@@ -2161,14 +2161,13 @@ class EncryptionState(_message.Message):
     def __init__(self, policy: _Optional[_Union[EncryptionPolicy, _Mapping]] = ..., failures: _Optional[_Iterable[_Union[Reason, _Mapping]]] = ...) -> None: ...
 
 class PeerEntry(_message.Message):
-    __slots__ = ("node_id", "hostname", "node_addr", "local_addr", "number", "private", "legacy", "key", "addresses", "endpoints", "relay", "down", "mtu", "observed_addr", "answers_probes")
+    __slots__ = ("node_id", "hostname", "node_addr", "local_addr", "number", "private", "key", "addresses", "endpoints", "relay", "down", "mtu", "observed_addr", "answers_probes")
     NODE_ID_FIELD_NUMBER: _ClassVar[int]
     HOSTNAME_FIELD_NUMBER: _ClassVar[int]
     NODE_ADDR_FIELD_NUMBER: _ClassVar[int]
     LOCAL_ADDR_FIELD_NUMBER: _ClassVar[int]
     NUMBER_FIELD_NUMBER: _ClassVar[int]
     PRIVATE_FIELD_NUMBER: _ClassVar[int]
-    LEGACY_FIELD_NUMBER: _ClassVar[int]
     KEY_FIELD_NUMBER: _ClassVar[int]
     ADDRESSES_FIELD_NUMBER: _ClassVar[int]
     ENDPOINTS_FIELD_NUMBER: _ClassVar[int]
@@ -2183,7 +2182,6 @@ class PeerEntry(_message.Message):
     local_addr: str
     number: int
     private: bool
-    legacy: bool
     key: str
     addresses: _containers.RepeatedScalarFieldContainer[str]
     endpoints: _containers.RepeatedScalarFieldContainer[str]
@@ -2192,7 +2190,7 @@ class PeerEntry(_message.Message):
     mtu: int
     observed_addr: str
     answers_probes: bool
-    def __init__(self, node_id: _Optional[str] = ..., hostname: _Optional[str] = ..., node_addr: _Optional[str] = ..., local_addr: _Optional[str] = ..., number: _Optional[int] = ..., private: _Optional[bool] = ..., legacy: _Optional[bool] = ..., key: _Optional[str] = ..., addresses: _Optional[_Iterable[str]] = ..., endpoints: _Optional[_Iterable[str]] = ..., relay: _Optional[bool] = ..., down: _Optional[bool] = ..., mtu: _Optional[int] = ..., observed_addr: _Optional[str] = ..., answers_probes: _Optional[bool] = ...) -> None: ...
+    def __init__(self, node_id: _Optional[str] = ..., hostname: _Optional[str] = ..., node_addr: _Optional[str] = ..., local_addr: _Optional[str] = ..., number: _Optional[int] = ..., private: _Optional[bool] = ..., key: _Optional[str] = ..., addresses: _Optional[_Iterable[str]] = ..., endpoints: _Optional[_Iterable[str]] = ..., relay: _Optional[bool] = ..., down: _Optional[bool] = ..., mtu: _Optional[int] = ..., observed_addr: _Optional[str] = ..., answers_probes: _Optional[bool] = ...) -> None: ...
 
 class PeerTable(_message.Message):
     __slots__ = ("complete", "policy", "peers", "removed")

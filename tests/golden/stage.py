@@ -262,8 +262,7 @@ class Stage:
                 generic=_gpus(options),
             )
             held = tuple(options["holds"].split(",")) if "holds" in options else ()
-            current = options.get("version") != "0.2.0"
-            description = NodeDescription(hostname=name, resources=resources, volumes=held, preflight=current)
+            description = NodeDescription(hostname=name, resources=resources, volumes=held)
             status = NodeStatus(state=NodeState.READY, since=self.now)
             self._put(Node(id=name, spec=NodeSpec(labels=labels), description=description, status=status))
 

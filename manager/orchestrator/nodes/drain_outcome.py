@@ -10,7 +10,6 @@ from dataclasses import replace
 
 from manager.orchestrator.rollouts.replacement import patience
 from manager.state import Changed, Key, Plan, View
-from pyswarm.compatibility import Feature, manager_without
 from pyswarm.diagnosis.convergence.progress import monitor
 from pyswarm.diagnosis.convergence.replacements import has_taken_over, moves_with_drain, serves, worked
 from pyswarm.objects import DrainedReplica, DrainedState, Node, NodeDrain, Reason, Service, Task, TaskState
@@ -50,11 +49,8 @@ class DrainRecorder:
 
     def plan(self, view: View, keys: Collection[Key], now: float) -> Plan:
         plan = Plan()
-        # As the leader, an older manager would pass the record on to users who may not see its services.
-        may_record = manager_without(view.nodes(), Feature.DRAIN_OUTCOMES) is None
         for node in filter(None, (view.node(node_id) for _, node_id in keys)):
-            is_recorded = may_record and node.spec.availability == "drain"
-            drain = _follow(plan, view, node, now) if is_recorded else None
+            drain = _follow(plan, view, node, now) if node.spec.availability == "drain" else None
             if drain != node.drain:
                 plan.put(replace(node, drain=drain))
         return plan
@@ -102,7 +98,7 @@ def _list_departures(view: View, node: Node, now: float) -> Iterable[tuple[Servi
             continue
         if holds_resources(old):
             yield service, old
-        elif node.drain is None:  # the replica may have left already, under an older leader
+        elif node.drain is None:  # the replica may have left before the record began
             later = (task for task in view.tasks_of_slot(old) if age_order(task) > age_order(old))
             if not any(has_taken_over(task, service, now) for task in later):
                 yield service, old

@@ -13,7 +13,6 @@ from __future__ import annotations
 from dataclasses import replace
 
 from manager.orchestrator.slots import ServiceContext, Slot
-from pyswarm.compatibility import Feature, supports
 from pyswarm.objects import Reason, Task, TaskState
 from pyswarm.rules.tasks import awaited_disk, in_preflight
 from pyswarm.status.codes import Code
@@ -26,7 +25,7 @@ def passed(context: ServiceContext, slot: Slot, old: Task, successor: Task) -> b
     If the node has reported no result yet, this requests the check. If the check has failed, this rejects `successor`.
     """
     node = context.view.node(old.node_id)
-    if node is None or not supports(node, Feature.PREFLIGHT):
+    if node is None:
         return True
     name, result = context.view.hostname(node.id), old.status.preflight
     if result is None or result.task_id != successor.id:

@@ -10,7 +10,6 @@ from manager.orchestrator.serving.traffic import RecentRequests
 from manager.orchestrator.serving.trials import Judge
 from manager.orchestrator.slots import monitor_period
 from manager.state import Changed, Key, Plan, View
-from pyswarm.compatibility import Feature, supports
 from pyswarm.objects import ProxyReport, Service, Task, TaskState, Trial
 from pyswarm.rules import route_checks
 from pyswarm.rules.tasks import live, running, running_since, slot_key
@@ -73,8 +72,8 @@ def _is_in_doubt(task: Task) -> bool:
 
 
 def _can_be_asked(view: View, task: Task) -> bool:
-    is_known = not task.node_id or supports(view.node(task.node_id), Feature.ROUTE_CHECKS)
-    return is_known and bool(route_checks.judged_routes(task))
+    is_on_removed_node = bool(task.node_id) and view.node(task.node_id) is None
+    return not is_on_removed_node and bool(route_checks.judged_routes(task))
 
 
 def _judge_service(view: View, service: Service, recent: RecentRequests, now: float) -> list[Task]:

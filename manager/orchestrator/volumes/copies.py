@@ -13,7 +13,6 @@ from manager.scheduler.volume_affinity import writers
 from manager.state import View
 from pyswarm.api.node_commands import CloneVolume
 from pyswarm.backups.reference import BackupReference
-from pyswarm.compatibility import Feature, manager_without, supports
 from pyswarm.docker.labels import KEPT_OF
 from pyswarm.objects import SLOT_OF_LABEL, Task, Volume, VolumeMove
 from pyswarm.objects.anonymous_volumes import clean_path
@@ -60,13 +59,9 @@ def obstacle(view: View, source: Volume, target: Volume) -> str:
         return problem
     if source.move or target.move:
         return "one of them is being moved, restored or copied: wait for that to finish"
-    if manager_without(view.nodes(), Feature.VOLUME_COPY):
-        return "the managers are too old: run `pyswarm upgrade`"
     for node_id in filter(None, (source.node_id, target.node_id)):
         if not view.is_ready(node_id):
             return f"node {view.hostname(node_id)} is unreachable"
-        if not supports(view.node(node_id), Feature.VOLUME_COPY):
-            return f"node {view.hostname(node_id)} is too old: run `pyswarm upgrade`"
     return ""
 
 

@@ -16,7 +16,6 @@ from manager.scheduler.volume_affinity import awaits_disk_check
 from manager.state import View
 from manager.volume_generations import copy_on
 from pyswarm.backups.volume_rules import backup_settings
-from pyswarm.compatibility import Feature, supports
 from pyswarm.objects import (
     Node,
     Reason,
@@ -235,8 +234,6 @@ def _in_use(view: View, volume: Volume, node: Node) -> bool:
     tasks = [
         task for task in view.tasks_of_node(node.id) if holds_resources(task) and name in volumes_of(task)
     ]
-    if not supports(node, Feature.VOLUME_READERS):
-        return bool(tasks)
     return any(writes_to(task, name) for task in tasks)
 
 

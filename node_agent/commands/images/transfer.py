@@ -20,7 +20,6 @@ from node_agent.images.transfer.wire_format import CHUNK
 from node_agent.threads import entered
 from node_agent.volumes.peer_transfer import Target
 from pyswarm.api import node_commands as ask
-from pyswarm.transport.compression import split_legacy_offer
 
 MIN_DIRECT_SIZE = 8 * 1024 * 1024
 """Minimum size in bytes for sending an image directly to another node. Smaller images go through the manager,
@@ -48,9 +47,8 @@ class TransferCommands:
         }
 
     async def _copy(self, request: ask.CopyImage, exchange: Exchange) -> ask.Nothing:
-        have, legacy_offer = split_legacy_offer(request.have)
-        async with aclosing(self._copies.export(request.reference, frozenset(have))) as copy:
-            await exchange.send_pieces(copy, compress=request.compress or legacy_offer)
+        async with aclosing(self._copies.export(request.reference, frozenset(request.have))) as copy:
+            await exchange.send_pieces(copy, compress=request.compress)
         return {}
 
     async def _send(self, request: ask.SendImage, exchange: Exchange) -> ask.Nothing:

@@ -73,8 +73,7 @@ def plan_data_path(table: PeerTable | None, node: Node) -> DataPath:
         tunnel_peers=frozenset(
             peer.node_addr
             for peer in others
-            if not peer.legacy
-            and (encrypts(policy.prepare, own, peer) or (any_tunnel and (own.relay or peer.relay)))
+            if encrypts(policy.prepare, own, peer) or (any_tunnel and (own.relay or peer.relay))
         ),
         uses_plain=is_v4(node.local_addr) and not needs_tunnel(policy.require, own),
         shared_mtu=_shared_mtu(table.peers) if any_tunnel else 0,

@@ -31,10 +31,11 @@ class Target:
 
 
 def plan_probe_network(data_path: DataPath, node: Node) -> NetworkPlan | None:
-    """Return the probe network, or None if this node has no plain path or its leader takes no part in probes."""
+    """Return the probe network, or None if this node has no plain path."""
     peers = _plain_peers(data_path)
-    if not peers or not (own := data_path.nodes[data_path.node_addr]).answers_probes:
+    if not peers:
         return None
+    own = data_path.nodes[data_path.node_addr]
     return NetworkPlan(
         network_id=PROBE_NETWORK,
         bridge=f"br{_VNI}",
@@ -62,7 +63,7 @@ def choose_targets(
         if network.vni and not network.spec.encrypted and (accepts_clients or not network.spec.ingress):
             for node_id in {member.node_id for member in table.members if member.healthy}:
                 networks.setdefault(node_id, []).append(network.id)
-    peers = [peer for peer in _plain_peers(data_path) if peer.answers_probes and peer.node_id in networks]
+    peers = [peer for peer in _plain_peers(data_path) if peer.node_id in networks]
     if len(peers) > MAX_TARGETS:
         own_number = data_path.nodes[data_path.node_addr].number
         peers.sort(key=lambda peer: (peer.number < own_number, peer.number))
@@ -74,7 +75,7 @@ def choose_targets(
 
 def _plain_peers(data_path: DataPath) -> list[PeerEntry]:
     peers = (data_path.nodes[node_addr] for node_addr in data_path.plain or ())
-    return [peer for peer in peers if peer.number]  # a node that has been down since 0.3.0 has none
+    return [peer for peer in peers if peer.number]  # a node's record gets one only when the node registers
 
 
 def _address(peer: PeerEntry) -> str:

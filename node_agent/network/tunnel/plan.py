@@ -23,7 +23,7 @@ class TunnelNode:
     key: str
     """The public key that the managers have announced; "" without WireGuard."""
     number: int = 0
-    """0 for an agent older than 0.4.0, which has no address but `addr`."""
+    """0 if the peer table gives it none. It then has no address but `addr`."""
     id: str = ""
     hostname: str = ""
     candidates: tuple[str, ...] = ()
@@ -40,7 +40,7 @@ class TunnelNode:
         return cls(
             addr=entry.node_addr,
             key=entry.key,
-            number=0 if entry.legacy else entry.number,
+            number=entry.number,
             id=entry.node_id,
             hostname=entry.hostname,
             candidates=entry.addresses,
