@@ -16,7 +16,6 @@ from pathlib import Path
 
 from node_agent.volumes import peer_pieces
 from pyswarm.transport import pki
-from pyswarm.transport.compression import ZSTD
 
 PIECE = 1024 * 1024
 ROUNDS = 5
@@ -39,7 +38,6 @@ def receive(listener: socket.socket, identity: Path, megabits: int | None) -> No
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     context.sslsocket_class = PacedSocket
     context.load_cert_chain(identity)
-    context.set_alpn_protocols([ZSTD])
     with context.wrap_socket(listener.accept()[0], server_side=True) as connection:
         while peer_pieces.receive(connection):
             pass
@@ -47,7 +45,6 @@ def receive(listener: socket.socket, identity: Path, megabits: int | None) -> No
 
 def time_transfer(identity: Path, pieces: list[bytes], megabits: int | None, *, compress: bool) -> float:
     context = ssl.create_default_context(cafile=identity)
-    context.set_alpn_protocols([ZSTD] if compress else [])
     with socket.create_server(("127.0.0.1", 0)) as listener:
         receiver = multiprocessing.get_context("fork").Process(
             target=receive, args=(listener, identity, megabits)
@@ -57,6 +54,8 @@ def time_transfer(identity: Path, pieces: list[bytes], megabits: int | None, *, 
             socket.create_connection(listener.getsockname()), server_hostname="node"
         ) as connection:
             start, compressor = time.monotonic(), peer_pieces.compressor_for(connection)
+            if not compress:
+                compressor.pack = lambda name, data: (name, data)
             for data in pieces:
                 peer_pieces.send(compressor, ("file", data), connection)
             peer_pieces.finish(connection)

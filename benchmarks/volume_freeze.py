@@ -23,7 +23,7 @@ from pathlib import Path
 sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
 
 from benchmarks.many_files import fill
-from node_agent.volumes.copy import Freeze, Piece, VolumeReceiver, VolumeSender
+from node_agent.volumes.copy import Freeze, PassRequest, Piece, VolumeReceiver, VolumeSender, snapshot
 from pyswarm.concurrency import run_concurrently
 
 PAGE = 4096
@@ -66,7 +66,11 @@ async def measure(data: Path, busy: Path, target: Path) -> tuple[float, float]:
 
     async def counted(number: int, freeze_hook: Freeze | None) -> AsyncGenerator[Piece]:
         nonlocal sent
-        async with aclosing(sender.send(str(number), str(number - 1), freeze_hook)) as pieces:
+        request = PassRequest(sender=sender, number=str(number), since=str(number - 1))
+        async with (
+            snapshot([request], freeze_hook) as (prepared,),
+            aclosing(sender.pieces(prepared)) as pieces,
+        ):
             async for piece in pieces:
                 sent += len(piece[1])
                 yield piece

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Iterator
+from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable
 from pathlib import Path
 from typing import Any, TypeVar, cast
 
@@ -11,7 +11,6 @@ from node_agent.threads import entered
 from pyswarm.api import BuildEvent, NodeCommand, NodeReply
 from pyswarm.api.node_commands import NodeRequest
 from pyswarm.errors import Unavailable
-from pyswarm.images.build_lines import BuildText
 from pyswarm.transport.compression import Piece, pack_pieces, unpack
 
 DEPTH = 4
@@ -35,7 +34,6 @@ class Exchange:
         self._batch: list[BuildEvent] = []
         self._batch_size = 0
         self._batch_taken = asyncio.Event()
-        self._text = BuildText(for_older_reader=True)
         if first.can_compress:
             self._replies.put_nowait(NodeReply(kind="compress"))
 
@@ -73,8 +71,8 @@ class Exchange:
         await self._reply_slots.acquire()
         self._replies.put_nowait(NodeReply(kind="data", text=name, data=data))
 
-    async def send_pieces(self, pieces: AsyncIterator[Piece], *, compress: bool) -> None:
-        async for name, data in pack_pieces(pieces, lambda: compress):
+    async def send_pieces(self, pieces: AsyncIterator[Piece]) -> None:
+        async for name, data in pack_pieces(pieces, lambda: True):
             await self.send(data, name)
 
     async def received(self) -> AsyncIterator[bytes]:
@@ -121,20 +119,14 @@ class Exchange:
         """Yield the progress and data replies until `work` is done."""
         work.add_done_callback(lambda _: self._replies.put_nowait(None))
         while (reply := await self._replies.get()) is not None:
-            for part in self._take_batch() if reply.kind == "events" else (reply,):
-                yield part
+            yield self._take_batch() if reply.kind == "events" else reply
             if reply.kind == "data":
                 self._reply_slots.release()
 
-    def _take_batch(self) -> Iterator[NodeReply]:
+    def _take_batch(self) -> NodeReply:
         events, self._batch, self._batch_size = tuple(self._batch), [], 0
         self._batch_taken.set()
-        if self._first.reads_events:
-            yield NodeReply(kind="events", events=events)
-            return
-        for event in events:
-            for line in self._text.format(event):
-                yield NodeReply(kind="progress", text=line)
+        return NodeReply(kind="events", events=events)
 
 
 Handler = Callable[[Any, Exchange], Awaitable[Any]]  # Any: the request and its result

@@ -88,10 +88,10 @@ class Containers:
         """Wait, for a limited time, until these removed tasks or standalone containers have been cleaned up."""
         await self._worker.removal(owners)
 
-    async def stats(self, task: str, *, counters: bool) -> Mapping[str, Any]:
+    async def stats(self, task: str) -> Mapping[str, Any]:
         """Return the container's current resource usage, as the fields of `ContainerStats`."""
         use = await self._runtime.stats(task)
-        details = {"counters": _set_fields(use.counters)} if counters and use.counters is not None else {}
+        details = {"counters": _set_fields(use.counters)} if use.counters is not None else {}
         return {**_set_fields(replace(use, counters=None)), **details}
 
     def user_problem(self, task: str, user: str) -> str:

@@ -70,8 +70,8 @@ class ManagerConnection:
         stub, session = self._session()
         sent = self._clock.now()
         response = await stub.unary(methods.HEARTBEAT, HeartbeatRequest(session_id=session), timeout=timeout)
-        if response.now:  # the manager read its clock between the request and the response
-            self.clock_offset = min(max(response.now, sent), self._clock.now()) - response.now
+        # The manager read its clock between the request and the response.
+        self.clock_offset = min(max(response.now, sent), self._clock.now()) - response.now
         return response.period
 
     async def leave(self) -> None:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import contextlib
 import logging
 from collections.abc import AsyncGenerator, AsyncIterator, Callable
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 
 from node_agent.commands.run import Commands
 from node_agent.interfaces import ExecInput, ExecRequest, RuntimePort
@@ -52,8 +52,7 @@ class StreamHandlers:
                 async for event in serve(demand.exec, inputs):
                     yield AnswerMessage(exec=event)
             elif demand.command is not None:
-                command = replace(demand.command, reads_events=demand.reads_events)
-                async for reply in self._commands.run(command, _commands(inputs)):
+                async for reply in self._commands.run(demand.command, _commands(inputs)):
                     yield AnswerMessage(reply=reply)
         except PyswarmError as error:
             yield failure(error)

@@ -50,8 +50,6 @@ class Tables:
             self.proxy = NO_DOMAINS
         if assignments.peers is not None:
             self.peers = (self.peers or PeerTable()).updated(assignments.peers)
-        elif assignments.complete and self.peers is not None and _is_dispensable(self.peers):
-            self.peers = None
         if assignments.proxy is not None:
             self.proxy = changed_proxy_table(self.proxy, assignments.proxy)
         self.networks.update({table.network.id: table for table in assignments.networks})
@@ -86,11 +84,6 @@ class Tables:
         )
         published = any(port.targets for port in self.ingress if port.service_id == task.service_id)
         return members or published
-
-
-def _is_dispensable(table: PeerTable) -> bool:
-    """Return whether the cluster works without this table. A 0.3.0 leader would not add new nodes to it."""
-    return table.policy.prepare == "off" and all(peer.node_addr == peer.local_addr for peer in table.peers)
 
 
 def changed_table(table: NetworkTable, change: NetworkChange) -> NetworkTable:

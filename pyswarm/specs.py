@@ -439,7 +439,7 @@ class TaskSpec(Message):
     def marked_as_built(self, *, may_be_in_registry: bool) -> TaskSpec:
         """Return the spec with its image marked as a deploy's build."""
         name = self.container.image.partition("@")[0]
-        # Stored specs and 0.7.0 peers have only this field for both facts. Any value makes the image a build, which
+        # Stored specs have only this field for both facts. Any value makes the image a build, which
         # the access rules for previews rely on. Only the exact name also keeps nodes from pulling it.
         return replace(self, built_image=f"{name}@" if may_be_in_registry else name)
 
@@ -621,8 +621,8 @@ NO_CHECK = "off"
 EVERYONE, GROUP_PREFIX = "*", "group:"
 """Entries of `Route.sign_in` besides user names."""
 SIGN_IN_GUARD = "sign_in needs pyswarm 0.6.0"
-"""The `basic_auth` of a route with `sign_in`. No secret can have this name, so a node, manager or client that does not
-know `sign_in` admits nobody."""
+"""The `basic_auth` of a route with `sign_in`. No secret can have this name, so a route that loses its `sign_in` admits
+nobody. Stored specs hold this exact text."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -683,8 +683,7 @@ class Route(Message):
     """The path that a route check requests, as the container sees it; "" is the route's own. With `NO_CHECK`, neither
     checks nor visitors' errors count against the service."""
     reuse_connections: bool = False
-    """Whether a request that cannot be repeated, such as a POST, may use a connection that has just carried another.
-    Releases before 0.9.0 ignore it, and so open a new connection."""
+    """Whether a request that cannot be repeated, such as a POST, may use a connection that has just carried another."""
     ended: tuple[str, ...] = ()
     """The guards that are turned off explicitly: `allow`, `basic_auth` or `sign_in`. The leader keeps a guard that a
     change only leaves out."""
@@ -1121,7 +1120,7 @@ class ClusterSpec(Message):
     """The last ForceRotate number that a Docker client sent. A different number requests another root CA rotation."""
     acme: AcmeSettings = field(default_factory=AcmeSettings)
     proxy: ProxySettings | None = None
-    """In an update, None keeps the current settings: clients before 0.4.0 do not send them."""
+    """In an update, None keeps the current settings."""
     ui_domain: str | None = None
     """The host name at which the nodes' proxies serve the web UI and git webhooks; "" disables it. In an update, None
     keeps the current one."""
@@ -1129,7 +1128,7 @@ class ClusterSpec(Message):
     """Where the leader sends the automatic backups of the cluster's state; an empty `to` disables that. An empty
     `every` or `keep` selects the default. In an update, None keeps the current settings."""
     data_path_encryption: EncryptionMode | None = None
-    """None acts as `off` with a warning, as in a cluster from before 0.4.0. In an update, None keeps the mode."""
+    """None acts as `off` with a warning, because nobody has chosen it. In an update, None keeps the mode."""
     data_backup: DataBackupSpec | None = None
     """Set if volumes and images are backed up to the destination of `backup` too. In an update, None keeps the current
     settings."""

@@ -1,6 +1,6 @@
 """Names an inherited volume after its owner, and shows the owner in the volume's labels. Does no I/O.
 
-Decisions use `Volume.owner`. The labels are for filters, and for the nodes and clients of 0.5.0."""
+Decisions use `Volume.owner`. The labels are for filters."""
 
 from __future__ import annotations
 

@@ -6,9 +6,9 @@ from collections.abc import Sequence
 
 from engine_api.http.progress import Line
 from pyswarm.api import BuildEvent, BuildStep
-from pyswarm.api.node_commands import RED
 
 _CACHED: Line = {"stream": " ---> Using cache\n"}
+_RED = "\x1b[91m"
 _RESET_COLOR = "\x1b[0m"
 _WITH_FILES = ("FROM", "RUN", "COPY", "ADD", "WORKDIR")
 
@@ -61,7 +61,7 @@ class ClassicOutput:
 
 
 def _output(event: BuildEvent) -> Line:
-    return {"stream": f"{RED}{event.text}\n{_RESET_COLOR}" if event.is_error else f"{event.text}\n"}
+    return {"stream": f"{_RED}{event.text}\n{_RESET_COLOR}" if event.is_error else f"{event.text}\n"}
 
 
 def error_detail(message: str, last_event: BuildEvent | None) -> Line:

@@ -14,7 +14,7 @@ from manager.controller import Controller
 from pyswarm.api import BuildsResponse, Empty, NodeCommand, NodeReply, RunningBuild
 from pyswarm.api.node_commands import BuildImage, BuildInSandbox, BuildSubject, read
 from pyswarm.clock import Clock, RandomIds
-from pyswarm.images.build_lines import EventReader, format_heading
+from pyswarm.images.build_lines import format_heading
 from pyswarm.images.current_step import MAX_LINE, CurrentStep
 from pyswarm.transport.rpc import Peer
 
@@ -58,10 +58,10 @@ class BuildTracker:
             id=id, image=image, stack=subject.stack, node_id=command.node, started_at=self.clock.now()
         )
 
-        reader, current = EventReader(), CurrentStep()
+        current = CurrentStep()
 
         def note(reply: NodeReply) -> None:
-            for event in reader.read(reply):
+            for event in reply.events:
                 current.update(event)
             build = replace(started, last_line=current.last_line)
             if current.step is not None:

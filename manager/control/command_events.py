@@ -19,7 +19,7 @@ from pyswarm.stack_names import stack_of
 from pyswarm.transport.packed_tasks import unpacked
 
 COMMAND_KINDS = ("container", "image")
-"""The kinds of these events. No stored object has them, so a leader before 0.6.0 skips them in the history."""
+"""The kinds of these events. No stored object has them."""
 _MAX_NAME = 1_000
 
 

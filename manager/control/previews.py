@@ -130,7 +130,7 @@ def record_deploy(tx: Transaction, access: Access, request: DeployRequest) -> No
 
 
 def _check_names(view: View, preview: Preview, specs: Sequence[ServiceSpec]) -> None:
-    """Raise Conflict if these services may rely on one of production's, whose name only an older node resolves."""
+    """Raise Conflict if these services may rely on one of production's, whose name does not resolve for them."""
     attachments = [network for spec in specs for network in spec.task.networks]
     for service, spec in product(view.stack(preview.of).members(Service), specs):
         original, key = with_network_names(view, service.spec), member_key(preview.of, service.spec.name)

@@ -1,7 +1,7 @@
 """Stores a stack's variables, and serves them through the Control service.
 
-While a stack is connected to a repository, its variables are in the connection's inputs, where a leader of release
-0.3.0 finds them too. Otherwise they are in a `StackVariables` record."""
+While a stack is connected to a repository, its variables are in the connection's inputs. Otherwise they are in a
+`StackVariables` record."""
 
 from __future__ import annotations
 
@@ -168,7 +168,7 @@ def mark_generated(request: DeployRequest, inputs: GitInputs) -> DeployRequest:
     """Record which of a deploy's variables are generated, so that they stay hidden after they have been replaced."""
     if (sources := request.release.sources) is None:
         return request
-    if not request.dry_run:  # an older client takes the placeholders of an export for values
+    if not request.dry_run:  # an export's placeholder must never become a value
         refuse_placeholders(sources.variables)
     names = sorted(name for name, _ in inputs.generated_values().items() & sources.variables.items())
     sources = replace(sources, generated_variables=tuple(names))

@@ -111,7 +111,7 @@ def advance(view: View, cluster: Cluster, reports: Mapping[str, PathReport], *, 
 
 
 def _schema(view: View, cluster: Cluster) -> int:
-    """Return the schema number, which locks out older managers for as long as they would undo encryption."""
+    """Return the schema number, which is `ENCRYPTED_SCHEMA` while any node encrypts its paths."""
     nodes = registered_nodes(view)
     if not encrypting_nodes(cluster, nodes):
         return 1 if cluster.schema_version == ENCRYPTED_SCHEMA else cluster.schema_version

@@ -62,9 +62,6 @@ class CloneGuard:
 
     async def admit(self, node_id: str, request: SessionRequest, source: str = "") -> None:
         """Return once the machine at `source` may register as the node. Raises Cloned or Contested."""
-        session = self.session_of(node_id)
-        if not (request.clone or request.boot_id or (session and session.boot_id)):
-            return  # agents before 0.4.0 send no boot id to compare
         deadline = self.clock.monotonic() + MAX_WAIT
         while node := await self.controller.read(lambda view: view.get(Node, node_id)):
             address = _location(request.moved_to or request.addr, source if node.addresses.translated else "")
@@ -86,14 +83,14 @@ class CloneGuard:
     ) -> Literal["accept", "refuse", "wait"]:
         if request.clone:
             return "refuse"
-        if request.boot_id and (local := self.local_boot_id(node.id)):
+        if local := self.local_boot_id(node.id):
             return "accept" if request.boot_id == local else "refuse"
         session = self.session_of(node.id)
         registered = session.boot_id if session else node.status.boot_id
         if request.boot_id == registered or (session is None and node.status.state == NodeState.DOWN):
             return "accept"
-        if not (request.boot_id and registered) and (session is None or session.disconnected):
-            return "accept"  # a new node, or an upgrade or rollback of its agent
+        if not registered and (session is None or session.disconnected):
+            return "accept"  # a new node
         if session and _heartbeats_since(session, request.boot_id) >= PROOF_OF_LIFE:
             return "refuse"
         # A rebooted machine answers the probes of its old address, which keeps the node from being marked down.

@@ -101,11 +101,9 @@ class ImageRelay:
         node_id: str,
         have: tuple[str, ...] = (),
         token: str = "",
-        *,
-        compress: bool = False,
     ) -> AsyncGenerator[ImagePiece]:
         """Fetch an image from another node for a task on `node_id`, and yield it in chunks. The layers in `have`, which
-        the receiving node already has, are left out. With `compress`, the chunks may be compressed.
+        the receiving node already has, are left out. The chunks may be compressed.
 
         The source node may instead send the image straight to the receiving node, and presents `token` to be accepted
         there. Nothing is yielded in that case.
@@ -132,7 +130,7 @@ class ImageRelay:
                     at=transfer_address(view, source, node_id),
                     token=token,
                     arriving=source in distribution.received,
-                    compress=compress,
+                    compress=True,
                 )
                 distribution.sending[source] += 1
                 try:

@@ -278,7 +278,7 @@ class Dispatcher:
 
     def _session_message(self, session: Session, node: Node) -> SessionMessage:
         managers = tuple(self._managers())
-        # Every manager is listed, because agents take an empty list for that of a 0.3.0 leader.
+        # Every manager is listed, because 0.9.0 ignores an empty list.
         hosts = dict.fromkeys(managers, ()) | node_addresses.manager_hosts(
             self._controller.state.view.nodes()
         )
@@ -672,9 +672,7 @@ class Dispatcher:
     async def fetch_image(self, request: FetchImageRequest, peer: Peer) -> AsyncIterator[ImagePiece]:
         """Yield a copy of an image that one of the node's tasks needs, from a node that has it."""
         self._session(request.session_id, peer)
-        copy = self.image_relay.copy(
-            request.reference, peer.node_id, request.have, request.token, compress=request.compress
-        )
+        copy = self.image_relay.copy(request.reference, peer.node_id, request.have, request.token)
         async with contextlib.aclosing(copy) as chunks:
             async for chunk in chunks:
                 yield chunk

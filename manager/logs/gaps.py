@@ -22,7 +22,7 @@ def deleted(service_name: str, node_name: str, nanos: int) -> LogMessage:
 
 
 def lost(service_name: str, complete_from: float) -> LogMessage:
-    cause = "earlier lines were on a node that has left the cluster, or that ran pyswarm before 0.9.0"
+    cause = "earlier lines were on a node that has left the cluster or did not keep them"
     return _incomplete(service_name, complete_from, cause)
 
 

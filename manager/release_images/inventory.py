@@ -50,7 +50,7 @@ class Inventory:
             for image in locations.keys() & answer["present"]:
                 locations[image].append(id)
         local = {image for answer in answers.values() for image in answer["local"] if locations.get(image)}
-        pulled = {image for answer in answers.values() for image in answer.get("pulled", ())}
+        pulled = {image for answer in answers.values() for image in answer["pulled"]}
         return Survey(locations, local, set(nodes) - answers.keys(), pulled)
 
     async def survey_only_copies(self, node_id: str) -> Survey:
@@ -60,8 +60,8 @@ class Inventory:
         candidates: set[str] = set()
         is_one_of_several = node_id in ready and len(ready) > 1
         if is_one_of_several and (answer := await self._locate(node_id, tuple(sorted(lasting_images(view))))):
-            never_pulled = set(answer["present"]).difference(answer.get("pulled", answer["present"]))
-            candidates = {*answer["local"], *never_pulled, *answer.get("by_users", ())}
+            never_pulled = set(answer["present"]).difference(answer["pulled"])
+            candidates = {*answer["local"], *never_pulled, *answer["by_users"]}
         survey = await self.survey(candidates)
         staying = {node.id for node in view.nodes() if node.id != node_id and not node.empties}
         locations = {image: nodes for image, nodes in survey.locations.items() if staying.isdisjoint(nodes)}

@@ -41,8 +41,7 @@ _SIZE_CHECK = 60.0
 _DISTANT_ROUND_TRIP = 0.01
 """Beyond this round trip to a member, the lease lasts at least `_DISTANT_TTL`."""
 _DISTANT_TTL = 15.0
-"""Seconds that outlast several retransmissions through a full queue. A successor of release 0.7.0 counts missed
-renewals only at exactly this TTL, and otherwise waits until the lease expires."""
+"""Seconds that outlast several retransmissions through a full queue."""
 _MISSED_RENEWALS = 5
 """A silent, distant leader is evicted once it has missed this many renewals."""
 _EVICT_TIMEOUT = 0.4

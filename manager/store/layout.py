@@ -1,16 +1,13 @@
 """The layout of etcd's keys, and what a commit checks and writes. Does no I/O.
 
 <prefix>/obj/<kind>/<id>       the object (pyswarm.transport.wire); its version is etcd's mod_revision
-<prefix>/obj2/<kind>/<id>      the same, for kinds of object that were added after release 0.2.0
-<prefix>/obj3/<kind>/<id>      the same, for kinds that were added after release 0.3.0
-<prefix>/obj4/<kind>/<id>      the same, for kinds that were added after release 0.4.0
-<prefix>/obj5/<kind>/<id>      the same, for kinds that were added after release 0.5.0
+<prefix>/obj2/<kind>/<id>      the same, for kinds of object that were added later; likewise obj3 to obj5
 <prefix>/data/chunk/<id>       the same, but left out when all kinds are listed or watched
 <prefix>/idx/<kind>/<name>     the id of the object that has this name
 <prefix>/damaged/<kind>/<id>/<version>  the id of the first manager that could not read this record
 <prefix>/election/<lease>      a candidate for leader, attached to its lease; the oldest key is the leader
 
-Newer kinds are kept apart because a leader of an older release stops if it finds an unknown kind in its range."""
+Newer kinds are kept apart because a leader of the previous release stops if it finds an unknown kind in its range."""
 
 from __future__ import annotations
 

@@ -97,7 +97,7 @@ class ContainerCommands:
         return {}
 
     async def _stats(self, request: ask.Stats, exchange: Exchange) -> ask.Struct:
-        return dict(await self._containers.stats(request.task, counters=request.counters))
+        return dict(await self._containers.stats(request.task))
 
     async def _health(self, request: ask.Health, exchange: Exchange) -> ask.Struct:
         return dict(self._containers.health(request.task))

@@ -149,9 +149,7 @@ class VolumeCommands:
 
     async def _snapshot(self, request: ask.SnapshotVolumes, exchange: Exchange) -> ask.Nothing:
         hooks = {name: _freeze_hooks(freeze) for name, freeze in request.hooks.items()}
-        async with self._moves.snapshot(
-            request.number, request.since, hooks, blocks=request.blocks
-        ) as frozen:
+        async with self._moves.snapshot(request.number, request.since, hooks) as frozen:
             await exchange.send(str(frozen).encode())
             async for _ in exchange.parts():
                 pass
@@ -162,32 +160,25 @@ class VolumeCommands:
         return await self._moves.settle_group(request.labels, request.copied, generations)
 
     async def _send(self, request: ask.SendVolume, exchange: Exchange) -> ask.Nothing:
-        freeze = None if request.still is None else _freeze_hooks(request.still)
         to = Target(node=request.to, at=request.at) if request.at else None
         sent = self._moves.send(
             request.name,
             request.number,
             request.since,
-            freeze,
             to=to,
-            blocks=request.blocks,
             staged=request.staged,
             moving=request.moving,
         )
         async with aclosing(sent) as pieces:
-            await exchange.send_pieces(pieces, compress=request.compress)
+            await exchange.send_pieces(pieces)
         return {}
 
     async def _receive(self, request: ask.ReceiveVolume, exchange: Exchange) -> ask.Nothing:
         parts = exchange.parts()
         if request.source:
-            await self._moves.receive_from(
-                request.source, request.name, request.number, request.since, parts, blocks=request.blocks
-            )
+            await self._moves.receive_from(request.source, request.name, request.number, request.since, parts)
         else:
-            await self._moves.receive(
-                request.name, request.number, request.since, parts, blocks=request.blocks
-            )
+            await self._moves.receive(request.name, request.number, request.since, parts)
         return {}
 
     async def _digest(self, request: ask.DigestVolume, exchange: Exchange) -> ask.Digest:
@@ -225,7 +216,7 @@ class VolumeCommands:
 
     async def _load(self, request: ask.LoadVolume, exchange: Exchange) -> ask.Settled:
         pieces = ((TAR, data) async for data in exchange.received())
-        await self._moves.receive(request.name, "loaded", "", pieces)
+        await self._moves.receive(request.name, "loaded", "", pieces, blocks=False)
         await asyncio.to_thread(self._moves.keep_replica, request.name)  # an archive continues nothing
         return {"kept": await self._moves.settle(request.name, request.labels)}
 

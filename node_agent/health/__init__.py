@@ -28,7 +28,7 @@ def examine(config: NodeConfig | None, now: float, request: Examine) -> Sequence
 
 
 def as_struct(finding: Finding) -> Mapping[str, Any]:
-    """Return the fields that `doctor` prints. Up to 0.8.0, it fails on any other."""
+    """Return the fields that `doctor` prints."""
     return {name: getattr(finding, name) for name in ("check", "text", "remedy", "severe")}
 
 

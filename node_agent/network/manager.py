@@ -22,7 +22,6 @@ from node_agent.network import dns, fabric, host_events, namespaces
 from node_agent.network.attached_tasks import AttachedTask, AttachedTasks
 from node_agent.network.container_files import ContainerFiles
 from node_agent.network.dns_handover import StandIn
-from node_agent.network.encryption_marker import EncryptionMarker
 from node_agent.network.network_planner import NetworkPlanner
 from node_agent.network.path_monitor import PathMonitor
 from node_agent.network.plan import addresses, interfaces, published_ports, service_names
@@ -36,7 +35,7 @@ from node_agent.network.port_claims import port_in_use
 from node_agent.network.port_planner import PortPlanner
 from node_agent.network.probe import Peer, ProbeResult, probe
 from node_agent.network.relay import Relay
-from pyswarm.concurrency import Background, unbroken, within
+from pyswarm.concurrency import Background, within
 from pyswarm.docker import labels
 from pyswarm.errors import PyswarmError, Unavailable
 from pyswarm.objects import IngressPort, NetworkTable, PathReport, PeerTable, Task
@@ -88,7 +87,6 @@ class NetworkManager:
         self._peers: PeerTable | None = None
         self._data_path = NO_PEER_TABLE
         self._probe_network: NetworkPlan | None = None
-        self._encrypts = EncryptionMarker(paths.state / "encrypted-paths")
         self._mtus_outdated = True
         """Whether running tasks may have another MTU than their networks."""
         self._relay = Relay()
@@ -141,7 +139,6 @@ class NetworkManager:
             directory.mkdir(parents=True, exist_ok=True, mode=0o700)
         self._fabric.open()
         self.wireguard_key = self._fabric.tunnel.offered_key()
-        self._encrypts.load()
         self._attached.load()
         self._ports.proxy_ports.load()
 
@@ -203,8 +200,6 @@ class NetworkManager:
         self._attached.remove()
         self._ports.proxy_ports.assign(())
         self._fabric.remove()
-        self._encrypts.is_set = False
-        self._encrypts.save()
         with contextlib.suppress(OSError):
             (self._paths.run / "netns").rmdir()
 
@@ -230,7 +225,7 @@ class NetworkManager:
         differs.
 
         The arguments are the complete state, not a delta: the table (tasks, VIPs and DNS names) of each network, the
-        routing mesh's ports, this node's tasks, and the peer table, which a 0.3.0 leader does not send.
+        routing mesh's ports, this node's tasks, and the peer table, if the node has received one.
 
         The first call after `start` also resumes DNS for the tasks that a previous agent attached, and removes the
         network namespaces of tasks that are not in `tasks`.
@@ -272,18 +267,12 @@ class NetworkManager:
             self._avoided = unreachable
 
     def _apply_peers(self, peers: PeerTable | None) -> None:
-        if peers is None and self._encrypts.is_set:
-            peers = PeerTable()  # every node is unknown, and gets no traffic
         if peers is self._peers or peers == self._peers:
             return
         before = self._fabric.node
         self._peers, self._data_path = peers, plan_data_path(peers, before)
-        node_addr = self._data_path.node_addr
-        if node_addr and self._encrypts.is_set != bool(self._data_path.encrypted):
-            self._encrypts.is_set = bool(self._data_path.encrypted)
-            self._jobs.start(unbroken(asyncio.to_thread(self._encrypts.save)), name="record encryption")
         self._fabric.node = replace(
-            before, addr=node_addr or before.local_addr, shared_mtu=self._data_path.shared_mtu
+            before, addr=self._data_path.node_addr or before.local_addr, shared_mtu=self._data_path.shared_mtu
         )
         self._probe_network = plan_probe_network(self._data_path, self._fabric.node)
         if self._fabric.node != before:

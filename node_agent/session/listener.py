@@ -59,10 +59,9 @@ class NodeListener:
         self.cluster_settings.set_managers(managers)
 
     def received(self, message: SessionMessage) -> None:
-        if message.manager_hosts:  # a 0.3.0 leader sends none
-            self.cluster_settings.set_manager_hosts(
-                {manager.api: list(manager.hosts) for manager in message.manager_hosts if manager.hosts}
-            )
+        self.cluster_settings.set_manager_hosts(
+            {manager.api: list(manager.hosts) for manager in message.manager_hosts if manager.hosts}
+        )
         self.identity.receive(message.node, message.root_ca)
         if (node := message.node) is not None:
             self.docker_relay.offer(node.role == "worker" and docker_socket.shared_with(node))

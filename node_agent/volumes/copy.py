@@ -10,7 +10,7 @@ start of the previous pass is sent again, even if it looks unchanged. The start 
 so that it comes from the same kernel clock as the files' times.
 
 With the `blocks` option, only the changed blocks of large files are sent (`node_agent.volumes.blocks`), and tar sends
-the rest. Agents before 0.3.0 support only tar.
+the rest.
 
 A volume in use can also be sent as a consistent snapshot (see `snapshot`). Its containers are paused while the changes
 are copied to a staging area on the local disk. The containers then resume, and the staged changes are sent. Changed
@@ -221,12 +221,10 @@ class VolumeSender:
         """
         return bool(number) and self.list_of(number).exists()
 
-    async def send(
-        self, number: str, since: str = "", freeze: Freeze | None = None, *, in_use: bool = True
-    ) -> AsyncGenerator[Piece]:
+    async def send(self, number: str, since: str = "", *, in_use: bool = True) -> AsyncGenerator[Piece]:
         """Prepare the transfer `number` and yield its data in chunks. See `prepare_pass` for the arguments."""
         async with (
-            self.prepare_pass(number, since, freeze, in_use=in_use) as prepared,
+            self.prepare_pass(number, since, in_use=in_use) as prepared,
             aclosing(self.pieces(prepared)) as pieces,
         ):
             async for piece in pieces:
@@ -234,21 +232,14 @@ class VolumeSender:
 
     @asynccontextmanager
     async def prepare_pass(
-        self, number: str, since: str = "", freeze: Freeze | None = None, *, in_use: bool = True
+        self, number: str, since: str = "", *, in_use: bool = True
     ) -> AsyncGenerator[Pass]:
         """Prepare the transfer with the id `number`, which the caller then sends inside the `async with` block.
 
         The transfer contains all files or, if `since` is the id of an earlier transfer, only the changes since that one
-        started. With `freeze`, the volume's containers are paused to take a consistent snapshot. `in_use` means that a
-        container may write to the volume during the transfer. Raises Conflict when `since` is unknown, and Invalid when
-        a file cannot be read.
+        started. `in_use` means that a container may write to the volume during the transfer. Raises Conflict when
+        `since` is unknown, and Invalid when a file cannot be read.
         """
-        if freeze is not None:
-            async with snapshot([PassRequest(sender=self, number=number, since=since)], freeze) as (
-                prepared,
-            ):
-                yield prepared
-            return
         async with self.begin(number, since, in_use=in_use) as prepared:
             await self.scan(prepared, number, since)
             yield replace(

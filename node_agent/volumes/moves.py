@@ -121,14 +121,14 @@ class VolumeMoves:
         """Return the directory with a volume's content. Raises NotFound."""
         return self._store.attach(self._store.get(name))
 
-    def _sender(self, name: str, *, blocks: bool) -> VolumeSender:
-        return VolumeSender(self.data(name), self._root / name / "sent", blocks=blocks)
+    def _sender(self, name: str) -> VolumeSender:
+        return VolumeSender(self.data(name), self._root / name / "sent", blocks=True)
 
-    def _sender_for_move(self, name: str, since: str, *, blocks: bool) -> VolumeSender:
+    def _sender_for_move(self, name: str, since: str) -> VolumeSender:
         """Return a sender that keeps its records in memory if the disk has no room for them.
 
         Borrowing the node's reserve instead would freeze all its containers for the whole copy."""
-        in_memory = VolumeSender(self.data(name), self._memory / name, blocks=blocks)
+        in_memory = VolumeSender(self.data(name), self._memory / name, blocks=True)
         if (
             since
         ):  # records in another place cost a full copy, so they stay where they are while that is possible
@@ -136,7 +136,7 @@ class VolumeMoves:
         else:
             needs_memory = disk.is_nearly_full(self._root)
         if not needs_memory:
-            return self._sender(name, blocks=blocks)
+            return self._sender(name)
         self._memory.mkdir(mode=0o700, exist_ok=True)
         return in_memory
 
@@ -146,7 +146,7 @@ class VolumeMoves:
 
     @asynccontextmanager
     async def snapshot(
-        self, number: str, since: Mapping[str, str], hooks: Mapping[str, FreezeHooks], *, blocks: bool
+        self, number: str, since: Mapping[str, str], hooks: Mapping[str, FreezeHooks]
     ) -> AsyncGenerator[float]:
         """Take one consistent snapshot of several volumes, to send to another node. Yields the seconds for which their
         containers were paused.
@@ -155,7 +155,7 @@ class VolumeMoves:
         the changes since then are included. Inside the `async with` block, the caller sends each volume with the method
         `send`."""
         requests = [
-            PassRequest(sender=await in_thread(self._sender, name, blocks=blocks), number=number, since=known)
+            PassRequest(sender=await in_thread(self._sender, name), number=number, since=known)
             for name, known in since.items()
         ]
         durations: list[float] = []
@@ -174,27 +174,24 @@ class VolumeMoves:
         name: str,
         number: str,
         since: str,
-        freeze_hooks: FreezeHooks | None = None,
         *,
         to: Target | None = None,
-        blocks: bool = False,
         staged: bool = False,
         moving: bool = False,
     ) -> AsyncGenerator[Piece]:
         """Send a volume's data directly to the node `to`. If that node is unreachable, yield the data in chunks
         instead, for the manager to relay. `number` is the id of this transfer.
 
-        With `staged`, the data comes from a snapshot that the method `snapshot` has already taken. With `freeze_hooks`,
-        this call pauses the volume's containers and takes a snapshot itself. Otherwise the data is read from the live
-        volume, which with `moving` also works on a full disk. Raises NotFound if the volume is not on this node."""
+        With `staged`, the data comes from a snapshot that the method `snapshot` has already taken. Otherwise it is
+        read from the live volume, which with `moving` also works on a full disk. Raises NotFound if the volume is not
+        on this node."""
         if moving:
-            sender = await in_thread(self._sender_for_move, name, since, blocks=blocks)
+            sender = await in_thread(self._sender_for_move, name, since)
         else:
-            sender = await in_thread(self._sender, name, blocks=blocks)
+            sender = await in_thread(self._sender, name)
         if not staged:
-            hold = None if freeze_hooks is None else self.hold({name: freeze_hooks})
             preparing = sender.prepare_pass(
-                number, since, hold, in_use=bool(await in_thread(self.readers.writers_of, name))
+                number, since, in_use=bool(await in_thread(self.readers.writers_of, name))
             )
         elif (name, number) in self._snapshots:
             preparing = nullcontext(self._snapshots[name, number])
@@ -241,11 +238,11 @@ class VolumeMoves:
         await disk.make_space(self._root, need, "the copy on the receiving node", self._trash)
 
     async def receive(
-        self, name: str, number: str, since: str, pieces: AsyncIterator[Piece], *, blocks: bool = False
+        self, name: str, number: str, since: str, pieces: AsyncIterator[Piece], *, blocks: bool = True
     ) -> None:
         """Receive a volume's data from another node: all of it, or only the changes since the earlier transfer `since`.
 
-        Raises Conflict if that earlier transfer did not arrive completely."""
+        Without `blocks`, the pieces are a plain tar archive. Raises Conflict if that earlier transfer did not arrive completely."""
         async with self._receiving(name, number, since, blocks) as receiver:
             await receiver.receive(pieces, whole=not since)
 
@@ -264,14 +261,12 @@ class VolumeMoves:
         number: str,
         since: str,
         pieces: AsyncGenerator[Piece],
-        *,
-        blocks: bool = False,
     ) -> None:
         """Receive a volume's data over a direct connection from `node`. If that node cannot connect, read the data from
         `pieces`, which the manager relays."""
         async with (
             self._peers.expect(ExpectedTransfer(node=node, name=name, number=number)) as arrival,
-            self._receiving(name, number, since, blocks) as receiver,
+            self._receiving(name, number, since, blocks=True) as receiver,
             run_concurrently(anext(pieces, None)) as (first,),
         ):
             await until_first(first, arrival)

@@ -6,7 +6,7 @@ import socket
 import ssl
 import struct
 
-from pyswarm.transport.compression import MAX_PIECE, ZSTD, Compressor, Piece, unpack
+from pyswarm.transport.compression import MAX_PIECE, Compressor, Piece, unpack
 
 _TLS_RECORD = 16 * 1024
 _HEADER = struct.Struct("!BI")
@@ -16,18 +16,13 @@ _MIN_RTT = struct.Struct("148xI")
 _NEARBY_MICROSECONDS = 2_000
 
 
-def allows_compression(connection: ssl.SSLSocket) -> bool:
-    """Return whether both nodes offered compression in the TLS handshake, as they do since 0.7.0."""
-    return connection.selected_alpn_protocol() == ZSTD
-
-
 def compressor_for(connection: ssl.SSLSocket) -> Compressor:
     (round_trip,) = _MIN_RTT.unpack(connection.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, _MIN_RTT.size))
     return Compressor(nearby=round_trip < _NEARBY_MICROSECONDS)
 
 
 def send(compressor: Compressor, piece: Piece, connection: ssl.SSLSocket) -> None:
-    name, data = compressor.pack(*piece) if allows_compression(connection) else piece
+    name, data = compressor.pack(*piece)
     with compressor.sending(len(data)):
         connection.sendall(_HEADER.pack(len(name), len(data)) + name.encode())
         connection.sendall(data)

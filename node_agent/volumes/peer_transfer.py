@@ -2,9 +2,8 @@
 
 A node listens only while it expects a transfer. Each connection begins with a header line that identifies the
 transfer. For a volume, the header is followed by the names of the files that were deleted, and then by a tar
-archive (see `node_agent.volumes.copy`): in pieces, or with a node before 0.7.0 up to the end of the TLS session. For an
-image, see `node_agent.images.transfer.direct`. Threads copy the bytes between pipes and sockets. If the nodes cannot
-reach each other, the managers relay the data.
+archive in pieces (see `node_agent.volumes.copy`). For an image, see `node_agent.images.transfer.direct`. Threads copy
+the bytes between pipes and sockets. If the nodes cannot reach each other, the managers relay the data.
 """
 
 from __future__ import annotations
@@ -18,7 +17,7 @@ import socket
 import ssl
 import threading
 import time
-from collections.abc import AsyncGenerator, Awaitable, Callable, Iterator
+from collections.abc import AsyncGenerator, Awaitable, Callable
 from concurrent.futures import Executor, ThreadPoolExecutor
 from contextlib import ExitStack, asynccontextmanager, suppress
 from dataclasses import dataclass, replace
@@ -253,7 +252,7 @@ class PeerTransfers:
         context = ssl.SSLContext(side)
         context.minimum_version = ssl.TLSVersion.TLSv1_3
         context.verify_mode = ssl.CERT_REQUIRED
-        context.set_alpn_protocols([ZSTD])
+        context.set_alpn_protocols([ZSTD])  # read only by 0.9.0, which otherwise exchanges no pieces
         context.load_cert_chain(self._certs / "node.pem", self._certs / "node.key")
         context.load_verify_locations(self._certs / "ca.pem")
         return context
@@ -361,33 +360,20 @@ def _receive_names(connection: ssl.SSLSocket, gone: Path) -> None:
 def _send(connection: ssl.SSLSocket, archive: BufferedReader[FileIO], complete: threading.Event) -> None:
     """Send a tar archive from a pipe. Its end is marked only if it is `complete`, so that a part is never accepted."""
     fcntl.fcntl(archive, _SET_PIPE_SIZE, _PIPE)
-    in_pieces, compressor = peer_pieces.allows_compression(connection), peer_pieces.compressor_for(connection)
+    compressor = peer_pieces.compressor_for(connection)
     while data := archive.read(_PIPE if compressor.level else _BLOCK):  # larger pieces compress better
-        if in_pieces:
-            peer_pieces.send(compressor, (TAR, data), connection)
-        else:
-            connection.sendall(data)
+        peer_pieces.send(compressor, (TAR, data), connection)
     if complete.is_set():
-        finish = peer_pieces.finish if in_pieces else ssl.SSLSocket.unwrap
-        finish(connection)
+        peer_pieces.finish(connection)
 
 
 def _receive(connection: ssl.SSLSocket, archive: FileIO, require_space: Callable[[int], None]) -> None:
     """Copy a tar archive from `connection` into the pipe `archive`."""
     fcntl.fcntl(archive, _SET_PIPE_SIZE, _PIPE)
-    for data in _read_archive(connection):
+    while piece := peer_pieces.receive(connection):
+        _, data = piece
         require_space(len(data))
         _write(archive, memoryview(data))
-
-
-def _read_archive(connection: ssl.SSLSocket) -> Iterator[bytes]:
-    if peer_pieces.allows_compression(connection):
-        while piece := peer_pieces.receive(connection):
-            yield piece[1]
-    else:
-        with connection.makefile("rb") as stream:
-            yield from iter(partial(stream.read, _BLOCK), b"")
-        connection.unwrap()
 
 
 def _write(archive: FileIO, data: memoryview) -> None:

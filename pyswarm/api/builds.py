@@ -58,7 +58,7 @@ class RunningBuild(Message):
     last_line: str = ""
     """The current step's latest output."""
     current: BuildStep | None = None
-    """The current step. Leaders before 0.9.0 send only its heading."""
+    """The current step."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

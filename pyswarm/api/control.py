@@ -101,7 +101,7 @@ class ListRequest(Message):
     counted: bool = False
     """For services: also return each service's task counts, in `ListResponse.counts`."""
     by_stack: bool = False
-    """For services: return `ListResponse.stacks` instead of the objects. Older managers ignore this."""
+    """For services: return `ListResponse.stacks` instead of the objects."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -145,7 +145,7 @@ class GetRequest(Message):
     """The object's id, name or unique id prefix, tried in that order as in Docker; `self` is the manager's own node. No
     match raises NotFound, and several matches raise Conflict."""
     last_run: bool = False
-    """For a standalone container: also return its latest task, if any. Older managers omit it."""
+    """For a standalone container: also return its latest task, if any."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -216,8 +216,7 @@ class UpdateRequest(Message):
     loaded: bool = False
     """For volumes: the client has loaded the data onto `node` from a backup file."""
     commanded: bool = False
-    """For a Compose project's service, with `spec` or `release_task`: see `Task.commanded`. Leaders before 0.9.0 ignore
-    this."""
+    """For a Compose project's service, with `spec` or `release_task`: see `Task.commanded`."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -302,11 +301,10 @@ class DeployRequest(Message):
     accepted_risks: tuple[str, ...] | None = None
     """As in CreateRequest."""
     unbuilt_images: tuple[str, ...] = ()
-    """The images whose builds the deploy skips. No unused build of another deploy replaces the running ones. Leaders
-    before 0.8.0 ignore this."""
+    """The images whose builds the deploy skips. No unused build of another deploy replaces the running ones."""
     without_start: bool = False
     """For a Compose project: only create the new containers, so that the client can start them. A service is left
-    stopped unless its containers run and stay. Leaders before 0.9.0 ignore this, and follow `ServiceSpec.stopped`."""
+    stopped unless its containers run and stay."""
 
     @property
     def pending_builds(self) -> tuple[str, ...]:
@@ -338,18 +336,17 @@ class DeployResponse(Message):
     """The revision that this request added to the stack's history. If the request only repeated the stack's newest
     revision, none is added, and this is that newest revision. None for a dry run of a deploy."""
     keeps_revisions: bool = False
-    """Whether the manager keeps a history of stack revisions. It is false for managers before 0.3.0, which ignore
-    `DeployRequest.release` and `ServiceSpec.pre_deploy`."""
+    """Always set. Read only by 0.9.0."""
     restored: RevisionContent | None = None
-    """For a dry run of a rollback: the stack as it would be afterwards. Managers before 0.4.0 send none."""
+    """For a dry run of a rollback: the stack as it would be afterwards."""
     dns_records: tuple[PlannedRecords, ...] = ()
     """The records of the stack's hosts in the DNS provider's zones."""
     left_data: tuple[Reason, ...] = ()
     """The data that services no longer have at its path after this change. `warnings` has the texts too."""
     image_warnings: tuple[Reason, ...] = ()
-    """The warnings from pinning the images. `warnings` has the texts too. Managers before 0.6.0 send only those."""
+    """The warnings from pinning the images. `warnings` has the texts too."""
     added_writers: tuple[Reason, ...] = ()
-    """The volumes that get several writers. `warnings` has the texts too. Managers before 0.7.0 send neither."""
+    """The volumes that get several writers. `warnings` has the texts too."""
     openings: tuple[Reason, ...] = ()
     """The addresses that more visitors can reach after this change. `warnings` has the texts too."""
     kept_protection: tuple[Reason, ...] = ()
@@ -357,11 +354,11 @@ class DeployResponse(Message):
     notes: tuple[Reason, ...] = ()
     """The leader's lasting notes. `warnings` has the texts of the new ones, or of all for a dry run of a deploy."""
     known_notes: tuple[Reason, ...] = ()
-    """`StackNotes.known` before this change. Managers before 0.8.0 send neither list."""
+    """`StackNotes.known` before this change."""
     other_risks: tuple[Reason, ...] = ()
     """The risks that have no field of their own. `warnings` has the texts too."""
     plain_warnings: tuple[str, ...] | None = None
-    """The `warnings` that are neither risks nor `image_warnings`. Managers before 0.8.0 send None."""
+    """The `warnings` that are neither risks nor `image_warnings`."""
     undone_changes: tuple[str, ...] = ()
     """The `warnings` about changes outside the files that this deploy undoes."""
     completed: RevisionContent | None = None
@@ -408,18 +405,18 @@ class EventsRequest(Message):
     brief: bool = False
     """Send events in a compact form, for clients that watch thousands of objects. A task is sent without its `spec` and
     labels if they equal its service's, and a config without its data. The objects that exist when the stream starts are
-    sent in batches (`EventMessage.found`). Older managers ignore this field."""
+    sent in batches (`EventMessage.found`)."""
     marked: bool = False
-    """Send a `replayed` event after the past events. Older managers do not send it. From 0.5.0 on, it has the time
+    """Send a `replayed` event after the past events. It has the time
     and the store revision at which the stream began."""
     since: float = 0.0
     """With `after`: also send the stored history from about this Unix time. With `marked`, `replaying` events show
-    that the search continues. Managers before 0.4.0 ignore this field."""
+    that the search continues."""
     until: float = 0.0
     """The Unix time after which the stored history is not needed; 0 for none."""
     records: bool = False
     """Also send users' changes to the managers' other records, such as variables and git connections. These events have
-    no `object`. Managers before 0.5.0 ignore this field."""
+    no `object`."""
 
 
 CommandAction = Literal["exec", "attach", "copy-from", "copy-to", "rm", "prune"]
@@ -487,7 +484,7 @@ class InfoResponse(Message):
     user: User | None = None
     """The calling user; None for an administrator without a user record."""
     state_backup: StateBackup | None = None
-    """None without a backup destination, or from a leader before 0.5.0."""
+    """None without a backup destination."""
 
     def require_cluster(self) -> Cluster:
         """Return `cluster`. Raises Unavailable until the first leader has written it."""

@@ -39,7 +39,7 @@ class SessionRequest(Message):
     running_tasks: tuple[str, ...] = ()
     """Ids of the tasks whose containers are running and have not been told to stop."""
     boot_id: str = ""
-    """See `pyswarm.host.clones`. Agents before 0.4.0 send none."""
+    """See `pyswarm.host.clones`."""
     clone: bool = False
     """Whether a leader has refused this machine as a clone since it booted."""
     moved_to: str = ""
@@ -66,8 +66,7 @@ class SessionMessage(Message):
     heartbeat_period: float = 1.0
     data_path_port: int = 4789
     takes_descriptions: bool = False
-    """Whether this manager reads `UpdateStatusRequest.description`. A 0.2.0 manager does not, so an agent must open a
-    new session to report a changed node description."""
+    """Always set. Read only by 0.9.0."""
     root_ca: str = ""
     """The root CAs (PEM) that the node must trust from now on; "" leaves them unchanged."""
     manager_hosts: tuple[ManagerHosts, ...] = ()
@@ -84,7 +83,7 @@ class HeartbeatRequest(Message):
 class HeartbeatResponse(Message):
     period: float = 1.0
     now: float = 0.0
-    """The manager's current time; 0 from older managers."""
+    """The manager's current time."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -135,8 +134,7 @@ class Demand(Message):
     exec: ExecStart | None = None
     command: NodeCommand | None = None
     reads_events: bool = False
-    """Whether the leader understands a build's events. One before 0.9.0 passes on a client's wish for them unread,
-    but needs text itself."""
+    """Always set. Read only by 0.9.0."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -171,7 +169,7 @@ class FetchImageRequest(Message):
     """If set, the requesting node also accepts the image directly from another node, over a connection on which the
     sending node presents this token."""
     compress: bool = False
-    """Whether the node can unpack compressed pieces. 0.7.0 says so with an entry in `have` instead."""
+    """Always set. Read only by 0.9.0."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -33,7 +33,7 @@ class GitInputs(Message):
     """The variables whose values the leader made."""
 
     def generated_values(self) -> dict[str, str]:
-        """Return the generated variables. An older leader may have removed one without updating `generated`."""
+        """Return the generated variables. A stored `generated` may still name one that has been removed."""
         return {name: self.variables[name] for name in self.generated if name in self.variables}
 
     def names(self) -> set[str]:

@@ -58,7 +58,7 @@ class StoredEvents(Message):
     positions: tuple[int, ...] = ()
     """Each event's position in its batch, which spans several records."""
     record_events: tuple[EventMessage, ...] = ()
-    """The events without an object. They are kept apart, because a leader before 0.5.0 cannot read them."""
+    """The events without an object."""
     record_positions: tuple[int, ...] = ()
 
 

@@ -137,7 +137,7 @@ class RevisionsRequest(Message):
     stack: str
     """The stack's name, or "" for the newest revision of every stack."""
     only_notes: bool = False
-    """Return the stack's lasting notes instead. Managers before 0.8.0 ignore this."""
+    """Return the stack's lasting notes instead."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -155,7 +155,7 @@ class RevisionsResponse(Message):
     revisions: tuple[StackRevision, ...] = ()
     """The revisions, oldest first, without their content."""
     start: DeployStart | None = None
-    """The start of a deploy of this stack that begins now. Managers before 0.4.0 send none."""
+    """The start of a deploy of this stack that begins now."""
     notes: StackNotes | None = None
 
 

@@ -36,16 +36,14 @@ class LogsRequest(Message):
     batches: bool = False
     """Whether the caller accepts several lines per message (`LogMessage.lines`)."""
     exact: ExactTimes | None = None
-    """If set, each line gets a timestamp of its own, and these bounds refine `since` and `until`. Releases before 0.6.0
-    ignore it."""
+    """If set, each line gets a timestamp of its own, and these bounds refine `since` and `until`."""
     stacks: tuple[str, ...] = ()
-    """The names of stacks whose services' logs to send, also those of services that are added later. Releases before
-    0.9.0 ignore it, so list the stacks' present services in `services` too."""
+    """The names of stacks whose services' logs to send, also those of services that are added later."""
     kept: bool = False
     """Also send the logs that nodes have kept of the services' deleted tasks, and warn if the answer is incomplete.
 
     With `follow`, the past comes in order of time, and the stream fails with Unavailable when it loses a node, so that
-    the caller can resume it. Releases before 0.9.0 ignore it."""
+    the caller can resume it."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -137,7 +135,7 @@ class NodeCommand(Message):
     can_compress: bool = False
     """Offers to compress the input. An agent that can unpack it replies `compress`."""
     reads_events: bool = False
-    """Asks for a build's progress as `events` replies. Agents before 0.9.0 send `progress` lines all the same."""
+    """Set by a caller that follows a build's events. Read only by 0.9.0."""
     accepted_risks: tuple[str, ...] = ()
     """As for any write. Only the removal of an image has a risk."""
 

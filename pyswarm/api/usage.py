@@ -52,4 +52,4 @@ class FiguresResponse(Message):
     services: tuple[Use, ...] = ()
     tasks: tuple[Use, ...] = ()
     machines: tuple[Use, ...] = ()
-    """The usage of each node's whole machine; `nodes` counts only containers. Agents before 0.3.0 do not report it."""
+    """The usage of each node's whole machine; `nodes` counts only containers."""

@@ -21,7 +21,7 @@ _HOST = "--host=pyswarm-images"
 _SERIES, _REFERENCE, _IMAGE_ID = "pyswarm:series=", "pyswarm:reference=", "pyswarm:id="
 """The prefixes of a snapshot's tags."""
 _ALIAS = "pyswarm:alias="
-"""An alias has this in place of `_REFERENCE`, so that releases before 0.9.0 do not take it for an image."""
+"""An alias has this in place of `_REFERENCE`."""
 
 
 async def upload(repository: Repository, cache: Path, directory: Path, reference: str, image_id: str) -> str:

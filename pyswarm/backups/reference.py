@@ -1,10 +1,8 @@
 """Parses and formats the text by which a request names a backup. Does no I/O.
 
-    [VOLUME:]ID
-    [VOLUME:]latest[@UNIX_TIME]
-
-A manager or agent before 0.5.0 takes the longer forms for an id that matches nothing. It would ignore a field of their
-own, and restore the wrong backup."""
+[VOLUME:]ID
+[VOLUME:]latest[@UNIX_TIME]
+"""
 
 from __future__ import annotations
 

@@ -110,7 +110,7 @@ class Repository:
             "TMPDIR": spool_directory(),  # holds the packs that wait for their upload: about 100 MiB
             **node_proxy.current().environment(),
         }
-        # The leader checks a volume's secret and removes `export`. One before 0.6.0 passes such lines on unchecked.
+        # The leader has checked a volume's secret and removed `export`. Removing more would uncover unchecked lines.
         secret = self.secret if self.volume else without_exports(self.secret)
         for number, name, value in assignments(secret):
             is_proxy = name.isascii() and name.upper() in _PROXY_VARIABLES

@@ -49,4 +49,4 @@ class Assignments(Message):
     """New tasks that will replace tasks on this node, but are not assigned to it. The node only checks that they could
     start, by pulling their images and checking their mounts (see `Task.preflight_for`)."""
     peers: PeerTable | None = None
-    """The peer table or a change to it. None if nothing has changed, or if the leader is older than 0.4.0."""
+    """The peer table or a change to it. None if nothing has changed."""

@@ -118,12 +118,11 @@ class SsoAccount(Message):
 class User(Message):
     """A registered user of the cluster.
 
-    Users are stored in a field of the `Cluster` record, not as separate objects, for two reasons. All managers already
-    watch that record. And managers of older versions, which do not know about users, still preserve them, because they
-    keep the unknown fields of a record."""
+    Users are stored in a field of the `Cluster` record, not as separate objects, because all managers already watch
+    that record."""
 
     id: str
-    """The id in the user's certificates. Changing it revokes all of them, on managers of every version."""
+    """The id in the user's certificates. Changing it revokes all of them."""
     name: str
     grants: tuple[Grant, ...] = ()
     """A guest has none, and can only visit the domains with `sign_in`."""
@@ -150,7 +149,7 @@ class User(Message):
 
 
 ENCRYPTED_SCHEMA = 2
-"""The schema while nodes encrypt their paths, which a manager before 0.4.0 would turn back into plain text."""
+"""The schema while nodes encrypt their paths."""
 SCHEMA_VERSION = ENCRYPTED_SCHEMA
 """The newest schema of stored state that this version knows (see `manager.store.schema`)."""
 

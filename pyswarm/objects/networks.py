@@ -90,8 +90,7 @@ class ServiceEntry(Message):
     preview_of: str = ""
     """For a preview's service, the stack whose names it must not resolve."""
     resolves_to_tasks: bool = False
-    """Whether the names resolve to the tasks' addresses. The VIP still works, for clients that have resolved it under a
-    release before 0.9.0."""
+    """Whether the names resolve to the tasks' addresses. The VIP still works, for clients that have cached it."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -155,8 +154,7 @@ class IngressPort(Message):
     targets: tuple[IngressTarget, ...] = ()
     more_ports: tuple[PortConfig, ...] = ()
     """Further published ports of the service that lead to the same tasks as the field `port`. A service with many ports
-    thus needs only one `IngressPort`, and its tasks are not listed again for every port. Agents before 0.3.0 get one
-    `IngressPort` per port instead (see `single_ports`)."""
+    thus needs only one `IngressPort`, and its tasks are not listed again for every port."""
 
 
 def single_ports(table: Iterable[IngressPort]) -> tuple[IngressPort, ...]:

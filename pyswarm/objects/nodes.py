@@ -98,8 +98,7 @@ class NodeDescription(Message):
     volume's data if they have no record of which node holds it. That is the case for volumes of removed stacks, and for
     volumes created by pyswarm versions that kept no such record."""
     volume_filesystem: str = ""
-    """The type of the file system that holds the node's volumes. Never "" from an agent that knows this field, which
-    `pyswarm.compatibility` relies on."""
+    """The type of the file system that holds the node's volumes. 0.9.0 takes "" for an outdated agent."""
     volume_reflinks: bool = False
     """Whether the file system that holds the node's volumes can clone files (reflinks). If so, a volume's snapshot
     pauses its containers only briefly."""
@@ -109,9 +108,9 @@ class NodeDescription(Message):
     """The volumes that remain on the machine from an earlier membership in a cluster. Maps each volume's name to the
     node id that the machine had at that time."""
     preflight: bool = False
-    """Whether the agent can run a preflight check for a replacement task (`Task.preflight_for`)."""
+    """Always set. Read only by 0.9.0."""
     project_files: bool = False
-    """Whether the agent supports mounts with a `project_path`. `pyswarm.compatibility` infers more from it."""
+    """Always set. Read only by 0.9.0."""
     mtu: int = 0
     """The MTU of the interface that carries overlay traffic; 0 if unknown."""
     missing_controllers: tuple[str, ...] = ()

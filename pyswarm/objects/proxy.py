@@ -204,6 +204,6 @@ class ProxyReport(Message):
     certificates: tuple[str, ...] = ()
     """The ids of the certificates that the proxy presents."""
     probing: bool = False
-    """Whether the proxy probes its tasks, which those of 0.3.0 do not."""
+    """Whether the proxy probes its tasks, as it does once it has routes."""
     probes: tuple[ProbeResult, ...] = ()
     recent: tuple[RecentTraffic, ...] = ()

@@ -174,7 +174,7 @@ class Service(Message):
     log_nodes: tuple[str, ...] = ()
     """The ids of the nodes that have kept logs of its deleted tasks."""
     logs_lost_at: float = 0.0
-    """The last time at which some of those logs were lost with their node, or were not kept by an older one."""
+    """The last time at which some of those logs were lost with their node."""
 
     @property
     def schedule_paused(self) -> bool:

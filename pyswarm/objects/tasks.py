@@ -290,8 +290,8 @@ class Task(Message):
     runs_pre_start: bool = False
     """Whether the task runs the `pre_start` hooks for its whole service: see `manager.orchestrator.pre_start`."""
     replica_container: str = ""
-    """If the task is a run of a Compose project's container: that container's id. It serves like `layer`, which
-    releases up to 0.7.0 would take for the mark of a standalone container."""
+    """If the task is a run of a Compose project's container: that container's id. It serves like a standalone
+    container's `layer`."""
     previous_addresses: tuple[str, ...] = ()
     """With a `replica_container`: the addresses that its replica had last, which it gets again if they are free."""
     awaited_ports: tuple[int, ...] | None = None
@@ -400,6 +400,5 @@ class ContainerStats(Message):
     """The number of health checks that the current agent process has run for the container."""
     failed_probes: int = 0
     counters: UsageCounters | None = None
-    """None from an agent before 0.6.0."""
     layer_size: int | None = None
     """The bytes that the writable layer takes on disk, or None if it has not been measured."""

@@ -13,7 +13,6 @@ from typing import TYPE_CHECKING, Any
 from pyswarm.api import BuildEvent, Empty, NodeCommand, NodeReply
 from pyswarm.api.node_commands import Answer, AwaitRemoval, ForwardPort, NodeRequest, RemoveImages
 from pyswarm.errors import Outage, PyswarmError
-from pyswarm.images.build_lines import EventReader
 from pyswarm.objects import Node, NodeState, Task
 
 if TYPE_CHECKING:
@@ -196,7 +195,7 @@ async def _replies(
     on_build: BuildCallback | None = None,
 ) -> AsyncGenerator[NodeReply]:
     """Yield the replies up to and including the result. Raises the agent's error if one comes instead."""
-    command, reader = replace(command, reads_events=on_build is not None), EventReader()
+    command = replace(command, reads_events=on_build is not None)
     # A forwarded connection may mix secrets with a stranger's text, which compressed sizes would reveal.
     offered = data is not None and command.verb != ForwardPort.verb
     compress, on_reply = False, lambda: None
@@ -224,7 +223,7 @@ async def _replies(
     async with aclosing(client.command(inputs())) as replies:
         async for reply in replies:
             if on_build is not None:
-                for event in reader.read(reply):
+                for event in reply.events:
                     await on_build(event)
             if reply.kind == "error":
                 raise reply.error()

@@ -232,7 +232,7 @@ def _options(route: Route) -> _Found:
 def _sign_in(route: Route) -> _Found:
     if not route.sign_in:
         if route.basic_auth == SIGN_IN_GUARD:
-            yield ("sign_in",), "was dropped by an older client: upgrade that client"
+            yield ("sign_in",), "is missing, although `basic_auth` holds its placeholder"
         return
     if route.basic_auth != SIGN_IN_GUARD:
         yield ("sign_in",), "cannot be combined with `basic_auth`"

@@ -35,7 +35,7 @@ from node_agent.images.store.program import Buildah
 from node_agent.interfaces import Paths
 from node_agent.runtime import cgroups
 from node_agent.storage import mounts
-from pyswarm.api.node_commands import RED, BuildImage
+from pyswarm.api.node_commands import BuildImage
 from pyswarm.clock import RandomIds, SystemClock
 from pyswarm.errors import Invalid
 from pyswarm.host.subprocesses import spawn
@@ -73,7 +73,7 @@ class Steps:
         options, lines = read_options(BuildImage(context=".", **request), self.node, RegistryAccess()), []
         sources = {FromContext(): SourceTree(self.context)}
         write = progress or (lambda text: lines.extend(text.split("\n")))
-        output = StepOutput(write, lambda text: write(RED + text), drain)
+        output = StepOutput(write, lambda text: write(f"stderr: {text}"), drain)
         await self.runner.run(step, Snapshot(base=(self.base,)), self.upper, options, sources, output)
         return lines
 
@@ -176,7 +176,7 @@ async def test_a_step_waits_for_its_reader_and_can_be_stopped_meanwhile(steps, m
 async def test_a_user_can_write_long_lines_and_errors(steps):
     step = shell("printf %0300000d 0 > /dev/stdout; echo bad > /dev/stderr", user="7")
     output = await steps.run(step, mark_errors=True)
-    output.remove(f"{RED}bad")
+    output.remove("stderr: bad")
     assert "".join(output) == "0" * 300_000 and len(output) > 2
 
 

@@ -140,7 +140,7 @@ async def cluster(tmp_path: Path) -> AsyncGenerator[Cluster, None]:
             cluster.write,
             lambda: sealer.keys,
             SystemClock(),
-            admit=lambda node_id, schema_version: None,
+            admit=lambda schema_version: None,
             on_single_manager=alone,
             period=0.2,
         )

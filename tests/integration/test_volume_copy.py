@@ -13,6 +13,7 @@ import pytest
 
 from node_agent.volumes.copy import VolumeReceiver, VolumeSender, digest, digest_of_list
 from pyswarm.errors import Invalid
+from tests.integration.transfer_pair import send_snapshot
 from tests.integration.volume_trees import change_tree, describe_tree, fill_tree
 
 pytestmark = pytest.mark.root
@@ -51,7 +52,7 @@ async def test_a_point_in_time_copy(tmp_path: Path) -> None:
         (here / "short" / "later").write_text("x")
         (here / "-dash").write_text("changed")
 
-    await receiver.receive(sender.send("2", "1", still), whole=False)
+    await receiver.receive(send_snapshot(sender, "2", "1", still), whole=False)
     assert describe_tree(there) == seen[0]
     assert await digest(there, links=False) == await digest_of_list(sender.list_of("2"))
     await receiver.receive(sender.send("3", "2"), whole=False)
@@ -161,4 +162,6 @@ async def test_an_unreadable_file_fails_the_copy(damaged: Path, tmp_path: Path, 
         VolumeReceiver(tmp_path / "there", tmp_path),
     )
     with pytest.raises(Invalid, match="bad cannot be read"):
-        await receiver.receive(sender.send("1", freeze=None if in_use else still), whole=True)
+        await receiver.receive(
+            sender.send("1") if in_use else send_snapshot(sender, "1", "", still), whole=True
+        )

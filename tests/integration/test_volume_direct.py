@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import ssl
 from contextlib import aclosing
 from pathlib import Path
 
@@ -51,33 +50,21 @@ async def test_only_the_two_expected_nodes_can_connect(pair: Pair, monkeypatch: 
     )
 
 
-@pytest.mark.parametrize("older_side", [None, ssl.PROTOCOL_TLS_CLIENT, ssl.PROTOCOL_TLS_SERVER])
-async def test_a_distant_pass_is_compressed_unless_a_node_is_older(
-    pair: Pair, monkeypatch: pytest.MonkeyPatch, older_side: int | None
-) -> None:
-    offer, sizes = ssl.SSLContext.set_alpn_protocols, []
-
-    def offer_unless_older(context, protocols):
-        if context.protocol != older_side:
-            offer(context, protocols)
+async def test_a_distant_pass_is_compressed(pair: Pair, monkeypatch: pytest.MonkeyPatch) -> None:
+    sizes = []
 
     def measure(name, data):
         sizes.append(len(data))
         return unpack(name, data)
 
-    monkeypatch.setattr(ssl.SSLContext, "set_alpn_protocols", offer_unless_older)
     monkeypatch.setattr(peer_pieces, "unpack", measure)
     monkeypatch.setattr(peer_pieces, "_NEARBY_MICROSECONDS", 0)
     await pair.bring("1")
     assert await digest(pair.there) == await digest(pair.here)
-    assert not sizes if older_side else 0 < sum(sizes) < 30_000
+    assert 0 < sum(sizes) < 30_000
 
 
-@pytest.mark.parametrize("in_pieces", [True, False])
-async def test_an_interrupted_pass_fails(
-    pair: Pair, monkeypatch: pytest.MonkeyPatch, in_pieces: bool
-) -> None:
-    monkeypatch.setattr(peer_pieces, "allows_compression", lambda _: in_pieces)
+async def test_an_interrupted_pass_fails(pair: Pair) -> None:
     async with run_concurrently(pair.take()) as (taking,):
         connection = await pair.reach()
         assert connection is not None

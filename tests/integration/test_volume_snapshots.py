@@ -21,6 +21,7 @@ from node_agent.volumes.freeze import FreezeHooks, VolumeFreezer
 from node_agent.volumes.store import LocalVolume, VolumeStore
 from pyswarm.errors import Conflict, Invalid
 from pyswarm.objects import Generation
+from tests.integration.transfer_pair import send_snapshot
 from tests.integration.volume_trees import CAPABILITY, change_tree, describe_tree, fill_tree
 from tests.integration.volume_worker import Worker
 from tests.volume_moves import volume_moves
@@ -102,7 +103,11 @@ class Pair:
                 sent += len(piece[1])
                 yield piece
 
-        async with aclosing(self.sender.send(str(self.passes), since, still)) as pieces:
+        number = str(self.passes)
+        sending = (
+            send_snapshot(self.sender, number, since, still) if still else self.sender.send(number, since)
+        )
+        async with aclosing(sending) as pieces:
             await self.receiver.receive(counted(pieces), whole=not since)
         return sent
 
@@ -251,11 +256,11 @@ class Node:
 
     async def send_to(self, target: Node, number: str, since: str = "") -> None:
         hooks = {"data": FreezeHooks(before=["checkpoint"]), "wal": FreezeHooks(before=["checkpoint"])}
-        async with self.moves.snapshot(number, dict.fromkeys(hooks, since), hooks, blocks=True):
+        async with self.moves.snapshot(number, dict.fromkeys(hooks, since), hooks):
             self.write(b"after the freeze")
             for name in hooks:
-                async with aclosing(self.moves.send(name, number, since, blocks=True, staged=True)) as pieces:
-                    await target.moves.receive(name, number, since, pieces, blocks=True)
+                async with aclosing(self.moves.send(name, number, since, staged=True)) as pieces:
+                    await target.moves.receive(name, number, since, pieces)
 
 
 LABELS = {"data": {}, "wal": {}}
@@ -309,6 +314,7 @@ async def test_a_copy_that_is_repeated_after_a_power_cut_keeps_the_old_data_once
 CRASH = """
 import asyncio, os, pathlib, sys
 from node_agent.volumes import moves
+from tests.integration.transfer_pair import send_snapshot
 from pyswarm.clock import SystemClock
 exchange = moves.mounts.exchange
 moves.mounts.exchange = lambda *paths: (exchange(*paths), os._exit(9))
@@ -342,8 +348,8 @@ async def test_a_volume_moves_off_a_full_disk(
     moves = volume_moves(home.root, memory=tmp_path / "memory")
 
     async def send(number: str, since: str = "") -> None:
-        async with aclosing(moves.send("data", number, since, blocks=True, moving=True)) as pieces:
-            await other.moves.receive("data", number, since, pieces, blocks=True)
+        async with aclosing(moves.send("data", number, since, moving=True)) as pieces:
+            await other.moves.receive("data", number, since, pieces)
 
     if not full_from_the_start:
         await send("0")

@@ -4,12 +4,13 @@ from __future__ import annotations
 
 import socket
 import ssl
+from contextlib import aclosing
 from pathlib import Path
 
 import pytest
 
 from node_agent.volumes import peer_transfer
-from node_agent.volumes.copy import VolumeReceiver, VolumeSender
+from node_agent.volumes.copy import PassRequest, VolumeReceiver, VolumeSender, snapshot
 from node_agent.volumes.peer_transfer import ExpectedTransfer, PeerTransfers, Target
 from pyswarm.clock import SystemClock
 from pyswarm.concurrency import run_concurrently
@@ -58,3 +59,13 @@ class Pair:
             async with self.sender.prepare_pass(number, since) as made:
                 await self.ends["one"].send(connection, self.sender, made)
             await taking
+
+
+async def send_snapshot(sender: VolumeSender, number: str, since: str, freeze):
+    """Yield the pieces of a pass that shows the volume as it is during `freeze`."""
+    async with (
+        snapshot([PassRequest(sender=sender, number=number, since=since)], freeze) as (prepared,),
+        aclosing(sender.pieces(prepared)) as pieces,
+    ):
+        async for piece in pieces:
+            yield piece

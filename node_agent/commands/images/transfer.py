@@ -39,17 +39,11 @@ class TransferCommands:
 
     def handlers(self) -> Handlers:
         return {
-            **on(ask.CopyImage, self._copy),
             **on(ask.SendImage, self._send),
             **on(ask.PrefetchLayers, self._prefetch),
             **on(ask.SaveImages, self._save),
             **on(ask.LoadImages, self._load),
         }
-
-    async def _copy(self, request: ask.CopyImage, exchange: Exchange) -> ask.Nothing:
-        async with aclosing(self._copies.export(request.reference, frozenset(request.have))) as copy:
-            await exchange.send_pieces(copy, compress=request.compress)
-        return {}
 
     async def _send(self, request: ask.SendImage, exchange: Exchange) -> ask.Nothing:
         if request.arriving:
@@ -64,8 +58,9 @@ class TransferCommands:
                     async with aclosing(self._copies.export(request.reference, have, DIRECT_CHUNK)) as copy:
                         await self._direct.send(connection, copy)
                 return {}
-        relayed = ask.CopyImage(reference=request.reference, have=request.have, compress=request.compress)
-        return await self._copy(relayed, exchange)
+        async with aclosing(self._copies.export(request.reference, have)) as copy:
+            await exchange.send_pieces(copy)
+        return {}
 
     async def _prefetch(self, request: ask.PrefetchLayers, exchange: Exchange) -> ask.Nothing:
         await self._pulls.prefetch(request.image)

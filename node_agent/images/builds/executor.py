@@ -131,7 +131,7 @@ class Executor:
 
 @contextmanager
 def naming_step(step: Step | Stage) -> Generator[None]:
-    """Add the line and the instruction to the block's error. The Engine API before 0.9.0 reads this form."""
+    """Add the line and the instruction to the block's error."""
     try:
         yield
     except PyswarmError as error:

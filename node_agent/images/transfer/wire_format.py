@@ -11,10 +11,10 @@ also sends the original manifests, and the receiver verifies that:
 
 The receiver keeps the manifests, so that it finds the image by the requested digest and can send it to further nodes.
 
-The receiver lists the layers that it already has, and the sender leaves them out. A node older than 0.3.0 sends all
-layers. After an interrupted transfer, the receiver also lists its partial layers, as `DIGEST@SIZE`. To resume such a
-layer at byte SIZE, the sender labels the layer's first chunk `HEX@SIZE`, where HEX is the digest without `sha256:`.
-Without `@SIZE`, the receiver writes the file from the beginning.
+The receiver lists the layers that it already has, and the sender leaves them out. After an interrupted transfer, the
+receiver also lists its partial layers, as `DIGEST@SIZE`. To resume such a layer at byte SIZE, the sender labels the
+layer's first chunk `HEX@SIZE`, where HEX is the digest without `sha256:`. Without `@SIZE`, the receiver writes the file
+from the beginning.
 """
 
 from __future__ import annotations
@@ -38,7 +38,7 @@ PROOF = "proof-"
 requested digest.
 """
 FROM_DEPLOY = b'{"pyswarm":"built by a deploy"}'
-"""Sent after the manifests, as one more of them, if a deploy built the image. Nodes before 0.4.0 ignore it."""
+"""Sent after the manifests, as one more of them, if a deploy built the image."""
 MAX_FILES = 1_000
 _FILE = re.compile(r"[0-9a-f]{64}(?:@([0-9]{1,15}))?|manifest\.json|version|proof-[0-9]{1,3}")
 _PARTIAL = re.compile(r"(sha256:[0-9a-f]{64})@([0-9]{1,15})")

@@ -20,7 +20,7 @@ _INTERNET_MTU = 1500
 class DataPath:
     """This node's view of the peer table. Nodes are named by their keys (`node_addr`).
 
-    The defaults apply under a 0.3.0 leader, which sends no table."""
+    The defaults apply until the node has received a table."""
 
     node_addr: str = ""
     """This node's key; "" if that is its local address."""
@@ -54,10 +54,7 @@ def plan_data_path(table: PeerTable | None, node: Node) -> DataPath:
     if own is None:
         return DataPath(plain={}, senders=frozenset(), uses_plain=False)
     policy = table.policy
-    # An older leader may list an address twice. It then belongs to the live node with the lowest number.
-    nodes = {own.node_addr: own}
-    for peer in sorted(table.peers, key=lambda peer: (peer.down, peer.number)):
-        nodes.setdefault(peer.node_addr, peer)
+    nodes = {peer.node_addr: peer for peer in table.peers}
     others = [peer for peer in nodes.values() if peer is not own and peer.node_addr]
     encrypted = frozenset(peer.node_addr for peer in others if encrypts(policy.send, own, peer))
     any_tunnel = any(needs_tunnel(policy.prepare, peer) for peer in table.peers)

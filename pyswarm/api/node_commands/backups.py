@@ -32,7 +32,7 @@ class BackUpVolume(NodeRequest[BackedUp]):
     """Mark the backup as provisional: a restore of `latest` skips it if the repository also has backups of an earlier
     volume with the same name (that is, of another series)."""
     expects_repository: bool = False
-    """Fail if the repository is missing, instead of creating it. Agents before 0.5.0 ignore this field."""
+    """Fail if the repository is missing, instead of creating it."""
     shared: bool = False
     """Whether `to` is the cluster's data repository."""
     stack: str = ""
@@ -41,11 +41,11 @@ class BackUpVolume(NodeRequest[BackedUp]):
     generation: str = ""
     """The id of the data's generation, which is recorded with the backup."""
     group: tuple[str, ...] = ()
-    """See `Backup.group`. Agents before 0.8.0 ignore this field."""
+    """See `Backup.group`."""
     requested: bool = False
-    """Whether a user has asked for this backup. See `pyswarm.backups.retention`. Agents before 0.8.0 ignore it."""
+    """Whether a user has asked for this backup. See `pyswarm.backups.retention`."""
     dumps: Mapping[str, str] = field(default_factory=dict[str, str])
-    """The dumps to add: by a service's name, the arguments of a `DumpDatabase` command. Requires version 0.9.0."""
+    """The dumps to add: by a service's name, the arguments of a `DumpDatabase` command."""
 
 
 class GroupBackedUp(TypedDict):
@@ -73,13 +73,13 @@ class Backup(TypedDict):
     time: float
     """The Unix time of the backup. It is the same for all backups that were made together."""
     series: str
-    """The id of the backup's series (see `pyswarm.objects.VolumeBackups`); "" for a backup made before 0.3.0."""
+    """The id of the backup's series (see `pyswarm.objects.VolumeBackups`); "" if the backup records none."""
     checksum: str
-    """The checksum of the backup's content; "" for a backup made before 0.3.0."""
+    """The checksum of the backup's content; "" if the backup records none."""
     provisional: bool
     group: NotRequired[Sequence[str]]
     """The names of the volumes of its stack that were written and backed up together, including its own. Empty if the
-    backup has no such record, and absent if an agent before 0.8.0 lists it."""
+    backup has no such record."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -144,7 +144,7 @@ class ExtractBackup(NodeRequest[Extracted]):
     path: str
     """Relative to the volume's root. With `dump`, a service's name."""
     dump: bool = False
-    """Read the database dump that was made with the backup. Requires version 0.9.0."""
+    """Read the database dump that was made with the backup."""
     snapshot: str = "latest"
     to: str = ""
     secret: str = ""
@@ -167,7 +167,7 @@ class Transfer(TypedDict):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class TransferProgress(NodeRequest[Transfer | None]):
-    """Return the progress of a volume's backup, restore or move, or None if none runs. Requires version 0.6.0."""
+    """Return the progress of a volume's backup, restore or move, or None if none runs."""
 
     verb = "volume.progress"
     name: str
@@ -206,12 +206,12 @@ class CheckRepository(NodeRequest[str]):
     to: str
     secret: str
     read_only: bool = False
-    """Take no lock, so that many nodes can check at once. Agents before 0.6.0 ignore this field."""
+    """Take no lock, so that many nodes can check at once."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class BackUpImage(NodeRequest[BackedUp]):
-    """Add a snapshot of an image to the series `series` of an existing repository. Requires agent version 0.5.0."""
+    """Add a snapshot of an image to the series `series` of an existing repository."""
 
     verb = "image.backup"
     reference: str
@@ -223,7 +223,7 @@ class BackUpImage(NodeRequest[BackedUp]):
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RestoreImage(NodeRequest[Nothing]):
     """Load the image `reference` from a snapshot, unless the node has it, and give it its tag, unless that is in
-    use. Requires agent version 0.5.0. Each progress line is a `Transfer` in JSON."""
+    use. Each progress line is a `Transfer` in JSON."""
 
     verb = "image.restore"
     reference: str

@@ -23,9 +23,6 @@ def build_secret(id: str, data: bytes) -> BuildSecret:
     return BuildSecret(id=id, value=data.decode(errors="surrogateescape"))
 
 
-RED = "\x1b[91m"
-
-
 class Built(Identified):
     digests: dict[str, str]
     """The built image's digest for each requested name, as `name:tag`."""
@@ -68,27 +65,23 @@ class BuildImage(NodeRequest[Built]):
     limits: Mapping[str, str | Sequence[str]] = field(default_factory=dict[str, str | Sequence[str]])
     """Resource limits of the build steps' containers, by names such as `memory` and `cpu-shares`."""
     mark_errors: bool = False
-    """Mark the build steps' standard error output: as `BuildEvent.is_error`, or in a `progress` line with the ANSI
-    escape sequence for red (`RED`)."""
+    """Mark the build steps' standard error output as `BuildEvent.is_error`."""
     mirror: str = ""
     """The name of a cached copy of the build context on the node. If this is set and `context` is "-", the client does
-    not send a tar archive. Instead it updates the cached copy, with the protocol in `pyswarm.images.context_listing`.
-    Nodes before 0.3.0 refuse this argument."""
+    not send a tar archive. Instead it updates the cached copy, with the protocol in `pyswarm.images.context_listing`."""
     pinned_images: Mapping[str, str] = field(default_factory=dict[str, str])
     """The ids of the images that the same deploy has built, by name. The build uses them even if the names have moved
-    to other images. Nodes before 0.4.0 refuse this argument."""
+    to other images."""
     for_deploy: bool = False
-    """Whether the image is removed once no release needs it. Nodes before 0.4.0 refuse this argument."""
+    """Whether the image is removed once no release needs it."""
     stack: str = ""
     """If the build is part of an automatic deploy from a git repository: the stack that is being deployed. The leader
     has such a build run in a sandbox (see `BuildInSandbox`), unless the user connected the stack to the repository with
     `--privileged`."""
     batch: str = ""
-    """A random id for the builds of one command, which share their common steps even with `no_cache`. Nodes before
-    0.8.0 refuse this argument."""
+    """A random id for the builds of one command, which share their common steps even with `no_cache`."""
     secret_digests: tuple[str, ...] = ()
-    """The SHA-256 of the files that must not stay in `mirror` after the build, besides those of `secrets`. Nodes before
-    0.9.0 refuse this argument."""
+    """The SHA-256 of the files that must not stay in `mirror` after the build, besides those of `secrets`."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -115,8 +108,6 @@ class BuildInSandbox(BuildImage):
     derived from the stack."""
     local_bases: bool = False
     """Whether the build may use the node's images as base images."""
-    seed: str = ""
-    """Ignored. A 0.6.0 leader names production's sandbox here, for a preview to copy."""
     supplied_bases: bool = False
     """Like `local_bases`, but only for the images that no deploy has built."""
     own_stacks: tuple[str, ...] = ()

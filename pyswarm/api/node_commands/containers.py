@@ -90,7 +90,7 @@ class Stats(TaskRequest[Struct]):
 
     verb = "task.stats"
     counters: bool = False
-    """Whether to include `counters`. A manager before 0.6.0 fails on a field that it does not know."""
+    """Always set. Read only by 0.9.0."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

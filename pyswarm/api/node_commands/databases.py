@@ -18,7 +18,7 @@ class Dumped(TypedDict):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class DumpDatabase(NodeRequest[Dumped]):
-    """Stream a dump in the format of `pyswarm.dumps.framing`. Requires agent version 0.9.0."""
+    """Stream a dump in the format of `pyswarm.dumps.framing`."""
 
     verb = "database.dump"
     task: str

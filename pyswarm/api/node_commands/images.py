@@ -90,7 +90,7 @@ class PruneImages(NodeRequest[Pruned]):
     """References of images to keep."""
     steps: str = ""
     """If not "", prune only the build cache. The value "old" prunes cache that is older than an hour, and "all"
-    prunes all of it. Agents of 0.1.0 ignore this field."""
+    prunes all of it."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -107,13 +107,13 @@ class Located(TypedDict):
     """The present images that did not come from a registry."""
     pulled: list[str]
     """The present images that the node has pulled from their registry."""
-    by_users: NotRequired[list[str]]
-    """The pinned names of all images that users have built, loaded or tagged. Sent since 0.8.0."""
+    by_users: list[str]
+    """The pinned names of all images that users have built, loaded or tagged."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class LocateImages(NodeRequest[Located]):
-    """Report which of these images of revisions the node has. Requires agent version 0.4.0 or later."""
+    """Report which of these images of revisions the node has."""
 
     verb = "image.locate"
     references: tuple[str, ...] = ()
@@ -121,8 +121,7 @@ class LocateImages(NodeRequest[Located]):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class IdentifyImages(NodeRequest[dict[str, list[str]]]):
-    """Return all stored names and digests of the image that each reference or id leads to on the node, if any.
-    Requires agent version 0.8.0 or later."""
+    """Return all stored names and digests of the image that each reference or id leads to on the node, if any."""
 
     verb = "image.identify"
     references: tuple[str, ...] = ()
@@ -135,14 +134,14 @@ class Collected(TypedDict):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class CollectImages(NodeRequest[Collected]):
-    """Remove the images that deploys built, except those in `keep`. Requires agent version 0.4.0 or later."""
+    """Remove the images that deploys built, except those in `keep`."""
 
     verb = "image.collect"
     keep: tuple[str, ...] = ()
     expendable: tuple[str, ...] = ()
     """The images in `keep` that only old revisions need. The node may remove them when it runs out of space."""
     defer: bool = False
-    """Remove images only once space is needed. Agents before 0.7.0 ignore this."""
+    """Remove images only once space is needed."""
 
 
 class Resolved(TypedDict):
@@ -151,22 +150,21 @@ class Resolved(TypedDict):
     digest: str
     created: float
     platforms: NotRequired[list[str]]
-    """The platforms (`os/architecture`) that can run the image; empty if unknown. Agents before 0.3.0 send neither this
-    nor `warning`."""
+    """The platforms (`os/architecture`) that can run the image; empty if unknown."""
     warning: NotRequired[str]
     outage: NotRequired[bool]
-    """Whether `warning` is due to an unavailable registry. Agents before 0.8.0 do not send it."""
+    """Whether `warning` is due to an unavailable registry."""
     is_gone: NotRequired[bool]
     """Whether `warning` is due to a registry that lacks the tag. Sent since 0.10.0."""
     built: NotRequired[bool]
     members: NotRequired[dict[str, str]]
-    """For a multi-platform image: each member's architecture, by its digest. Agents before 0.8.0 do not send it."""
+    """For a multi-platform image: each member's architecture, by its digest."""
     from_deploy: NotRequired[bool]
-    """Whether the tag names a deploy's build, which no user has built, loaded or tagged. Sent since 0.8.0."""
+    """Whether the tag names a deploy's build, which no user has built, loaded or tagged."""
     rate_limit: NotRequired[str]
     """The error, if the registry has resolved the tag, but has refused the manifest because of its rate limit."""
     env: NotRequired[list[str]]
-    """For `TaskSpec.image_env`, if the node has the image or `reads_env` was set. Sent since 0.9.0."""
+    """For `TaskSpec.image_env`, if the node has the image or `reads_env` was set."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -177,7 +175,7 @@ class ResolveImage(NodeRequest[Resolved]):
     built: bool = False
     """Resolve the image only if it was built in the cluster. The result's `created` is then its build time."""
     local: bool = False
-    """Accept any image that has this name on the node, as if it were a build. Agents before 0.7.0 ignore this."""
+    """Accept any image that has this name on the node, as if it were a build."""
     reads_env: bool = False
     """Fetch the image's variables even from its registry, which may count that as a pull."""
     loaded: bool = False
@@ -248,27 +246,14 @@ class SearchImages(NodeRequest[Sequence[Struct]]):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class CopyImage(NodeRequest[Nothing]):
-    """Stream the files that make up a stored image to the caller, in chunks. Each chunk carries the name of its
-    file."""
-
-    verb = "image.save"
-    reference: str
-    have: tuple[str, ...] = ()
-    """Digests of uncompressed layers to leave out."""
-    compress: bool = False
-    """Whether the receiver can unpack compressed chunks."""
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
 class SendImage(NodeRequest[Nothing]):
     """Send an image directly to another node, and reply with one progress line when the transfer starts. If that node
-    cannot be reached, stream the image to the caller instead, as `CopyImage` does. Requires agent version 0.3.0 or
-    later."""
+    cannot be reached, stream the image to the caller instead, in chunks that each carry the name of their file."""
 
     verb = "image.send"
     reference: str
     have: tuple[str, ...] = ()
+    """Digests of uncompressed layers to leave out."""
     to: str = ""
     """The id of the receiving node. That node listens on the address and port in the field `at`, and accepts a
     connection that presents the value of the field `token`."""
@@ -277,7 +262,7 @@ class SendImage(NodeRequest[Nothing]):
     arriving: bool = False
     """Whether the sending node has only just received the image itself, and may still be unpacking it."""
     compress: bool = False
-    """As in `CopyImage`. A direct connection negotiates its own compression."""
+    """Always set. Read only by 0.9.0."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -35,7 +35,7 @@ class Examine(NodeRequest[Sequence[Struct]]):
     """The managers' current time."""
     ways: tuple[Way, ...] = ()
     untested: bool = False
-    """Also report programs that are newer than the tested ones. Older clients would count these as problems."""
+    """Also report programs that are newer than the tested ones."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -84,8 +84,7 @@ class Settings(TypedDict):
     engine_labels: Mapping[str, str]
     log_format: str
     restarting: NotRequired[Mapping[str, int]]
-    """The pids of the daemons (`manager`, `agent`) that this change is about to restart. Agents before 0.5.0 send
-    neither this nor `serving`."""
+    """The pids of the daemons (`manager`, `agent`) that this change is about to restart."""
     serving: NotRequired[Mapping[str, int]]
     """The pids of the daemons that accept requests."""
 
@@ -103,7 +102,7 @@ class ChangeSettings(NodeRequest[Settings]):
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Reboot(NodeRequest[Nothing]):
     """Begin a clean reboot of the machine. Raises Conflict if pyswarm would not start again by itself, and
-    Busy while a program such as apt must not be interrupted. Leaders before 0.9.0 see Unavailable, and retry too.
+    Busy while a program such as apt must not be interrupted.
 
     The shutdown can overtake the answer. The reboot is over when the node has another `NodeStatus.boot_id`."""
 

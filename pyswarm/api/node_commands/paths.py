@@ -59,7 +59,7 @@ class CloneVolume(NodeRequest[Nothing]):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class SeedVolume(NodeRequest[Nothing]):
-    """Create a refill's scratch volume as a copy of the volume `source`. Requires agent version 0.9.0."""
+    """Create a refill's scratch volume as a copy of the volume `source`."""
 
     verb = "volume.seed"
     name: str

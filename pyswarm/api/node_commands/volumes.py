@@ -111,21 +111,18 @@ class SendVolume(NodeRequest[Nothing]):
     name: str
     number: str
     since: str = ""
-    still: Mapping[str, Sequence[str]] | None = None
-    """If set, pause the volume's containers briefly, so that a point-in-time copy can be sent while the volume is in
-    use. The value has the hook commands to run before and after the pause."""
     to: str = ""
     """The id of the receiving node."""
     at: str = ""
     """The address at which the receiving node listens. If it is unreachable, the chunks are returned to the caller
     instead."""
     blocks: bool = False
-    """Send large files as their changed blocks. Both agents must be 0.3.0 or later."""
+    """Always set. Read only by 0.9.0."""
     staged: bool = False
     """Instead of the live volume, send the snapshot that `SnapshotVolumes` has prepared for the same transfer id
     (`number`)."""
     compress: bool = False
-    """Whether the chunks that are returned to the caller may be compressed."""
+    """Always set. Read only by 0.9.0."""
     moving: bool = False
     """Whether the volume is leaving this node, which must be possible even if its disk is full."""
 
@@ -145,6 +142,7 @@ class SnapshotVolumes(NodeRequest[Nothing]):
     """The id of each volume's previous transfer, by volume name."""
     hooks: Mapping[str, Still]
     blocks: bool = False
+    """Always set. Read only by 0.9.0."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -158,7 +156,7 @@ class ReceiveVolume(NodeRequest[Nothing]):
     source: str = ""
     """The id of the sending node, which may also deliver the data over a direct connection."""
     blocks: bool = False
-    """Whether large files arrive as their changed blocks (see `SendVolume.blocks`)."""
+    """Always set. Read only by 0.9.0."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -210,7 +208,7 @@ class SettleVolume(NodeRequest[Settled]):
     """If not 0, the copy that this node has received is stored as a standby replica, while another node keeps the
     volume's live data. The value is then the Unix time of the snapshot that the copy was made from."""
     generation: Struct | None = None
-    """The generation of the received data. Older leaders send none."""
+    """The generation of the received data."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -238,8 +236,7 @@ class SaveVolume(NodeRequest[Nothing]):
     still: Mapping[str, Sequence[str]] = field(default_factory=dict[str, Sequence[str]])
     others: Mapping[str, Still] = field(default_factory=dict[str, Still])
     """Further volumes to archive from the same point in time as the volume in the field `name`. Their archives are
-    streamed after that volume's, and each chunk carries the name of its volume. Agents before 0.3.0 ignore this field,
-    and send chunks without names."""
+    streamed after that volume's, and each chunk carries the name of its volume."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

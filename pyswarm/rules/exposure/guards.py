@@ -166,5 +166,5 @@ def narrow_route(
         narrowed = replace(narrowed, strip_prefix=False, wider_prefix=wider.stripped_prefix)
     for model in models:
         narrowed = add_guards(narrow_allowed(model, narrowed), model)
-    # The result may be stored, and an older leader would read `allows_nobody` as no guard.
+    # The result may be stored in a spec, and no Compose file can declare `allows_nobody`.
     return None if narrowed.allows_nobody else narrowed

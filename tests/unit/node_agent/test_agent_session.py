@@ -227,7 +227,7 @@ async def agent(
     worker, outbox, registered = Worker(), Outbox(), list[str]()
 
     connection = ManagerConnection(SystemClock())
-    descriptions = DescriptionReports(connection, lambda: asyncio.sleep(0), describe)
+    descriptions = DescriptionReports(lambda: asyncio.sleep(0), describe)
     session = Session(
         connection,
         registration=Source(descriptions, own),

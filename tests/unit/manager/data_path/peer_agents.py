@@ -38,13 +38,13 @@ class Agent:
     def __init__(self, leader, name):
         self.leader, self.name = leader, name
 
-    async def register(self, local, source="", advertised="", more=(), *, old=False, key=None, boot_id=""):
+    async def register(self, local, source="", advertised="", more=(), *, key=None, boot_id=""):
         key = key_of(self.name) if key is None else key
         request = SessionRequest(
-            description=NodeDescription(hostname=self.name, wireguard_key=key, project_files=not old),
+            description=NodeDescription(hostname=self.name, wireguard_key=key),
             data_path_addr=local,
             addr=advertised or local,
-            local_addrs=() if old else (local, *more),
+            local_addrs=(local, *more),
             boot_id=boot_id,
         )
         dispatcher = self.leader.dispatcher

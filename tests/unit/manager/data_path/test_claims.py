@@ -8,10 +8,9 @@ from dataclasses import replace
 import pytest
 
 from manager.dispatcher.clones import CloneGuard
-from node_agent.network.plan.data_path import plan_data_path, plan_tunnel
 from pyswarm.api import Empty, UpdateStatusRequest
 from pyswarm.errors import Taken
-from pyswarm.objects import Cluster, NodeState, PeerEntry, PeerTable
+from pyswarm.objects import Cluster, NodeState
 from tests.unit.cli_manager import CliManager
 from tests.unit.leader import leading, peer
 from tests.unit.manager.data_path.peer_agents import (
@@ -22,9 +21,7 @@ from tests.unit.manager.data_path.peer_agents import (
     Agent,
     key_of,
     set_mode,
-    settled,
 )
-from tests.unit.node_agent.network.sample_tables import NODE
 
 M, A, B = (f"203.0.113.{number}" for number in (1, 2, 3))
 SAME_KEY = KEY[:42] + "B="
@@ -149,18 +146,6 @@ async def test_stored_duplicates_belong_to_the_node_that_joined_first():
             replace(b, description=same_key, meta=replace(b.meta, created_at=later.created_at)),
         )
         assert [(e.node_id, e.key) for e in leader.dispatcher.peers.table.peers] == [("b", ""), ("m", KEY)]
-
-
-@pytest.mark.parametrize(("address", "key"), [(A, key_of("b")), (B, KEY), (B, SAME_KEY)])
-def test_under_an_older_leader_a_later_entry_displaces_no_peer(address, key):
-    entries = (("m", M, key_of("m")), ("a", A, KEY), ("b", address, key))
-    peers = tuple(
-        PeerEntry(node_id=id, node_addr=addr, local_addr=addr, key=key, number=number)
-        for number, (id, addr, key) in enumerate(entries, 1)
-    )
-    own = replace(NODE, id="m", addr=M, local_addr=M)
-    plan = plan_tunnel(plan_data_path(PeerTable(policy=settled("always"), peers=peers), own), own, {})
-    assert [(each.id, each.addr, each.key) for each in plan.keyed_peers] == [("a", A, KEY)]
 
 
 def test_why_and_doctor_name_the_owner(tmp_path):

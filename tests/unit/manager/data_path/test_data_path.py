@@ -10,13 +10,14 @@ from itertools import product
 import pytest
 
 from manager import encryption_switch
-from manager.changes.nodes import update_node
-from manager.data_path import admission, steps
+from manager.data_path import steps
 from manager.data_path.addressing import probe_address
 from manager.dispatcher import clones, peer_feed
 from manager.raft.role_manager import RoleManager
 from manager.scheduler.filters import request_of, static_reason
+from manager.store.schema import check_joining_manager
 from node_agent.network.plan.data_path import plan_data_path
+from pyswarm import protocol
 from pyswarm.api import (
     Empty,
     JoinRaftRequest,
@@ -24,12 +25,11 @@ from pyswarm.api import (
 )
 from pyswarm.clock import SystemClock
 from pyswarm.data_path import needs_tunnel
-from pyswarm.errors import Conflict, Contested, Invalid, NotAdmitted, Unavailable
+from pyswarm.errors import Conflict, Contested, Invalid
 from pyswarm.objects import (
     AllocatedPool,
     Cluster,
     EncryptionPolicy,
-    ManagerStatus,
     Network,
     NetworkAttachment,
     Node,
@@ -38,8 +38,7 @@ from pyswarm.objects import (
     NodeStatus,
     PeerPath,
 )
-from pyswarm.risks.encryption import plain_text_warnings
-from pyswarm.specs import ENCRYPTION_MODES, NetworkSpec, NodeSpec
+from pyswarm.specs import ENCRYPTION_MODES, NetworkSpec
 from pyswarm.status.codes import Code
 from pyswarm.transport.rpc import Peer, source_address
 from tests.unit.cli_manager import CliManager
@@ -113,9 +112,9 @@ async def test_a_leader_in_the_same_home_does_not_undo_the_classification():
         assert (await Agent(leader, "a").register("10.0.0.2")).node.node_addr == "10.0.0.2"
 
 
-async def test_an_upgraded_node_keeps_its_address_until_another_needs_it():
+async def test_a_serving_node_keeps_its_address_until_another_needs_it():
     async with leading(objects=NODES) as leader:
-        await Agent(leader, "a").register(HOME, ROUTER, old=True)
+        await Agent(leader, "a").register(HOME)
         assert (await Agent(leader, "a").register(HOME, ROUTER)).node.node_addr == HOME
         await Agent(leader, "b").register(HOME, SERVER)
         await Agent(leader, "m").register(HOME)
@@ -169,32 +168,14 @@ async def test_only_valid_endpoints_from_relays_are_passed_on():
         assert leader.dispatcher.peers.reaches("a")
 
 
-async def test_an_old_agent_is_not_told_about_encrypted_peers():
-    async with leading(objects=[*NODES, NETWORK]) as leader:
-        await Agent(leader, "m").register(SERVER)
-        await Agent(leader, "b").register("10.0.0.3")
-        old = await Agent(leader, "a").register("10.0.0.2", old=True)
-        await leader.put(attached("a", 2), attached("b", 3), attached("m", 4))
-        assert len((await old.receive()).networks[0].members) == 3
-        await set_mode(leader, "auto")
-        assert await anext(old.stream, None) is None
-        await old.register("10.0.0.2", old=True)
-        assert [member.node_id for member in (await old.receive()).networks[0].members] == ["a", "b"]
-        await leader.put(attached("m", 5), attached("b", 6))
-        assert [member.node_id for member in (await old.receive()).network_changes[0].members] == ["b"]
-
-
-@pytest.mark.parametrize(
-    ("agent", "code"), [({"old": True}, Code.ENCRYPTION_UNSUPPORTED), ({"key": ""}, Code.MISSING_WIREGUARD)]
-)
-async def test_a_node_that_cannot_encrypt_gets_no_overlay_tasks(agent, code):
+async def test_a_node_that_cannot_encrypt_gets_no_overlay_tasks():
     async with leading(objects=[*NODES, NETWORK]) as leader:
         await set_mode(leader, "auto")
-        public = (await Agent(leader, "a").register(SERVER, **agent)).node
-        private = (await Agent(leader, "b").register("10.0.0.3", **agent)).node
+        public = (await Agent(leader, "a").register(SERVER, key="")).node
+        private = (await Agent(leader, "b").register("10.0.0.3", key="")).node
         view = leader.controller.state.view
         overlay = request_of(attached("", 2), view).static
-        assert static_reason(overlay, public).code == code
+        assert static_reason(overlay, public).code == Code.MISSING_WIREGUARD
         assert static_reason(overlay, private) is None
         assert static_reason(request_of(task("t", ""), view).static, public) is None
         listed = await leader.control.paths(PathsRequest(), Peer("admin"))
@@ -229,7 +210,7 @@ async def test_a_switch_needs_both_directions_skips_down_nodes_and_outlives_the_
     monkeypatch.setattr(encryption_switch, "STEP_PAUSE", 0)
     async with leading(objects=NODES) as leader:
         manager, worker = await two_servers(leader)
-        await Agent(leader, "b").register(ROUTER, old=True)
+        await Agent(leader, "b").register(ROUTER)
         await leader.dispatcher.leave(Empty(), peer("b"))
         await set_mode(leader, "auto", at_once=False)
         assert (await step(leader)).prepare == "auto"
@@ -253,66 +234,17 @@ async def test_a_switch_needs_both_directions_skips_down_nodes_and_outlives_the_
         switch.cancel()
 
 
-async def set_role(leader, name, role):
-    await leader.controller.submit(lambda tx: update_node(tx, tx.view.node(name), NodeSpec(role=role)))
-
-
-@pytest.mark.parametrize("switched", [True, False])
-async def test_an_old_node_cannot_become_a_manager_once_a_switch_has_begun(switched):
-    async with leading(objects=NODES) as leader:
-        await Agent(leader, "a").register(SERVER)
-        await Agent(leader, "b").register(HOME, old=True)
-        await set_mode(leader, "auto", at_once=switched)
-        view = leader.controller.state.view
-        with pytest.raises(Conflict, match="b is too old"):
-            await set_role(leader, "b", "manager")
-        with pytest.raises(NotAdmitted, match="m is too old"):
-            await Agent(leader, "m").register("10.0.0.1", old=True)
-        roles = RoleManager(
-            None, None, None, tuple, SystemClock(), admit=partial(admission.check_raft_join, view)
-        )
-        with pytest.raises(Conflict, match="m is too old"):
-            await roles.join(JoinRaftRequest(peer_url="https://127.0.0.1:2380"), peer("m"))
-
-
-@pytest.mark.parametrize(("mode", "address"), [("auto", "10.0.0.{}"), ("off", "203.0.113.{}")])
-async def test_old_managers_work_where_no_path_is_encrypted(mode, address):
-    async with leading(objects=NODES) as leader:
-        await set_mode(leader, mode)
-        await Agent(leader, "m").register(address.format(1), old=True)
-        await Agent(leader, "a").register(address.format(2), old=True)
-        await set_role(leader, "a", "manager")
-        admission.check_raft_join(leader.controller.state.view, "a", 1)
-        assert (await Agent(leader, "b").register(address.format(3))).node.status.state == NodeState.READY
-
-
-@pytest.mark.parametrize("registration", [(SERVER,), (HOME, ROUTER)])
-async def test_a_node_that_needs_encryption_joins_only_once_no_manager_is_old(registration):
-    async with leading(objects=NODES) as leader:
-        await set_mode(leader, "auto")
-        await Agent(leader, "m").register("10.0.0.1", old=True)
-        with pytest.raises(NotAdmitted, match=r"older than 0.4.0 \(m\)"):
-            await Agent(leader, "a").register(*registration)
-        view = leader.controller.state.view
-        assert not view.node("a").data_path_addr
-        with pytest.raises(Unavailable, match="to register"):
-            admission.check_raft_join(view, "a", 2)
-        await Agent(leader, "m").register("10.0.0.1")
-        assert needs_tunnel("auto", (await Agent(leader, "a").register(*registration)).node)
-
-
-async def test_an_old_manager_blocks_a_switch_for_a_public_node_that_is_down():
-    async with leading(objects=NODES) as leader:
-        await Agent(leader, "m").register(HOME, old=True)
-        await Agent(leader, "a").register(SERVER)
-        await leader.dispatcher.leave(Empty(), peer("a"))
-        view = leader.controller.state.view
-        with pytest.raises(Conflict, match="m is too old"):
-            steps.begin(view, view.cluster, "auto")
+async def test_a_manager_that_cannot_read_the_state_gets_no_raft_membership():
+    cluster = Cluster(id="c", schema_version=2)
+    roles = RoleManager(None, None, None, tuple, SystemClock(), admit=partial(check_joining_manager, cluster))
+    joiner = replace(peer("m"), protocol=protocol.NUMBER)
+    with pytest.raises(Conflict, match="reads only schemas up to 1"):
+        await roles.join(JoinRaftRequest(peer_url="https://127.0.0.1:2380", schema_version=1), joiner)
+    check_joining_manager(cluster, 2)
 
 
 def upgraded_cluster(tmp_path, **second):
-    description = NodeDescription(hostname="one", wireguard_key=KEY, project_files=True)
+    description = NodeDescription(hostname="one", wireguard_key=KEY)
     one = Node(
         id="n1", description=description, status=NodeStatus(state=NodeState.READY), data_path_addr=SERVER
     )
@@ -325,7 +257,6 @@ def upgraded_cluster(tmp_path, **second):
 @pytest.mark.parametrize(
     ("second", "error"),
     [
-        ({"project_files": False}, "two is too old"),
         ({"wireguard_key": ""}, "two has no WireGuard"),
         ({}, "one does not reach two"),
     ],
@@ -371,19 +302,3 @@ async def test_a_plain_peer_may_send_through_a_masquerading_router(mode, source,
         await Agent(leader, "a").register(HOME, source)
         table = (await (await Agent(leader, "m").register(NODE.local_addr)).receive()).peers
         assert plan_data_path(table, replace(NODE, id="m")).senders == senders
-
-
-async def test_an_old_manager_blocks_a_switch_even_while_down_and_is_warned_of():
-    async with leading(objects=NODES) as leader:
-        await two_servers(leader)
-        old = (await Agent(leader, "b").register(HOME, old=True)).node
-        await leader.put(
-            replace(old, manager_status=ManagerStatus(), status=NodeStatus(state=NodeState.DOWN))
-        )
-        view = leader.controller.state.view
-        with pytest.raises(Conflict, match="b is too old"):
-            steps.begin(view, view.cluster, "auto")
-        await set_mode(leader, "auto")
-        assert "older than 0.4.0 (b)" in plain_text_warnings(view.cluster, view.nodes())[0]
-        await set_mode(leader, "off")
-        assert not plain_text_warnings(view.cluster, view.nodes())

@@ -58,7 +58,6 @@ RELEASED = {
     "image.push": "reference auth bars",
     "image.resolve": "reference auth built local",
     "image.rm": "references force",
-    "image.save": "reference",
     "image.search": "term limit auth",
     "image.tag": "source target",
     "image.tags": "repository auth",
