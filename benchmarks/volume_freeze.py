@@ -17,7 +17,7 @@ import sys
 import tempfile
 import time
 from collections.abc import AsyncGenerator, Generator
-from contextlib import aclosing, asynccontextmanager, contextmanager
+from contextlib import AsyncExitStack, aclosing, asynccontextmanager, contextmanager
 from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
@@ -67,10 +67,12 @@ async def measure(data: Path, busy: Path, target: Path) -> tuple[float, float]:
     async def counted(number: int, freeze_hook: Freeze | None) -> AsyncGenerator[Piece]:
         nonlocal sent
         request = PassRequest(sender=sender, number=str(number), since=str(number - 1))
-        async with (
-            snapshot([request], freeze_hook) as (prepared,),
-            aclosing(sender.pieces(prepared)) as pieces,
-        ):
+        async with AsyncExitStack() as stack:
+            if freeze_hook is None:
+                prepared = await stack.enter_async_context(sender.prepare_pass(request.number, request.since))
+            else:
+                (prepared,) = await stack.enter_async_context(snapshot([request], freeze_hook))
+            pieces = await stack.enter_async_context(aclosing(sender.pieces(prepared)))
             async for piece in pieces:
                 sent += len(piece[1])
                 yield piece

@@ -242,7 +242,8 @@ class VolumeMoves:
     ) -> None:
         """Receive a volume's data from another node: all of it, or only the changes since the earlier transfer `since`.
 
-        Without `blocks`, the pieces are a plain tar archive. Raises Conflict if that earlier transfer did not arrive completely."""
+        Without `blocks`, the pieces are a plain tar archive. Raises Conflict if that earlier transfer did not
+        arrive completely."""
         async with self._receiving(name, number, since, blocks) as receiver:
             await receiver.receive(pieces, whole=not since)
 

@@ -196,7 +196,7 @@ class Tunnel:
                 self._probe(plan, peer)
 
     def _probed_peers(self, plan: TunnelPlan) -> list[Peer]:
-        """Return the peers with a key, except those with an IPv6 `addr`: they have yet to register for a tunnel address."""
+        """Return the peers with a key, except those with an IPv6 `addr`, which registering replaces."""
         return [self._peers[node.addr] for node in plan.keyed_peers if ":" not in node.addr]
 
     def _candidates(self, node: TunnelNode) -> Sequence[str]:

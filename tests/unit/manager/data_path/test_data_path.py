@@ -237,7 +237,7 @@ async def test_a_switch_needs_both_directions_skips_down_nodes_and_outlives_the_
 async def test_a_manager_that_cannot_read_the_state_gets_no_raft_membership():
     cluster = Cluster(id="c", schema_version=2)
     roles = RoleManager(None, None, None, tuple, SystemClock(), admit=partial(check_joining_manager, cluster))
-    joiner = replace(peer("m"), protocol=protocol.NUMBER)
+    joiner = replace(peer("m"), protocol=protocol.PROTOCOL)
     with pytest.raises(Conflict, match="reads only schemas up to 1"):
         await roles.join(JoinRaftRequest(peer_url="https://127.0.0.1:2380", schema_version=1), joiner)
     check_joining_manager(cluster, 2)
