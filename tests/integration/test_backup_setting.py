@@ -83,7 +83,7 @@ def volume(name: str, **labels: str) -> Volume:
 
 @contextmanager
 def cluster(directory: Path, *volumes: Volume):
-    description = NodeDescription(hostname="w1", engine_version="0.5.0", volume_filesystem="ext4")
+    description = NodeDescription(hostname="w1", volume_filesystem="ext4")
     node = Node(id="w1", description=description, status=NodeStatus(state=NodeState.READY))
     manager = Node(id=NODE, description=replace(description, hostname="m1"))
     agent = Agent(directory / "volumes")

@@ -36,7 +36,6 @@ pytestmark = [pytest.mark.root, pytest.mark.needs("restic")]
 
 SECRET = "RESTIC_PASSWORD=1"
 NODE = rounds.node("n1")
-NODE = replace(NODE, description=replace(NODE.description, project_files=True, engine_version="0.5.0"))
 
 
 def service(name, image):

@@ -114,9 +114,7 @@ async def test_a_blocked_plain_path_is_reported_until_it_works_again(lab: Lab, h
     cluster = Cluster(lab.machines)
     peers = await cluster.peers(OFF)
     await one.call("probe_quickly")
-    await cluster.apply(
-        replace(peers, peers=tuple(replace(peer, answers_probes=True) for peer in peers.peers))
-    )
+    await cluster.apply(peers)
     assert not await one.call("repair")
     three.kill()  # its kernel still answers
 
@@ -229,12 +227,6 @@ async def test_a_translated_node_is_relayed_repaired_and_never_sent_plain_packet
     assert f"dst {tunnel_address(2, via=3)}" in _in_fabric(one, "bridge fdb show dev tx4097")
     with echo(two, "m2"):
         assert lab.in_outside(lambda: send_text(one.addr, SECRET * 1000, 8080)) == b"m2 " + SECRET * 1000
-
-    await one.call("stop", remove=False)
-    one.kill()
-    await one.start()
-    await cluster.apply(None, one)  # as after a boot under a 0.3.0 leader
-    assert " dst " not in _in_fabric(one, "bridge fdb show")
 
 
 async def test_an_upgrade_keeps_the_devices_of_the_previous_release(lab: Lab) -> None:

@@ -19,11 +19,11 @@ RUN --mount=type=secret,id=word --mount=type=secret,id=word,env=WORD --mount=typ
 """
 
 
-async def test_neither_layers_nor_cache_mounts_cross_over_even_if_an_old_leader_asks(lab, images):
+async def test_neither_layers_nor_cache_mounts_cross_over(lab, images):
     (lab.context / "Dockerfile").write_text(DOCKERFILE)
-    for owner, seed in (("production", ""), ("branch", "production")):
+    for owner in ("production", "branch"):
         secrets = (build_secret("word", owner.encode()),)
-        request = BuildInSandbox(context="-", owner=owner, seed=seed, tags=(owner,), secrets=secrets)
+        request = BuildInSandbox(context="-", owner=owner, tags=(owner,), secrets=secrets)
         output, build = await build_in_sandbox(lab, images, request, Limits(memory=MEMORY))
         assert build.exception() is None, output
         root = await images.for_tasks.mount(await images.for_tasks.ensure(owner, "never", ""))

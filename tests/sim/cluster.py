@@ -321,7 +321,6 @@ class SimCluster:
             hostname=id,
             platform=Platform(os="linux", architecture="x86_64"),
             resources=Resources(nano_cpus=4_000_000_000, memory=4 * GIB),
-            preflight=True,
         )
         await self.submit(lambda tx: tx.put(Node(id=id, description=description)))
         agent = self._new_agent(id, description)

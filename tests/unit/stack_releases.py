@@ -12,7 +12,7 @@ from pathlib import Path
 
 from manager.mount_contents import record_contents
 from pyswarm.errors import Unavailable
-from pyswarm.objects import Cluster, Node, Task, TaskState, TaskStatus, alive
+from pyswarm.objects import Cluster, Node, PreflightResult, Task, TaskState, TaskStatus, alive
 from pyswarm.rules.tasks import live
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason, with_error
@@ -20,11 +20,7 @@ from tests.unit import docker_engine
 from tests.unit.cli_manager import CliManager
 
 QUICK = {"update_config": {"monitor": "1ms"}}
-NODES = [
-    replace(node, description=replace(node.description, project_files=True))
-    for node in docker_engine.world(0.0)
-    if isinstance(node, Node)
-]
+NODES = [node for node in docker_engine.world(0.0) if isinstance(node, Node)]
 
 
 def pinned(digit: int) -> str:
@@ -56,6 +52,16 @@ def _next_status(task: Task, now: float) -> TaskStatus | None:
         return TaskStatus(state=TaskState.COMPLETE, timestamp=now, started_at=now, exit_code=0)
     up = TaskStatus(state=TaskState.RUNNING, timestamp=now, started_at=now, running_since=now)
     return up if state < TaskState.RUNNING else None
+
+
+def pass_preflight(task: Task) -> TaskStatus | None:
+    """Return the status that confirms the task's successor, if the task's agent owes that."""
+    result = PreflightResult(task_id=task.preflight_for)
+    return (
+        replace(task.status, preflight=result)
+        if task.preflight_for and task.status.preflight != result
+        else None
+    )
 
 
 def fail_pulls(monkeypatch, image: str, *, outage: bool = True) -> set[str]:
@@ -133,6 +139,8 @@ def agents(manager: CliManager) -> Iterator[list[Task]]:
             if (status := _next_status(task, tx.now)) is not None:
                 tx.put(replace(task, status=status))
                 started.extend([task] if status.started_at else [])
+            elif (status := pass_preflight(task)) is not None:
+                tx.put(replace(task, status=status))
 
     def run() -> None:
         while not stop.wait(0.01):

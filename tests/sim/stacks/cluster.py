@@ -115,7 +115,6 @@ class StackCluster(SimCluster):
             engine_version=__version__,
             volume_filesystem="xfs",
             volume_reflinks=True,
-            project_files=True,
         )
         wiring = self.leader, self.serves, self.clock, self.rng, self.network, self.fail
         return Node(self.outside, self.rules, id, description, *wiring)

@@ -142,7 +142,7 @@ def probe(cell, owner, outcome):
 @pytest.mark.parametrize(
     ("outcomes", "state", "text"),
     [
-        ("reached reached 0.3.0", "ready", ""),
+        ("reached reached idle", "ready", ""),
         ("reached reached none", "pending", "waiting for the nodes' proxies"),
         ("reached timeout reached", "warning", "host-b cannot reach its tasks on host-a over UDP port 4789"),
         (
@@ -150,7 +150,7 @@ def probe(cell, owner, outcome):
             "failed",
             "on host-a refuses connections to port 3000 from host-a, host-b",
         ),
-        ("timeout timeout 0.3.0", "warning", "on host-a does not answer connections to port 3000"),
+        ("timeout timeout idle", "warning", "on host-a does not answer connections to port 3000"),
     ],
 )
 def test_the_state_and_the_notification_follow_the_probes(outcomes, state, text):
@@ -159,8 +159,8 @@ def test_the_state_and_the_notification_follow_the_probes(outcomes, state, text)
     reports = {
         node_id: ProxyReport(
             routes=(RouteTraffic(service_id=web.id, host="a.test"),),
-            probing=outcome != "0.3.0",
-            probes=() if outcome in ("none", "0.3.0") else (probe(cell, web, outcome),),
+            probing=outcome != "idle",
+            probes=() if outcome in ("none", "idle") else (probe(cell, web, outcome),),
         )
         for node_id, outcome in zip("abc", outcomes.split(), strict=True)
     }
@@ -280,16 +280,6 @@ def test_a_drain_during_a_move_keeps_the_serving_task():
     )
     view = cell.rounds.view
     assert ServiceContext(view, view.service_named("web"), rounds.NOW).moves_start_first
-
-
-@pytest.mark.parametrize("option", [{}, {"protocol": "https"}, {"rate_limit": "1/s"}])
-def test_an_old_proxy_is_named_if_it_lacks_an_option(option):
-    cell = TrackedCluster()
-    web, node = running_site(cell, "web"), cell.rounds.view.node("b")
-    old = replace(node, description=replace(node.description, engine_version="0.3.0"))
-    cell.rounds.put(old, replace(web, spec=routed(web.spec, "a.test", **option)))
-    [domain] = status.domains(cell.rounds.view, {}, rounds.NOW, lambda service: True)
-    assert any("host-b is too old" in why.text for why in domain.reasons) == bool(option)
 
 
 def test_why_and_logs_know_the_web_uis_domain(swarm):

@@ -232,48 +232,6 @@ async def test_a_service_with_a_domain_is_told_to_give_up_the_proxys_port():
             await c.create(ROOT, service=replace(routed(service(), "a.test"), endpoint=published))
 
 
-def of_previous_release(node, version="0.2.0"):
-    return replace(node, description=replace(node.description, engine_version=version))
-
-
-async def test_a_domain_is_refused_while_a_manager_runs_the_previous_release():
-    async with cluster(of_previous_release(rounds.node("a", role="manager"))) as c:
-        with pytest.raises(Conflict, match=r"manager host-a runs pyswarm 0\.2\.0.*pyswarm upgrade"):
-            await c.create(ROOT, service=routed(service(), "a.test"))
-    async with cluster(of_previous_release(rounds.node("a"))) as c:
-        await c.create(ROOT, service=routed(service(), "a.test"))
-
-
-async def test_a_wildcard_path_is_refused_while_any_node_would_not_match_it():
-    async with cluster(of_previous_release(rounds.node("a"), "0.5.0")) as c:
-        with pytest.raises(Conflict, match=r"node host-a runs pyswarm 0\.5\.0.*pyswarm upgrade"):
-            await c.create(ROOT, service=routed(service(), "a.test/admin*"))
-
-
-def test_an_older_agent_gets_no_routes_while_there_is_a_wildcard_path():
-    cell = TrackedCluster()
-    current, owner = cell.rounds.view.node("a"), rounds.service("web")
-    older = of_previous_release(current, "0.5.0")
-    plain, wildcard = (replace(owner, spec=routed(owner.spec, name)) for name in ("a.test/a", "a.test/a*"))
-    cell.rounds.put(older, plain)
-    cell.open("a", "b")
-    for change, served in ((wildcard, False), (current, True), (older, False), (plain, True)):
-        cell.rounds.put(change)
-        cell.deltas()
-        assert [bool(cell.tables[id].proxy.services) for id in "ab"] == [served, True]
-
-
-def test_an_agent_of_the_previous_release_gets_routes_and_keys_only_after_its_upgrade():
-    cell = TrackedCluster()
-    current, owner = cell.rounds.view.node("a"), rounds.service("web")
-    cell.rounds.put(of_previous_release(current), replace(owner, spec=routed(owner.spec, "a.test")))
-    cell.open("a", "b")
-    assert [bool(cell.tables[id].proxy.services) for id in "ab"] == [False, True]
-    cell.rounds.put(current)
-    cell.deltas()
-    assert cell.tables["a"].proxy.services
-
-
 @pytest.mark.parametrize("address", ["blog.a.test/admin", "*.a.test", "eu.wild.test"])
 async def test_an_operator_cannot_take_part_of_another_stacks_domain(address):
     async with cluster() as c:

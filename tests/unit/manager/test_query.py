@@ -174,6 +174,6 @@ def test_the_pages_of_a_long_list_add_up_to_the_whole(monkeypatch: pytest.Monkey
         if not after:
             break
     assert found == [each for each in whole if each.id != "t03"]
-    assert query.page(whole, "task", None) == (whole, ""), "older clients request no paging"
+    assert query.page(whole, "task", None) == (whole, ""), "paging is optional"
     with pytest.raises(Invalid, match="not a valid page cursor"):
         query.page(whole, "task", "x")

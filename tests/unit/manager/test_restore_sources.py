@@ -12,7 +12,6 @@ from pyswarm.clock import rfc3339
 from pyswarm.errors import Conflict, Invalid, NotFound, PermissionDenied, Unconfirmed
 from pyswarm.objects import (
     Grant,
-    NodeDescription,
     NodeState,
     NodeStatus,
     Service,
@@ -89,14 +88,11 @@ async def restore():
     stacks = (*_stack("shop", BackupSpec(to="/backups", secret="key")), *_stack("staging", None))
     async with leading(objects=[home, *stacks]) as leader:
 
-        async def run(
-            snapshot, *stacks, target="staging_db", only=False, version="0.5.0", group=(), accept=()
-        ):
+        async def run(snapshot, *stacks, target="staging_db", only=False, group=(), accept=()):
             view = leader.controller.state.view
             user = User(id="u", name="ann", grants=tuple(Grant(role="operator", stack=s) for s in stacks))
             await leader.put(
                 replace(view.cluster, users=(user,)),
-                replace(view.node("n1"), description=NodeDescription(engine_version=version)),
             )
             request = UpdateRequest(
                 kind="volume",
@@ -178,5 +174,3 @@ async def test_refused_restores(restore) -> None:
         await restore("staging_db:latest", target="shop_db")
     with pytest.raises(Invalid, match="not the name of a volume"):
         await restore("a,b:latest", target="shop_db")
-    with pytest.raises(Conflict, match="pyswarm upgrade"):
-        await restore("shop_db:latest", version="0.4.0")

@@ -49,7 +49,6 @@ class Manager:
     """A dispatcher whose responses are set by the test."""
 
     sessions: int = 0
-    takes_descriptions: bool = True
     descriptions: list[NodeDescription] = field(default_factory=list[NodeDescription])
     reports: list[TaskStatusUpdate] = field(default_factory=list[TaskStatusUpdate])
     applied: list[int] = field(default_factory=list[int])
@@ -91,7 +90,6 @@ class Manager:
             session_id=str(self.sessions),
             heartbeat_period=0.05,
             managers=self.managers,
-            takes_descriptions=self.takes_descriptions,
         )
         await self.note()
         await asyncio.Event().wait()
@@ -112,7 +110,7 @@ class Manager:
             self.refuse -= 1
             raise self.refusal("not now")
         self.reports += request.updates
-        if request.description is not None and self.takes_descriptions:
+        if request.description is not None:
             self.descriptions.append(request.description)
         if request.applied:
             self.applied.append(request.applied)
@@ -349,17 +347,16 @@ async def test_a_description_that_changes_during_registration_is_reported_afterw
         assert rig.descriptions.reported == NodeDescription(certificate_issuer="new")
 
 
-@pytest.mark.parametrize(("current_manager", "sessions"), [(True, 1), (False, 2)])
-async def test_a_changed_description_ends_the_session_only_with_an_older_manager(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, current_manager: bool, sessions: int
+async def test_a_changed_description_keeps_the_session(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    manager, facts = Manager(takes_descriptions=current_manager), [NodeDescription()]
+    manager, facts = Manager(), [NodeDescription()]
     async with agent(manager, tmp_path, monkeypatch, describe=lambda: facts[-1]) as rig:
         await rig.worker.applied.get()
         facts.append(NodeDescription(subnets=("10.8.0.0/24",)))
         rig.descriptions.update()
         await manager.until(lambda: manager.descriptions == facts)
-        assert manager.sessions == sessions
+        assert manager.sessions == 1
 
 
 async def test_each_session_starts_a_report_stream_and_closes_it(

@@ -12,6 +12,7 @@ from deployer.projects.scope import Scope
 from pyswarm.clock import SystemClock
 from pyswarm.objects import TaskState, TaskStatus, alive
 from pyswarm.rules.tasks import live
+from tests.unit.stack_releases import pass_preflight
 
 COMPOSE = """
 name: shop
@@ -43,6 +44,8 @@ def act_as_agent(manager, done):
                     status = replace(status, **manager.statuses.get(task.service_name, {}))
                 elif not task.status.started_at:
                     status = replace(status, started_at=0.0)
+                manager.report(task, status)
+            elif status := pass_preflight(task):
                 manager.report(task, status)
 
 

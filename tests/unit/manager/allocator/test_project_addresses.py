@@ -84,17 +84,14 @@ def answer_preflights(swarm, error):
     return successors
 
 
-def test_the_old_container_stops_only_for_one_that_passed_its_check(swarm, tmp_path):
-    def enable_checks(tx):
-        node = tx.view.node(NODE1)
-        tx.put(replace(node, description=replace(node.description, preflight=True)))
+def test_the_old_container_stops_only_for_one_that_passed_its_check(swarm, tmp_path, monkeypatch):
 
     def serving(view):
         return {
             task.id for task in view.tasks() if is_running(task) and task.desired_state == TaskState.RUNNING
         }
 
-    swarm._call(enable_checks)
+    monkeypatch.setattr("tests.unit.stack_releases.pass_preflight", lambda task: None)
     addresses, old = up(swarm, tmp_path), swarm.objects(serving)
 
     deploy(swarm, tmp_path, 2)

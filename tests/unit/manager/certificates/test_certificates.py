@@ -25,7 +25,6 @@ from pyswarm.errors import Invalid
 from pyswarm.objects import (
     Certificate,
     Issuer,
-    NodeDescription,
     NodeState,
     ProxyReport,
     Reason,
@@ -321,14 +320,6 @@ def test_an_address_that_another_service_still_serves_is_not_ready() -> None:
     assert served(planning, "new") == {
         f"new@{HOST}": ("ready", ""),
         f"web@{HOST}": ("failed", "its requests go to service new, which has the same host and path"),
-    }
-
-
-def test_a_node_of_the_previous_release_is_named_and_not_waited_for() -> None:
-    planning = Planning(plain_http(HOST))
-    planning.put(replace(NODE, id="old", description=NodeDescription(engine_version="0.2.0")))
-    assert served(planning, "web") == {
-        f"web@{HOST}": ("warning", "on old, pyswarm 0.2.0 does not support the cluster's domains")
     }
 
 

@@ -74,8 +74,6 @@ def test_a_volume_needs_space_on_one_of_the_other_nodes(tmp_path, size, fits):
 
 def play_stores(manager, *, copies_fail=False):
     """Give n1 both images, and return all nodes' images. No registry answers."""
-    for node in manager.objects(lambda view: list(view.nodes())):  # agents of 0.3.0 locate no images
-        manager.note(node, description=replace(node.description, project_files=True))
     stores = defaultdict(set, n1={APP, BASE})
 
     async def ask(node_id, request, seconds):

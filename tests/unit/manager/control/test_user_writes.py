@@ -83,7 +83,7 @@ async def test_a_record_event_has_no_values_and_follows_the_roles(stored):
         assert await seen(ann) == await seen(viewer) == [variables]
         assert await seen(ROOT, filters=(Filter(key="type", value="channel"),)) == [channel]
         assert await seen(bob) == []
-        assert await seen(ROOT, records=False) == [], "older clients expect an object in every event"
+        assert await seen(ROOT, records=False) == [], "they are sent only on request"
 
 
 async def test_writes_in_one_commit_name_all_users_but_not_a_session_that_was_renewed():

@@ -8,8 +8,6 @@ from dataclasses import replace
 import pytest
 
 from manager.dispatcher.assignments import assignments_for
-from manager.dispatcher.tables import with_single_ports
-from node_agent.tables import Tables
 from pyswarm.objects import (
     Assignments,
     Cluster,
@@ -251,23 +249,17 @@ def test_the_ingress_table_goes_to_every_node() -> None:
     assert [(s.vip, s.names) for s in ingress.services] == [("10.0.0.2", ())]
 
 
-def test_a_port_range_lists_its_targets_once_except_for_an_older_agent() -> None:
+def test_a_port_range_lists_its_targets_once() -> None:
     cluster = TrackedCluster()
     ports = [PortConfig(target_port=n, published_port=n, protocol="udp") for n in range(7000, 7200)]
     tasks = cluster.deploy(service("media", ports=ports), 2, "b")
     cluster.rounds.set_state(tasks[0], state=TaskState.RUNNING)
     cluster.open("c")
-    older = Tables()
-    older.update(with_single_ports(cluster.assignments_of("c")))
     cluster.rounds.set_state(tasks[1], state=TaskState.RUNNING)
     delta = cluster.deltas()["c"]
     assert wire.from_bytes(Assignments, wire.to_bytes(delta)) == delta
-    older.update(with_single_ports(delta))
     (entry,) = cluster.tables["c"].ingress
     assert [entry.port, *entry.more_ports] == ports and len(entry.targets) == 2
-    assert [(each.port, each.targets, each.more_ports) for each in older.ingress] == [
-        (port, entry.targets, ()) for port in ports
-    ]
 
 
 def test_only_chosen_nodes_serve_ingress() -> None:

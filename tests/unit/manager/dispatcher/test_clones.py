@@ -51,9 +51,8 @@ async def test_a_clone_takes_over_only_by_booting_while_the_original_is_down(mon
         assert (await leader.node("n1")).status.addr == "10.0.0.9"
 
 
-@pytest.mark.parametrize("boot_id", ["rebooted", ""])
-async def test_a_reboot_or_an_older_agent_is_accepted_before_the_node_is_down(boot_id):
+async def test_a_reboot_is_accepted_before_the_node_is_down():
     async with leading(objects=[KNOWN, node("n2")]) as leader:
         await register(leader, "original")
-        await register(leader, boot_id)
-        assert (await leader.node("n1")).status == replace(KNOWN.status, boot_id=boot_id)
+        await register(leader, "rebooted")
+        assert (await leader.node("n1")).status == replace(KNOWN.status, boot_id="rebooted")

@@ -24,11 +24,9 @@ OLD, NEW = (f"app:1@sha256:{digit * 64}" for digit in "01")
 WEB = service("web", container=ContainerSpec(image=NEW))
 
 
-def _node(id: str, *, current: bool = True) -> Node:
-    made = node(id)
+def _node(id: str) -> Node:
     return replace(
-        made,
-        description=replace(made.description, volume_filesystem="ext4" if current else ""),
+        node(id),
         manager_status=ManagerStatus(leader=True) if id == "builder" else None,
     )
 
@@ -90,10 +88,9 @@ async def test_twenty_nodes_get_the_image_from_each_other() -> None:
     assert (sent.total(), sent[b"builder"]) == (20, 6)
 
 
-@pytest.mark.parametrize(("current", "verb"), [(True, "image.send"), (False, "image.save")])
-async def test_an_interrupted_transfer_can_be_resumed(current: bool, verb: str) -> None:
+async def test_an_interrupted_transfer_can_be_resumed() -> None:
     tasks = tasks_of(WEB, 1, state=TaskState.PREPARING, node_id="w")
-    async with leading(objects=[WEB, _node("builder", current=current), _node("w"), *tasks]) as leader:
+    async with leading(objects=[WEB, _node("builder"), _node("w"), *tasks]) as leader:
         agents = Agents(leader)
         agents.last = NodeReply.of_error(Unavailable("broke off"))
         agents.gate.set()
@@ -102,30 +99,8 @@ async def test_an_interrupted_transfer_can_be_resumed(current: bool, verb: str) 
             with pytest.raises(Unavailable, match="broke off"):
                 async for _ in ImageRelay(leader.controller, leader.broker).copy(NEW, "w"):
                     pass
-        assert (await agents.asked.get())[1] == verb
-
-
-@pytest.mark.parametrize(
-    ("version", "compress", "asked"),
-    [
-        ("0.8.0", True, (["sha256:1"], True)),
-        ("0.7.0", True, (["sha256:1", "+zstd"], None)),
-        ("0.8.0", False, (["sha256:1"], None)),
-    ],
-)
-async def test_a_source_is_asked_to_compress_in_the_form_of_its_release(version, compress, asked) -> None:
-    builder = _node("builder")
-    builder = replace(builder, description=replace(builder.description, engine_version=version))
-    tasks = tasks_of(WEB, 1, state=TaskState.PREPARING, node_id="w")
-    async with leading(objects=[WEB, builder, _node("w"), *tasks]) as leader:
-        agents, relay = Agents(leader), ImageRelay(leader.controller, leader.broker)
-        agents.gate.set()
-        async with run_concurrently(agents.serve("builder")):
-            await asyncio.sleep(0)  # lets it start listening
-            async for _ in relay.copy(NEW, "w", ("sha256:1",), compress=compress):
-                pass
-        _, _, arguments = await agents.asked.get()
-    assert (arguments["have"], arguments.get("compress")) == asked
+        _, verb, arguments = await agents.asked.get()
+        assert (verb, arguments["compress"]) == ("image.send", True)
 
 
 async def test_the_nodes_of_a_service_prefetch_its_new_image() -> None:
@@ -136,7 +111,6 @@ async def test_the_nodes_of_a_service_prefetch_its_new_image() -> None:
     ]
     ids = ["builder", "a", "b", "idle"]
     nodes = {id: _node(id) for id in ids}
-    nodes["b"] = replace(nodes["b"], description=replace(nodes["b"].description, engine_version="0.4.0"))
     async with leading(objects=[old, *nodes.values(), *tasks]) as leader:
         agents, relay = Agents(leader), ImageRelay(leader.controller, leader.broker)
         agents.gate.set()
@@ -151,7 +125,7 @@ async def test_the_nodes_of_a_service_prefetch_its_new_image() -> None:
             asked = [await agents.asked.get() for _ in "ab"]
             assert sorted(asked) == [
                 ("a", "image.ensure", {"reference": NEW, "mount": True}),
-                ("b", "image.ensure", {"reference": NEW}),
+                ("b", "image.ensure", {"reference": NEW, "mount": True}),
             ]
             assert [piece.data async for piece in relay.copy(NEW, "a")] == [b"builder"]
             with pytest.raises(PermissionDenied):

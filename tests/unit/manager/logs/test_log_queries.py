@@ -16,7 +16,7 @@ from pyswarm.errors import NotFound, Unavailable
 from pyswarm.logs.batches import batch
 from pyswarm.logs.position import Position
 from pyswarm.logs.time_options import with_times
-from pyswarm.objects import Grant, Node, NodeDescription, NodeState, NodeStatus, Service
+from pyswarm.objects import Grant, Node, NodeState, NodeStatus, Service
 from pyswarm.transport.rpc import Peer
 from tests.unit.manager.logs.log_cluster import SECOND, START, Line, log_cluster, service
 
@@ -270,16 +270,6 @@ async def test_a_node_that_is_down_is_named_only_if_it_has_part_of_the_answer(tm
         assert "shop_web are complete only from" in warning
         assert "a node that has left the cluster" in warning
         assert await cluster.texts(since=time.time() + 1) == ([], [])
-
-
-async def test_logs_that_an_older_agent_did_not_keep_are_reported(tmp_path):
-    async with log_cluster(tmp_path, WEB) as cluster:
-        older = NodeDescription(engine_version="0.8.0")
-        await cluster.leader.put(replace(await cluster.leader.node("n1"), description=older))
-        await cluster.ran("t1", WEB, "n1", {0: "a"})
-        lines, (warning,) = await cluster.texts()
-        assert lines == []
-        assert "pyswarm before 0.9.0" in warning
 
 
 async def test_a_node_cannot_add_logs_to_a_service_that_it_never_ran(tmp_path):

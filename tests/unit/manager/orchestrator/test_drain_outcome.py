@@ -88,9 +88,3 @@ def test_a_drain_from_an_earlier_release_gets_its_record_from_the_history():
     (replica,) = recorded(stage, drain=None).replicas
     assert (replica.name, replica.state) == ("db.1", "blocked")
     assert "no suitable node" in replica.reason.text
-
-
-def test_nothing_is_stored_while_a_manager_is_older():
-    stage = drained(WEB)
-    older = replace(stage.view.node("n1").description, engine_version="0.8.0")
-    assert recorded(stage, role="manager", description=older) is None

@@ -1,7 +1,5 @@
 """One task runs a service's `pre_start` hooks, while the other replicas wait."""
 
-from dataclasses import replace
-
 import pytest
 
 from pyswarm.objects import TaskState
@@ -49,12 +47,3 @@ def test_another_replica_takes_over_hooks_that_have_not_succeeded(stage, event):
     stage.do(event.format(slot=first.slot, node=first.node_id))
     [second] = released(stage)
     assert first.runs_pre_start and second.runs_pre_start and second.id != first.id
-
-
-def test_a_node_that_would_skip_the_hooks_gets_no_task(stage):
-    for name in ("n1", "n2"):
-        stage._node(
-            name, lambda node: replace(node, description=replace(node.description, engine_version="0.7.0"))
-        )
-    stage.do("create web image=v1 replicas=3")
-    assert {task.node_id for task in stage.view.tasks()} == {"n3"}

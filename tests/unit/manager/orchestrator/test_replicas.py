@@ -149,14 +149,6 @@ def test_the_deploy_names_the_key_with_which_a_cache_opts_out(stage, monkeypatch
     assert "trash" in notices()
 
 
-def test_a_drain_moves_no_inherited_volume_to_a_node_that_would_not_mount_it(stage):
-    play(stage, "create db image=a:1")
-    name = write(stage, running(stage)[0])
-    stage._node("n2", lambda n: replace(n, description=replace(n.description, engine_version="0.4.0")))
-    play(stage, "availability n1 drain")
-    assert [(task.node_id, mounted(task)) for task in running(stage)] == [("n3", [(name, "/data")])]
-
-
 CONF = VolumeSpec(name="conf", per_node=True, labels={UNTIL_CHANGED_LABEL: "true"})
 
 

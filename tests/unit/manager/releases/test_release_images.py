@@ -40,7 +40,7 @@ def test_copies_are_made_and_replaced(swarm, project, monkeypatch):
 
     def join(id: str, *findings: Finding):
         node, stores[id] = rounds.node(id), set()
-        node = replace(node, description=replace(node.description, project_files=True, findings=findings))
+        node = replace(node, description=replace(node.description, findings=findings))
         swarm._call(lambda tx: tx.put(node))
         return node
 

@@ -10,11 +10,10 @@ from cli.releases.webhook import webhook_origin
 from manager.certificates import status
 from manager.dispatcher.proxy_table import ProxyTracker
 from manager.orchestrator.domains.certificates import CertificateReconciler
-from manager.routing import ui_domain
 from pyswarm.api import Domain, Empty, RotateCARequest, SpecBox, UpdateRequest
 from pyswarm.diagnosis.domains import problem
 from pyswarm.errors import Conflict, Invalid, PermissionDenied
-from pyswarm.objects import Cluster, Grant, ManagerStatus, NodeDescription, ProbeResult, ProxyReport, UiLink
+from pyswarm.objects import Cluster, Grant, ManagerStatus, ProbeResult, ProxyReport, UiLink
 from pyswarm.specs import ClusterSpec, EndpointSpec, PortConfig
 from tests.unit.certificate_leader import NODE
 from tests.unit.manager.auth.rbac_cluster import ROOT, cluster, service
@@ -23,7 +22,6 @@ from tests.unit.rounds import Rounds
 
 HOST = "ui.example.com"
 MANAGER = replace(NODE, role="manager")
-OLD = NodeDescription(engine_version="0.3.0")
 
 
 async def set_domain(leader, host: str | None, peer=ROOT) -> Cluster:
@@ -56,27 +54,18 @@ async def test_no_service_shares_its_host_or_ports() -> None:
             await set_domain(leader, "shop.example.com")
 
 
-async def test_it_needs_upgraded_managers() -> None:
-    async with cluster(replace(MANAGER, description=OLD)) as leader:
-        with pytest.raises(Conflict, match="pyswarm upgrade"):
-            await set_domain(leader, HOST)
-
-
 def test_proxies_get_the_live_managers_and_report_a_closed_port() -> None:
     rounds, link = Rounds(CertificateReconciler()), UiLink(root="root", manager=b"manager", proxy=b"proxy")
     lost = replace(MANAGER, id="lost", manager_status=ManagerStatus(reachability="unreachable"))
-    old = replace(NODE, id="old", description=OLD)
-    rounds.put(Cluster(id="c1", spec=ClusterSpec(ui_domain=HOST), ui_link=link), MANAGER, lost, old)
+    rounds.put(Cluster(id="c1", spec=ClusterSpec(ui_domain=HOST), ui_link=link), MANAGER, lost)
     table = ProxyTracker(rounds.view).value
-    (ui,), (for_old,) = table.services, ui_domain.for_old_agent(table).services
+    (ui,) = table.services
     assert ([target.task_id for target in ui.targets], ui.link) == (["n1"], replace(link, manager=b""))
-    assert (for_old.routes, for_old.targets, for_old.link) == (ui.routes, (), None)
     probe = ProbeResult(service_id=ui.service_id, task_id="n1", port=2381, outcome="timeout")
     reports = {"lost": ProxyReport(probing=True, probes=(probe,))}
     (domain,) = status.domains(rounds.view, reports, rounds.now, lambda service: True)
     assert (domain.url, domain.state, domain.tasks) == (f"https://{HOST}", "failed", 1)
     assert "lost cannot reach manager n1 on port 2381/tcp" in problem(domain)
-    assert "on old is too old" in problem(domain)
 
 
 def test_the_webhook_command_says_why_github_would_fail() -> None:

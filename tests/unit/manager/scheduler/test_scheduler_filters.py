@@ -326,16 +326,3 @@ def test_cached_usage_follows_the_view_and_equals_a_fresh_computation() -> None:
     fresh = Usage()
     fresh.sync(rounds.view)
     assert usage.snapshot() == fresh.snapshot()
-
-
-@pytest.mark.parametrize(
-    "mount", [Mount(type="bundle", bundle="b"), Mount(source="v", project_path="./data")]
-)
-def test_project_files_need_an_agent_that_mounts_them(mount: Mount) -> None:
-    [task] = tasks_of(service("s"), 1)
-    task = replace(task, spec=replace(task.spec, container=replace(task.spec.container, mounts=(mount,))))
-    static, old = request_of(task, Rounds(Allocator()).view).static, node("old")
-    assert static_reason(static, old).code == "project_files_unsupported"
-    assert (
-        static_reason(static, replace(old, description=replace(old.description, project_files=True))) is None
-    )

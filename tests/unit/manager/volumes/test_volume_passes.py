@@ -18,7 +18,6 @@ from manager.volumes.locks import Holder, Locks, Waiting
 from manager.volumes.mover import REPOSITORY_WAIT, VolumeMover
 from manager.volumes.replicator import VolumeReplicator
 from manager.volumes.work import MAX_CONCURRENT, wait_for_reconnects
-from pyswarm import __version__
 from pyswarm.api import AnswerMessage, Demand, NodeReply
 from pyswarm.api.node_commands import BackUpVolume, NodeRequest, read
 from pyswarm.clock import RandomIds, SystemClock
@@ -29,7 +28,6 @@ from pyswarm.objects import (
     Meta,
     MovePhase,
     Node,
-    NodeDescription,
     NodeState,
     NodeStatus,
     Object,
@@ -207,13 +205,8 @@ async def test_backups_to_the_same_place_take_turns() -> None:
     assert most == 1
 
 
-@pytest.mark.parametrize(
-    ("version", "uploads_image", "keep"),
-    [(__version__, False, {"last": "1"}), (__version__, True, {}), ("0.7.0", False, {})],
-)
-async def test_a_requested_backup_names_what_it_waits_for_and_is_marked(
-    monkeypatch, version, uploads_image, keep
-):
+@pytest.mark.parametrize(("uploads_image", "keep"), [(False, {"last": "1"}), (True, {})])
+async def test_a_requested_backup_names_what_it_waits_for_and_is_marked(monkeypatch, uploads_image, keep):
     """It does not wait for an image's upload, beside which it prunes nothing."""
     ids, clock, locks, waiting = RandomIds(), SystemClock(), Locks(), Waiting()
     controller, sent = Controller(MemoryStore(), State(ids), (), clock), asyncio.Queue()
@@ -229,7 +222,6 @@ async def test_a_requested_backup_names_what_it_waits_for_and_is_marked(
         Node(
             id="n1",
             status=NodeStatus(state=NodeState.READY),
-            description=NodeDescription(engine_version=version, volume_filesystem="ext4"),
         ),
         Secret(id="s", spec=SecretSpec(name="key", data=b"RESTIC_PASSWORD=1")),
         Volume(id="v", spec=spec, node_id="n1", backups=VolumeBackups(asked=1.0)),
@@ -413,12 +405,11 @@ async def test_a_restore_makes_a_node_keep_a_replica_without_a_generation(home, 
             assert request.snapshot == "own"
         else:
             asked.put_nowait((node, request.verb))
-        return {}
+        return {"series": "", "kept": ""}
 
     for module in ("copy", "mover", "stored_data"):
         monkeypatch.setattr(f"manager.volumes.{module}.ask_node", ask_node)
     states = {"home": home, "older": NodeState.READY, "newer": NodeState.READY}
-    description = NodeDescription(volume_filesystem="ext4")
     volume = Volume(
         id="v",
         spec=VolumeSpec(name="data", copies=3, backup=BackupSpec(to="/backups", secret="key")),
@@ -427,10 +418,7 @@ async def test_a_restore_makes_a_node_keep_a_replica_without_a_generation(home, 
         move=VolumeMove(to="older", group="v", phase="finishing", snapshot="latest"),
     )
     records = [
-        *(
-            Node(id=id, status=NodeStatus(state=state), description=description)
-            for id, state in states.items()
-        ),
+        *(Node(id=id, status=NodeStatus(state=state)) for id, state in states.items()),
         Secret(id="s", spec=SecretSpec(name="key")),
         volume,
     ]
@@ -453,7 +441,7 @@ async def test_a_restore_reads_other_stacks_backups_only_if_that_was_authorized(
     async def ask_node(broker: LogBroker, node: str, request: NodeRequest) -> dict | list:
         asked.put_nowait(request)
         backup = {"id": "1", "time": 1, "series": "s", "provisional": False}
-        return [backup] if request.verb == "volume.backups" else {}
+        return [backup] if request.verb == "volume.backups" else {"series": "", "kept": ""}
 
     for module in ("copy", "mover", "stored_data"):
         monkeypatch.setattr(f"manager.volumes.{module}.ask_node", ask_node)
@@ -461,7 +449,7 @@ async def test_a_restore_reads_other_stacks_backups_only_if_that_was_authorized(
     move = VolumeMove(to="n", group="v", snapshot="shop_db:latest", any_stack=any_stack)
     records = [
         Cluster(id="c", spec=settings),
-        Node(id="n", description=NodeDescription(volume_filesystem="ext4")),
+        Node(id="n"),
         Secret(id="s", spec=SecretSpec(name="key", data=b"RESTIC_PASSWORD=1")),
         Volume(
             id="v",

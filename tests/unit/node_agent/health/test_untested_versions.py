@@ -54,5 +54,5 @@ def test_doctor_warns_of_another_nodes_programs(tmp_path):
     assert pyswarm.played.asked[-1][1]["untested"]
 
 
-def test_an_older_client_gets_no_warning_that_it_would_count_as_a_problem(future_machine):
+def test_untested_versions_are_reported_only_on_request(future_machine):
     assert health.examine(None, 0.0, Examine(now=0.0)) == []

@@ -11,8 +11,7 @@ from node_agent.network.plan.data_path import plan_data_path
 from node_agent.network.plan.vxlan import plan_devices
 from node_agent.network.route_messages import ON_BRIDGE, ON_DEVICE, forward
 from node_agent.network.vxlan_devices import forwarding_changes
-from node_agent.tables import Tables
-from pyswarm.objects import Assignments, EncryptionPolicy, PeerEntry, PeerTable
+from pyswarm.objects import EncryptionPolicy, PeerEntry, PeerTable
 from pyswarm.specs import Driver
 from tests.unit.node_agent.network.sample_peers import AUTO, OWN, PUBLIC
 from tests.unit.node_agent.network.sample_tables import NODE, REMOTE, THERE, table
@@ -30,8 +29,6 @@ def devices(*peers: PeerEntry, policy: EncryptionPolicy = AUTO):
     [
         ((OWN, PRIVATE), ["vx4097"]),
         ((OWN, PUBLIC), ["tx4097"]),
-        ((OWN, PUBLIC, replace(PRIVATE, node_id="old", down=True)), ["tx4097"]),
-        ((OWN, replace(PUBLIC, legacy=True)), []),
         ((OWN,), []),
         ((PRIVATE,), []),
         ((replace(OWN, local_addr="10.0.0.9"), PRIVATE), []),
@@ -70,11 +67,3 @@ def test_an_entry_reaches_the_new_device_before_it_leaves_the_old_one() -> None:
         forward(plain.index, mac, THERE, on=ON_BRIDGE, delete=True),
         forward(plain.index, mac, THERE, on=ON_DEVICE, delete=True),
     ]
-
-
-@pytest.mark.parametrize(("policy", "kept"), [(AUTO, True), (EncryptionPolicy(), False)])
-def test_an_older_leader_cannot_end_encryption(policy: EncryptionPolicy, kept: bool) -> None:
-    tables, peers = Tables(), PeerTable(policy=policy, peers=(OWN, PUBLIC))
-    tables.update(Assignments(complete=True, peers=peers))
-    tables.update(Assignments(complete=True))
-    assert tables.peers == (peers if kept else None)

@@ -8,7 +8,7 @@ import pytest
 from node_agent.network.plain_paths import DOWN, PlainPaths
 from node_agent.network.plan.addresses import Node
 from node_agent.network.plan.data_path import plan_data_path
-from node_agent.network.plan.probe_network import MAX_TARGETS, Target, choose_targets, plan_probe_network
+from node_agent.network.plan.probe_network import MAX_TARGETS, Target, choose_targets
 from pyswarm.objects import EncryptionPolicy, Member, Network, NetworkTable, PeerEntry, PeerTable
 from pyswarm.specs import NetworkSpec
 
@@ -16,7 +16,7 @@ from pyswarm.specs import NetworkSpec
 def entry(number, **changes):
     address = f"10.0.{number >> 8}.{number & 255}"
     peer = PeerEntry(node_id=f"n{number}", node_addr=address, local_addr=address, number=number, private=True)
-    return replace(peer, **{"answers_probes": True, **changes})
+    return replace(peer, **changes)
 
 
 def node_of(peer):
@@ -57,7 +57,6 @@ ONE, TWO = entry(1), entry(2)
         pytest.param(TWO, table([ONE, TWO], ingress=True), False, False, id="no clients here"),
         pytest.param(TWO, table([ONE]), True, False, id="no task there"),
         pytest.param(TWO, table([TWO], healthy=False), True, False, id="starting or down"),
-        pytest.param(entry(2, answers_probes=False), table([TWO]), True, False, id="older node"),
         pytest.param(entry(2, private=False), table([TWO]), True, False, id="encrypted path"),
     ],
 )
@@ -74,11 +73,6 @@ def test_the_probes_of_a_large_cluster_are_bounded_and_spread_evenly():
         for target in choose_targets(data_path(own, peers), [table(peers)], accepts_clients=False).values()
     ]
     assert {probed.count(peer.node_id) for peer in peers} == {MAX_TARGETS}
-
-
-def test_an_older_leader_causes_no_probe_network():
-    peers = [entry(number, answers_probes=False) for number in (1, 2)]
-    assert plan_probe_network(data_path(ONE, peers), node_of(ONE)) is None
 
 
 def test_a_path_is_reported_after_several_silent_rounds_in_a_row():

@@ -48,6 +48,6 @@ def test_a_secret_in_utf16_is_refused_with_the_cause():
         value_warnings(decode("RESTIC_PASSWORD=word".encode("utf-16")))
 
 
-def test_a_node_refuses_lines_that_an_older_leader_has_not_checked():
+def test_a_node_refuses_lines_that_the_leader_has_not_checked():
     with pytest.raises(Invalid, match="line 1"):
         replace(REPOSITORY, volume="data").environment(Path())

@@ -13,7 +13,7 @@ from node_agent.command_exchange import on
 from node_agent.commands.images.transfer import TransferCommands
 from node_agent.commands.run import Commands
 from pyswarm.api import NodeReply
-from pyswarm.api.node_commands import CopyImage, ForwardPort, LoadImages
+from pyswarm.api.node_commands import ForwardPort, LoadImages, SendImage
 from pyswarm.errors import Invalid
 from pyswarm.remote import node_client
 from pyswarm.transport.compression import MAX_PIECE, ZSTD, Compressor, unpack
@@ -121,20 +121,18 @@ async def test_a_large_upload_does_not_run_ahead_of_the_agreement():
     assert names == ["", ZSTD, ZSTD]
 
 
-@pytest.mark.parametrize(
-    ("offer", "name"),
-    [({}, "layer"), ({"compress": True}, "layer+zstd"), ({"have": ("+zstd",)}, "layer+zstd")],
-)
-async def test_an_image_is_compressed_on_the_request_of_this_release_or_of_0_7(offer, name):
+async def test_an_image_is_relayed_compressed():
     async def export(reference, have):
         yield "layer", TEXT
 
-    agent = TransferCommands(None, None, SimpleNamespace(export=export), None, None, None, None)
+    agent = TransferCommands(
+        None, None, SimpleNamespace(export=export, size=lambda *_: len(TEXT)), None, None, None, None
+    )
 
     async def command(messages):
         async for reply in Commands(agent.handlers()).run(await anext(messages), messages):
             yield reply
 
-    pieces = node_client.named_pieces(SimpleNamespace(command=command), CopyImage(reference="app", **offer))
+    pieces = node_client.named_pieces(SimpleNamespace(command=command), SendImage(reference="app"))
     (piece,) = [piece async for piece in pieces]
-    assert (piece[0], unpack(*piece)) == (name, ("layer", TEXT))
+    assert (piece[0], unpack(*piece)) == ("layer+zstd", ("layer", TEXT))

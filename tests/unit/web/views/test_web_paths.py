@@ -13,7 +13,7 @@ from web.views import watch
 
 def public_node(name, number, key):
     member = node(name, hostname=name, data_path_addr=f"203.0.113.{number}")
-    description = replace(member.description, project_files=True, wireguard_key=key)
+    description = replace(member.description, wireguard_key=key)
     return replace(member, number=number, description=description)
 
 

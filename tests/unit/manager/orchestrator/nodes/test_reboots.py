@@ -139,13 +139,12 @@ def test_the_quorum_is_checked_at_the_request_and_in_the_turn():
         request(stage, "n2")
 
 
-def test_locked_managers_and_older_or_absent_nodes_are_refused():
+def test_locked_managers_and_absent_nodes_are_refused():
     stage = staged("node n1 n2 n3", "down n3")
     make_managers(stage, "n1")
-    cluster, older = stage.view.cluster, stage.view.node("n2")
+    cluster = stage.view.cluster
     stage._put(replace(cluster, spec=replace(cluster.spec, autolock=True)))
-    stage._put(replace(older, description=replace(older.description, engine_version="0.7.0")))
-    for name, cause in {"n1": "autolock", "n2": "pyswarm upgrade", "n3": "not ready"}.items():
+    for name, cause in {"n1": "autolock", "n3": "not ready"}.items():
         with pytest.raises(Conflict, match=cause):
             request(stage, name)
 

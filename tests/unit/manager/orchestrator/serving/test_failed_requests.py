@@ -243,16 +243,6 @@ def test_the_check_can_be_turned_off():
     assert (stage.update_state(), stage.verdict().state) == ("completed", "healthy")
 
 
-def test_a_node_of_an_older_release_holds_up_no_update():
-    stage = running_site()
-    stage._node(
-        "n1", lambda node: replace(node, description=replace(node.description, engine_version="0.8.0"))
-    )
-    stage.do("update web image=errors:2")
-    stage.wait(10)
-    assert stage.update_state() == "completed"
-
-
 def test_an_update_replaces_one_replica_until_it_knows_what_visitors_get():
     stage = running_site("replicas=3 update.order=start-first")
     stage.report_delay = 3

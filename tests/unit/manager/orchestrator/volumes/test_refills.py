@@ -11,7 +11,7 @@ from manager.changes.refills import stage_refill
 from manager.orchestrator.volumes.replication import backups_due
 from pyswarm.api import LEASE, RefillRequest
 from pyswarm.errors import Conflict, Invalid
-from pyswarm.objects import Node, Service, Volume
+from pyswarm.objects import Service, Volume
 from pyswarm.one_off import one_off
 from pyswarm.rules.generations import generation_of
 from pyswarm.rules.tasks import live, running
@@ -24,16 +24,9 @@ OLD = {"db": "old:1", "app": "app:1"}
 
 @pytest.fixture
 def stage(stage):
-    for node in list(stage.view.nodes()):
-        set_version(stage, node.id, "0.9.0")
     stage.do("create db image=old:1 volume=data")
     stage.do("create app image=app:1")
     return stage
-
-
-def set_version(stage, node_id, version):
-    node = stage.view.get(Node, node_id)
-    stage._put(replace(node, description=replace(node.description, engine_version=version)))
 
 
 def send(stage, action, id=ID, **fields):
@@ -221,13 +214,6 @@ def test_a_repeated_request_changes_nothing(stage):
     begin(stage)
     begin(stage)
     assert (state(stage), len(stage.view.scratch_volumes())) == ("open", 1)
-
-
-def test_an_older_node_is_refused(stage):
-    set_version(stage, data(stage).node_id, "0.8.0")
-    with pytest.raises(Conflict, match="too old"):
-        begin(stage)
-    assert images(stage) == OLD
 
 
 def test_a_service_of_another_stack_cannot_be_paused(stage):
