@@ -139,13 +139,6 @@ def withholds_state(cluster: Cluster) -> bool:
     return cluster.restoring or (bool(cluster.unrestored_services) and is_copy(cluster.backup_series))
 
 
-def with_destination(volume: Volume) -> Volume:
-    """Fill in the destination of a backup that a release before 0.5.0 made, before the setting can change."""
-    if volume.spec.backup is None or volume.backups.destination or not volume.backups.snapshot:
-        return volume
-    return replace(volume, backups=replace(volume.backups, destination=volume.spec.backup.to))
-
-
 def expects_repository(view: View, volume: Volume, to: str) -> bool:
     """Return whether the cluster has used the destination `to` before, so that a missing repository is an error.
 
@@ -159,7 +152,7 @@ def expects_repository(view: View, volume: Volume, to: str) -> bool:
         return False
     remote = not to.startswith("/")
     if any(
-        with_destination(other).backups.destination == to and (remote or other.node_id == volume.node_id)
+        other.backups.destination == to and (remote or other.node_id == volume.node_id)
         for other in view.volumes()
     ):
         return True

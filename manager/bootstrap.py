@@ -133,6 +133,7 @@ def _restored_records(backup: Backup, cluster: Cluster, node: Node, now: float) 
     records: list[Object] = [node]
     node_ids = [obj.id for obj in backup.objects if isinstance(obj, Node)]
     cluster = replace(cluster, users=tuple(replace(user, sessions=()) for user in cluster.users))
+    cluster = replace(cluster, migrations=0)  # a manager of the previous release may have led
     for obj in backup.objects:
         if isinstance(obj, Node) and obj.id == node.id:
             continue

@@ -8,13 +8,11 @@ from dataclasses import replace
 from manager.planner import Transaction
 from manager.state import View
 from pyswarm.data.contents import (
-    contents_of_task,
     database_in,
     is_mounted,
     place_of,
     server_contents,
 )
-from pyswarm.data.engines import is_server
 from pyswarm.data.mounts import is_written
 from pyswarm.data.versions import Series, series_of
 from pyswarm.objects import DatabaseFiles, MountContent, Service, Task, Volume, volume_name
@@ -30,7 +28,7 @@ _KEPT_VERSIONS = 10
 
 def record_contents(tx: Transaction, task: Task) -> None:
     """Store what the task's node has just reported about its mounts."""
-    for content in contents_of_task(task):
+    for content in task.status.contents:
         if volume := _volume_of(tx.view, task, content):
             _record_on_volume(tx, volume, replace(content, image=find_opening_image(task.spec, content)))
     service = tx.view.get(Service, task.service_id)
@@ -52,10 +50,9 @@ def _record_on_volume(tx: Transaction, volume: Volume, content: MountContent) ->
     if known and not content.image and content.database == replace(known, c_library=""):
         return  # a task that is not the database's server does not know its library
     has_new_image = bool(content.image) and content not in volume.contents
-    if (content.database == known and not has_new_image) or (known and _is_from_older_agent(content)):
+    if (content.database == known and not has_new_image) or (known and _is_unidentified(content)):
         return
     others = tuple(other for other in volume.contents if other.subpath != content.subpath)
-    subpaths = tuple(subpath for subpath in volume.database_subpaths if subpath != content.subpath)
     ended = [
         PastContent(content=old, until=tx.now)
         for old in server_contents(volume.contents)
@@ -65,7 +62,6 @@ def _record_on_volume(tx: Transaction, volume: Volume, content: MountContent) ->
         replace(
             volume,
             contents=(*others, content) if content.database else others,
-            database_subpaths=(*subpaths, content.subpath) if is_server(content.database) else subpaths,
             past_contents=(*volume.past_contents, *ended)[-_KEPT_VERSIONS:],
         )
     )
@@ -80,14 +76,14 @@ def _series(database: DatabaseFiles | None) -> tuple[str, Series | None] | None:
     return (database.engine, series_of(database.engine, database.version)) if database else None
 
 
-def _is_from_older_agent(content: MountContent) -> bool:
+def _is_unidentified(content: MountContent) -> bool:
     return content.database is not None and not content.database.engine
 
 
 def _record_on_service(tx: Transaction, service: Service, task: Task) -> None:
     recorded = {content.target: content for content in service.contents}
     is_only_replica = service.spec.mode.kind == "replicated" and service.replicas <= 1
-    for content in contents_of_task(task):
+    for content in task.status.contents:
         if not is_mounted(content, service.spec):
             continue
         known = recorded.get(content.target)
@@ -124,10 +120,10 @@ def find_contents(view: View, spec: ServiceSpec) -> list[MountContent]:
 
 
 def _seen_by(view: View, service: Service | None) -> list[MountContent]:
-    """The tasks count too, because a manager before 0.9.0 has recorded nothing on the service."""
+    """The tasks count too: a standalone container has no other record, and a spec may return to an earlier source."""
     if service is None:
         return []
-    reported = (content for task in view.tasks_of_service(service.id) for content in contents_of_task(task))
+    reported = (content for task in view.tasks_of_service(service.id) for content in task.status.contents)
     return [*server_contents(reported), *service.contents]
 
 

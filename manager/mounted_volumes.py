@@ -5,7 +5,7 @@ from __future__ import annotations
 from manager.planner import Transaction
 from manager.state import View
 from pyswarm.docker.labels import ANONYMOUS
-from pyswarm.objects import SLOT_OF_LABEL, Service, Task, Volume, volume_name
+from pyswarm.objects import Service, Volume
 from pyswarm.rules.previews import restricted_volume
 from pyswarm.specs import Driver, Mount, ServiceSpec, VolumeSpec
 from pyswarm.stack_names import has_stack_label, is_member_name, stack_labels, stack_of
@@ -46,41 +46,6 @@ def _needs_record(mount: Mount) -> bool:
     is_plain = (mount.volume_driver or _LOCAL) in (_LOCAL, Driver()) and "{{" not in mount.source
     is_labelled = ANONYMOUS in mount.volume_labels or has_stack_label(mount.volume_labels)
     return mount.type == "volume" and is_plain and not is_labelled
-
-
-def find_lost_stack(view: View, volume: Volume) -> str:
-    """Return the stack for whose task a release before 0.9.0 recorded the volume without a stack, or "" if in doubt."""
-    if has_stack_label(volume.spec.labels) or volume.predates_record:
-        return ""
-    source = volume.spec.labels.get(SLOT_OF_LABEL, volume.spec.name)
-    if source != volume.spec.name and view.by_name(Volume, source) is not None:
-        return ""  # a replica's volume has the labels of that one
-    for service in view.services_with_volume(source):
-        stack = stack_of(service)
-        if (
-            is_only_for(view, source, stack)
-            and all(use.stack == stack for use in volume.uses)
-            and any(_was_recorded_for(volume, task) for task in view.tasks_of_service(service.id))
-        ):
-            return stack
-    return ""
-
-
-def _was_recorded_for(volume: Volume, task: Task) -> bool:
-    """Return whether the scheduler made the record when it placed the task. A user's volume is older than the task."""
-    created = volume.meta.created_at
-    if not task.meta.created_at <= created <= (task.status.started_at or created):
-        return False
-    mounts = (mount for mount in task.spec.container.mounts if volume_name(task, mount) == volume.spec.name)
-    labels = {key: value for key, value in volume.spec.labels.items() if key != SLOT_OF_LABEL}
-    # With a part of a volume, or only to read, a team was given less than the volume.
-    return any(
-        not mount.read_only
-        and not mount.volume_subpath
-        and labels == mount.volume_labels
-        and volume.spec.driver == (mount.volume_driver or _LOCAL)
-        for mount in mounts
-    )
 
 
 def is_only_for(view: View, name: str, stack: str) -> bool:

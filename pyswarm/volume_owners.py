@@ -14,7 +14,6 @@ from pyswarm.objects.anonymous_volumes import (
     PATH_LABEL,
     RENEWED_LABEL,
     clean_path,
-    renewal_count,
 )
 from pyswarm.specs import Driver, VolumeSpec
 from pyswarm.stack_names import stack_labels
@@ -58,11 +57,3 @@ def with_owner(volume: Volume, owner: VolumeOwner | None) -> Volume:
         values = owner.service, owner.replica, owner.path, owner.renewed
         labels |= {key: str(value) for key, value in zip(_LABELS, values, strict=True) if value}
     return replace(volume, owner=owner, spec=replace(volume.spec, labels=labels))
-
-
-def claimed_owner(spec: VolumeSpec) -> VolumeOwner | None:
-    """Return the owner that the labels name. Under 0.5.0, any operator could set them."""
-    service, replica, path, _ = map(spec.labels.get, _LABELS)
-    if not (service and replica and path):
-        return None
-    return VolumeOwner(service=service, replica=replica, path=path, renewed=renewal_count(spec.labels))

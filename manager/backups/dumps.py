@@ -13,7 +13,6 @@ from manager.planner import Transaction
 from manager.state import View
 from pyswarm.api.node_commands import DumpDatabase
 from pyswarm.clock import Clock
-from pyswarm.data.contents import contents_of_task
 from pyswarm.dumps.tools import SUPPORTED, dumpable
 from pyswarm.errors import Conflict, Unavailable
 from pyswarm.objects import Service, Task, Volume, volume_name
@@ -51,7 +50,7 @@ def plan_dumps(view: View, volumes: Sequence[Volume], now: float) -> DumpPlan:
         if service is None or not service.spec.dump or _is_stopped(service):
             continue
         task = next((task for task in tasks if task.service_id == service.id and running(task)), None)
-        content = dumpable(contents_of_task(task)) if task else None
+        content = dumpable(task.status.contents) if task else None
         if task is None:
             plan.obstacles.append(f"cannot dump {name}: it has no running task")
         elif content is None or content.database is None:

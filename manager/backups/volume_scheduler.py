@@ -12,7 +12,7 @@ from collections.abc import AsyncGenerator, Callable, Iterable, Mapping, Sequenc
 from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass, replace
 
-from manager.backup_series import destination_of, expects_repository, with_destination
+from manager.backup_series import destination_of, expects_repository
 from manager.backups.dumps import DumpPlan, await_dumps, record_dump
 from manager.changes.restore_members import group_to_record
 from manager.controller import Controller
@@ -58,10 +58,6 @@ class BackupScheduler(ScheduledWork):
     """Runs due backups while this manager is the leader."""
 
     async def _start_due(self, group: asyncio.TaskGroup) -> float:
-        if unrecorded := await self._controller.read(
-            lambda view: [volume for volume in view.volumes() if with_destination(volume) is not volume]
-        ):
-            await self._record(unrecorded, with_destination)
         now = self._clock.now()
         groups, soonest = await self._controller.read(lambda view: backups_due(view, now))
         for volumes in groups:

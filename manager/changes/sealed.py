@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import zlib
+from collections.abc import Callable
 from dataclasses import replace
+from typing import Protocol
 
 from manager.changes.factory import ObjectFactory
 from manager.state import View
@@ -12,12 +14,19 @@ from pyswarm.objects import GitSource, StackVariables
 from pyswarm.transport.wire import from_bytes, to_bytes
 
 
-def pack(factory: ObjectFactory, content: RevisionContent) -> bytes:
-    return factory.seal(zlib.compress(to_bytes(content)))
+class Cipher(Protocol):
+    @property
+    def seal(self) -> Callable[[bytes], bytes]: ...
+    @property
+    def unseal(self) -> Callable[[bytes], bytes]: ...
 
 
-def unpack(factory: ObjectFactory, data: bytes) -> RevisionContent:
-    return from_bytes(RevisionContent, zlib.decompress(factory.unseal(data)))
+def pack(cipher: Cipher, content: RevisionContent) -> bytes:
+    return cipher.seal(zlib.compress(to_bytes(content)))
+
+
+def unpack(cipher: Cipher, data: bytes) -> RevisionContent:
+    return from_bytes(RevisionContent, zlib.decompress(cipher.unseal(data)))
 
 
 def inputs_of(view: View, factory: ObjectFactory, stack: str) -> GitInputs:

@@ -14,7 +14,6 @@ from manager.orchestrator.nodes.survivors import keep_survivors
 from manager.planner import Transaction
 from manager.scheduler.volume_affinity import local_volumes
 from pyswarm.api import SessionRequest
-from pyswarm.data.contents import contents_of_task
 from pyswarm.errors import PermissionDenied, Removed
 from pyswarm.objects import (
     Finding,
@@ -161,7 +160,7 @@ def report(tx: Transaction, updates: Iterable[TaskStatusUpdate], peer: Peer) -> 
             for volume in replica_volumes.taken_over(tx.view, reported) if has_started else ():
                 tx.put(volume)
             has_new_volumes = status.written_volumes != task.status.written_volumes
-            if has_started or has_new_volumes or contents_of_task(reported) != contents_of_task(task):
+            if has_started or has_new_volumes or reported.status.contents != task.status.contents:
                 record_contents(tx, reported)
 
 

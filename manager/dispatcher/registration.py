@@ -13,6 +13,7 @@ from pyswarm.api import SessionRequest
 from pyswarm.data_path import MAX_NODE_NUMBER, TUNNEL_RANGE
 from pyswarm.errors import Invalid
 from pyswarm.objects import (
+    Argument,
     DatabaseFiles,
     Finding,
     MountContent,
@@ -40,6 +41,8 @@ MAX_MESSAGE_LENGTH = 8192
 MAX_STATUS_BYTES = 256 * 1024
 """The size limit of a task's status, which grows by `_PORT_BYTES` for each published port."""
 _PORT_BYTES = 64
+_ARGUMENTS, _ARGUMENT_LENGTH = 8, 1024
+"""The most arguments that an oversized reason keeps, and the length to which each is cut."""
 
 _WIREGUARD_KEY = re.compile(r"[A-Za-z0-9+/]{43}=")
 
@@ -157,9 +160,19 @@ def _storable(reason: Reason) -> bool:
     flat = not any(cause.causes for cause in reason.causes)
     return (
         flat
+        and len(reason.text) <= MAX_MESSAGE_LENGTH
         and all(math.isfinite(each.since) for each in reason.walk())
         and len(to_bytes(reason)) <= 3 * MAX_MESSAGE_LENGTH
     )
+
+
+def _shortened(reason: Reason) -> Reason:
+    """Return a reason that can be stored. It keeps the code, on which decisions depend."""
+    arguments = tuple(
+        Argument(name=argument.name[:MAX_NAME], value=argument.value[:_ARGUMENT_LENGTH])
+        for argument in reason.arguments[:_ARGUMENTS]
+    )
+    return Reason(code=reason.code[:MAX_NAME], arguments=arguments, text=reason.text[:MAX_MESSAGE_LENGTH])
 
 
 def _sanitized_preflight(result: PreflightResult) -> PreflightResult:
@@ -187,8 +200,13 @@ def _with_plain_text(status: TaskStatus) -> TaskStatus:
     """Clean the fields that quote health checks, images and registries. Docker's clients print them too."""
     if status.err.isprintable() and status.message.isprintable():
         return status
-    cause = status.reason and _plain_reason(status.reason)
-    return replace(status, err=plain(status.err), message=plain(status.message), reason=cause)
+    return replace(
+        status,
+        err=plain(status.err),
+        message=plain(status.message),
+        reason=status.reason and _plain_reason(status.reason),
+        failed_check=status.failed_check and _plain_reason(status.failed_check),
+    )
 
 
 def _plain_reason(cause: Reason) -> Reason:
@@ -221,7 +239,7 @@ def _with_short_fields(status: TaskStatus) -> TaskStatus:
     if not all(map(math.isfinite, times)):
         raise Invalid("invalid task status: a timestamp is not a finite number")
     if status.reason is not None and not _storable(status.reason):
-        status = replace(status, reason=None)
+        status = replace(status, reason=_shortened(status.reason))
     if status.preflight is not None:
         status = replace(status, preflight=_sanitized_preflight(status.preflight))
     if len(status.image_transfer) > MAX_NAME or not status.image_transfer.isprintable():
@@ -233,8 +251,7 @@ def _with_short_fields(status: TaskStatus) -> TaskStatus:
         paths = (path for path in status.written_volumes if len(path) <= MAX_NAME and path.isprintable())
         status = replace(status, written_volumes=tuple(paths)[:MAX_IMAGE_VOLUMES])
     if status.database_paths:
-        paths = (path for path in status.database_paths if len(path) <= MAX_NAME)
-        status = replace(status, database_paths=tuple(paths)[:MAX_IMAGE_VOLUMES])
+        status = replace(status, database_paths=())
     if status.contents:
         status = replace(
             status, contents=tuple(filter(_is_plain_content, status.contents))[:MAX_IMAGE_VOLUMES]

@@ -16,7 +16,16 @@ import logging
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import replace
 
-from manager.migrations import encodings, secrets
+from manager.migrations import (
+    encodings,
+    incidents,
+    mount_contents,
+    reasons,
+    revisions,
+    routes,
+    secrets,
+    volumes,
+)
 from manager.migrations.old_state import OldState
 from manager.state import State, View
 from manager.store import Change, Delete, Fence, Put, Records
@@ -36,6 +45,19 @@ MIGRATIONS: Sequence[Migration] = (
     secrets.reserve_for_settings,  # 1
     encodings.convert_credentials,  # 2
     encodings.convert_env_files,  # 3
+    reasons.add_reasons,  # 4
+    volumes.complete_backups,  # 5
+    volumes.record_owners,  # 6
+    volumes.record_stacks,  # 7
+    mount_contents.describe_databases,  # 8
+    routes.record_task_routes,  # 9
+    incidents.merge_outages,  # 10
+    incidents.record_subjects,  # 11
+    revisions.start_histories,  # 12
+    revisions.derive_scopes,  # 13
+    revisions.add_preview_settings,  # 14
+    revisions.digest_protection,  # 15
+    revisions.declare_names,  # 16
 )
 """A migration's number is its position. Never reorder or remove a released entry."""
 

@@ -25,12 +25,6 @@ def match(view: View, alarms: Iterable[Alarm]) -> dict[str, Alarm]:
     return by_id
 
 
-def record_subject(id: str, alarm: Alarm, tx: Transaction) -> None:
-    """Complete an incident of a release up to 0.7.0."""
-    if incident := tx.view.get(Incident, id):
-        tx.put(replace(incident, subject_id=alarm.subject_id))
-
-
 def not_notified(id: str, notice: Notice, now: float, view: View) -> list[Channel]:
     """Return the channels whose filters match an incident, and whose queue should get its message now."""
     incident = _covering_incident(view, id, notice)

@@ -100,9 +100,6 @@ class Watcher:
         self._gone = {
             incident.id: self._gone.get(incident.id, now) for incident in stored if incident.id not in alarms
         }
-        for incident in stored:
-            if (alarm := alarms.get(incident.id)) and alarm.subject_id and not incident.subject_id:
-                await self.controller.submit(partial(incidents.record_subject, incident.id, alarm))
         for id, since in self._seen.items():
             await self._report(id, alarms[id], now - since, now - self._failing.get(id, since))
         for id, since in self._gone.items():

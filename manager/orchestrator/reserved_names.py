@@ -10,7 +10,7 @@ from manager.state import Changed, Key, Plan, View
 from pyswarm.objects import Network, Service, StackRevision, Task, alive
 from pyswarm.rules.revisions import current, dns_names
 from pyswarm.rules.up_to_date import up_to_date
-from pyswarm.stack_names import member_key, stack_of
+from pyswarm.stack_names import stack_of
 from pyswarm.workloads import recorded_stack
 
 
@@ -48,7 +48,8 @@ def _changed_tasks(view: View, stack: str) -> Iterable[Task]:
     for service in exposed:
         # Until its `pre_deploy` commands have succeeded, a revision applies only to them and to what they need.
         is_ahead = newest.state == "pre_deploy" and service.id in (newest.job, *newest.started_early)
-        declared = _declared_names(newest if is_ahead else applied)
+        revision = newest if is_ahead else applied
+        declared = revision.declared_names if revision else ()
         names = tuple(sorted({*declared, *existing}))
         for task in view.tasks_of_service(service.id):
             # Only newer files release a name, and only for the tasks that match them: an old version still means
@@ -57,16 +58,6 @@ def _changed_tasks(view: View, stack: str) -> Iterable[Task]:
             reserved = names if follows_files else tuple(sorted({*names, *task.reserved_names}))
             if alive(task.status.state) and reserved != task.reserved_names:
                 yield replace(task, reserved_names=reserved)
-
-
-def _declared_names(revision: StackRevision | None) -> Collection[str]:
-    if revision is None:
-        return ()
-    if revision.declared_names:
-        return revision.declared_names
-    # Before 0.10.0, a revision recorded only the names of the services.
-    services = [declared.service for declared in revision.declared_replicas]
-    return [name.lower() for service in services for name in (service, member_key(revision.stack, service))]
 
 
 def _services_beside_other_stacks(view: View, stack: str) -> list[Service]:

@@ -81,8 +81,6 @@ def deploy(
     order.refuse_during_pre_deploy(tx.view, stack)
     if release.sources is not None:
         contents.check_names(release.sources)
-    if not request.dry_run and not tx.view.revisions(stack):
-        history.adopt(tx, factory, stack)
     before = history.baseline(tx, factory, stack)
     staged = _stage_against_files(tx, factory, request, before)
     if request.dry_run:

@@ -9,18 +9,17 @@ from dataclasses import replace
 
 from manager.bundles.references import mounted_bundles
 from manager.changes.factory import ObjectFactory
-from manager.changes.previews import own_settings
-from manager.changes.sealed import pack, unpack
+from manager.changes.sealed import Cipher, pack, unpack
 from manager.planner import Transaction
 from manager.releases import content as contents
 from manager.releases import order, scope
 from manager.releases.outcome import health
-from manager.releases.scope import Baseline, Specs
-from manager.releases.views import RevisionRequest, RevisionScope
+from manager.releases.scope import Baseline
+from manager.releases.views import RevisionScope
 from manager.state import View
 from pyswarm.api import RevisionContent
 from pyswarm.errors import NoSuchObject, NotFound
-from pyswarm.objects import Service, ServiceCount, StackRevision
+from pyswarm.objects import Service, StackRevision
 from pyswarm.rules.revisions import current, files_revision, in_progress, last_good, live_commit
 
 KEPT_ROUNDS = 3
@@ -47,8 +46,6 @@ def baseline(
     tx: Transaction, factory: ObjectFactory, stack: str, services: Sequence[Service] | None = None
 ) -> Baseline:
     """Return the stack as it is before a change. If the change is already staged, pass the earlier `services`."""
-    complete_old_revisions(tx, factory, stack)
-    _complete_old_previews(tx, factory, stack)
     services = contents.services_of(tx.view, stack) if services is None else services
     revision = current(tx.view.revisions(stack))
     return Baseline(
@@ -72,7 +69,7 @@ def successor(
     previous = scope.closed(before, tx.now)
     if previous is not None:
         tx.put(previous)
-        if revision.trigger in ("service", "image", "existing"):
+        if revision.trigger in ("service", "image"):
             revision = replace(
                 revision,
                 live_commit=live_commit([previous]),
@@ -93,14 +90,18 @@ def record(
     revision = successor(tx, revision, before, content)
     history = tx.view.revisions(revision.stack)
     number = history[-1].number + 1 if history else 1
-    id = f"{hashlib.sha256(revision.stack.encode()).hexdigest()[:24]}-{number}"
+    id = revision_id(revision.stack, number)
     revision = with_content(factory, replace(revision, id=id, number=number, started_at=tx.now), content)
     revision = replace(revision, build_node=revision.build_node or _inherited_build_node(revision, history))
     tx.put(revision)
-    if not revision.automatic and revision.trigger != "existing":
+    if not revision.automatic:
         order.note_change(tx, revision)
     _trim(tx, revision.stack)
     return revision
+
+
+def revision_id(stack: str, number: int) -> str:
+    return f"{hashlib.sha256(stack.encode()).hexdigest()[:24]}-{number}"
 
 
 def _inherited_build_node(revision: StackRevision, history: Sequence[StackRevision]) -> str:
@@ -111,49 +112,10 @@ def _inherited_build_node(revision: StackRevision, history: Sequence[StackRevisi
     return source.build_node if source else ""
 
 
-def complete_old_revisions(tx: Transaction, factory: ObjectFactory, stack: str) -> None:
-    """Derive the fields that 0.3.0 did not record from the revisions' content."""
-    history = tx.view.revisions(stack)
-    if all(revision.digest for revision in history):
-        return
-    automatic = {revision.rolled_back_by for revision in history}
-    before: Specs = {}
-    declared: tuple[ServiceCount, ...] = ()
-    for revision in history:
-        content = unpack(factory, revision.content)
-        after = contents.specs_by_name(content)
-        is_edit = RevisionRequest.of(revision).edits_services
-        if revision.applied_at and not is_edit:
-            declared = contents.replica_counts(content.services)
-        if not revision.digest:
-            changed = {name: spec for name, spec in after.items() if name in revision.changed}
-            tx.put(
-                replace(
-                    revision,
-                    digest=contents.digest(content),
-                    automatic=revision.number in automatic,
-                    created=tuple(sorted(changed.keys() - before.keys())),
-                    rescaled=() if is_edit else scope.rescalings(before, changed),
-                    declared_replicas=declared,
-                )
-            )
-        before = after if revision.applied_at else before
-
-
-def _complete_old_previews(tx: Transaction, factory: ObjectFactory, stack: str) -> None:
-    """Give revisions from before 0.7.0 the previews' present settings, so that a rollback can restore them."""
-    history, settings = tx.view.revisions(stack), own_settings(tx.view, stack)
-    if settings and (live := current(history)) and unpack(factory, live.content).previews is None:
-        for revision in history:
-            content = unpack(factory, revision.content)
-            if revision.applied_at and content.previews is None:
-                tx.put(with_content(factory, revision, replace(content, previews=settings)))
-
-
-def with_content(factory: ObjectFactory, revision: StackRevision, content: RevisionContent) -> StackRevision:
+def with_content(cipher: Cipher, revision: StackRevision, content: RevisionContent) -> StackRevision:
     return replace(
         revision,
-        content=pack(factory, content),
+        content=pack(cipher, content),
         digest=contents.digest(content),
         protection_digest=contents.digest_protection(content),
         images=contents.images(content),
@@ -197,29 +159,3 @@ def _needed(history: Sequence[StackRevision]) -> Iterable[StackRevision | None]:
         yield from history[len(earlier) :]
     for name in RevisionScope.of(live).involved:
         yield last_good(earlier, name)
-
-
-def unrecorded(factory: ObjectFactory, history: list[StackRevision], running: RevisionContent) -> bool:
-    """Return whether the stack's services as they are now (`running`) differ from the newest revision in its `history`.
-    That happens if a manager with an older pyswarm version, which records no revisions, created or changed them.
-
-    Returns False if the newest revision did not succeed. A difference is then expected, because services can roll back
-    a failed update by themselves."""
-    if not running.services or not history:
-        return bool(running.services)
-    if history[-1].state != "succeeded":
-        return False
-    recorded = unpack(factory, history[-1].content).services
-    return list(map(contents.comparable_spec, recorded)) != list(
-        map(contents.comparable_spec, running.services)
-    )
-
-
-def adopt(tx: Transaction, factory: ObjectFactory, stack: str) -> None:
-    """Record the stack's current services as a new revision if they differ from the newest revision in its history.
-
-    See `unrecorded` for when that happens."""
-    running = contents.snapshot(tx.view, stack)
-    if unrecorded(factory, tx.view.revisions(stack), running):
-        revision = StackRevision(id="", stack=stack, trigger="existing", applied_at=tx.now)
-        record(tx, factory, revision, baseline(tx, factory, stack), running)

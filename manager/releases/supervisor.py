@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Sequence
+from collections.abc import AsyncIterator, Callable, Collection, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from functools import partial
@@ -21,8 +21,8 @@ from manager.controller import Controller, requested_by
 from manager.notifications import protection
 from manager.planner import Transaction
 from manager.release_images.inventory import Inventory
-from manager.releases import content, history, steps
 from manager.releases import logs as release_logs
+from manager.releases import steps
 from manager.releases.outcome import Outcome, decide, list_tasks_to_ask, size
 from manager.state import Changed, View
 from manager.store import Deposed
@@ -35,7 +35,6 @@ from pyswarm.logs.bounded import BoundedLog
 from pyswarm.objects import StackRevision, Task
 from pyswarm.rules.revisions import in_progress
 from pyswarm.transport.rpc import Peer, author_peer
-from pyswarm.workloads import recorded_stack
 
 log = logging.getLogger(__name__)
 
@@ -104,20 +103,14 @@ class RevisionSupervisor:
         """The timers of each stack's current revision, by stack name."""
 
     async def run(self) -> None:
-        """Watch the stack deploys that are in progress, until cancelled.
-
-        On startup, this first adds a revision (an entry in the deploy history) for each stack whose current services
-        are not recorded in its history.
-        """
+        """Watch the stack deploys that are in progress, until cancelled."""
         self._controller.observe(self._observe)
         try:
-            for stack in await self._controller.read(_stacks):
-                await self._logged(stack, self._adopt)
             while True:
                 self._changed.clear()
                 stacks = await self._controller.read(_deploying)
                 self._watches = {name: each for name, each in self._watches.items() if name in stacks}
-                await asyncio.gather(*(self._logged(stack, self.advance) for stack in stacks))
+                await asyncio.gather(*(self._try_to_advance(stack) for stack in stacks))
                 await (asyncio.sleep(PERIOD) if stacks else self._changed.wait())
         finally:
             self._controller.unobserve(self._observe)
@@ -127,24 +120,16 @@ class RevisionSupervisor:
         if any(isinstance(change.after, StackRevision) for change in changes):
             self._changed.set()
 
-    async def _logged(self, stack: str, work: Callable[[str], Awaitable[None]]) -> None:
-        """Run `work` for one stack, and log its errors, so that they stop neither the other stacks nor the leader."""
+    async def _try_to_advance(self, stack: str) -> None:
+        """Log a stack's errors, so that they stop neither the other stacks nor the leader."""
         try:
-            await work(stack)
+            await self.advance(stack)
         except Deposed:
             raise
         except PyswarmError as error:
             log.warning("the history of stack %s could not be updated: %s", stack, error)
         except Exception:
             log.exception("the history of stack %s could not be updated", stack)
-
-    async def _adopt(self, stack: str) -> None:
-        def needed(view: View) -> bool:
-            return history.unrecorded(self._factory, view.revisions(stack), content.snapshot(view, stack))
-
-        if await self._controller.read(needed):
-            await self._controller.submit(lambda tx: history.adopt(tx, self._factory, stack))
-        await asyncio.sleep(0)  # a read does not yield, and there may be hundreds of stacks
 
     async def advance(self, stack: str) -> None:
         """If the stack's running rollout or `pre_deploy` command has ended, record that and start the next step."""
@@ -273,10 +258,6 @@ def _request_route_checks(tasks: Sequence[Task], tx: Transaction) -> None:
 
 def _step_of(revision: StackRevision) -> _Step:
     return _Step(revision.id, revision.state, revision.job, revision.applied_at)
-
-
-def _stacks(view: View) -> list[str]:
-    return sorted({recorded_stack(service.spec) for service in view.services()} - {""})
 
 
 def _deploying(view: View) -> list[str]:

@@ -26,7 +26,7 @@ class OutdatedTask:
     def of(cls, service: Service, task: Task) -> OutdatedTask:
         old = {
             route.address: replace(route, port=route.port or image_port(task))
-            for route in task.routes or _infer_routes(service, task)
+            for route in task.routes or _assume_routes(service)
         }
         default_port = published_port(service.spec) or image_port(task)
         current = {
@@ -128,9 +128,7 @@ def _ports(routes: Mapping[str, Route]) -> set[int]:
     return {route.port for route in routes.values()}
 
 
-def _infer_routes(service: Service, task: Task) -> Iterator[Route]:
-    """Yield routes for a task that has none: it predates the first domain, or became outdated under 0.6.0."""
+def _assume_routes(service: Service) -> Iterator[Route]:
+    """Yield routes for a task that predates its service's first domain, and so is not known to serve TLS."""
     for route in resolve_routes(service.previous_spec or service.spec) or resolve_routes(service.spec):
-        port = task.route_ports[0] if len(task.route_ports) == 1 else route.port
-        plain = "http" if route.protocol == "https" else route.protocol
-        yield replace(route, port=port, protocol="https" if port in task.tls_ports else plain)
+        yield replace(route, protocol="http") if route.protocol == "https" else route

@@ -10,7 +10,7 @@ from functools import partial
 from node_agent.interfaces import ImageConfig, StoragePort
 from node_agent.task.assigned import AssignedTask
 from node_agent.task.context import NodeContext
-from pyswarm.data.contents import declared_place, server_contents
+from pyswarm.data.contents import declared_place
 from pyswarm.data.mounts import inspected_mounts
 from pyswarm.objects import MountContent
 from pyswarm.objects.anonymous_volumes import clean_path
@@ -76,8 +76,7 @@ async def _report(
             by_target[place.target] = with_c_library(content, spec)
     contents = tuple(by_target[target] for target in sorted(by_target))
     if contents != assigned.status.contents:
-        database_paths = tuple(content.target for content in server_contents(contents))
-        assigned.note(contents=contents, database_paths=database_paths)
+        assigned.note(contents=contents)
 
 
 def _is_remote(mount: Mount) -> bool:

@@ -3,10 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from dataclasses import replace
 
 from pyswarm.data.engines import is_server
-from pyswarm.objects import DatabaseFiles, MountContent, Service, Task, Volume
+from pyswarm.objects import DatabaseFiles, MountContent, Service, Volume
 from pyswarm.objects.anonymous_volumes import clean_path
 from pyswarm.specs import Mount, ServiceSpec
 
@@ -31,16 +30,6 @@ def is_mounted(content: MountContent, spec: ServiceSpec) -> bool:
     return (place.source, place.subpath) == (content.source, content.subpath)
 
 
-def contents_of_task(task: Task) -> tuple[MountContent, ...]:
-    """Return what the task's node has reported. An agent before 0.9.0 reports only where databases are."""
-    if task.status.contents:
-        return task.status.contents
-    places = (
-        declared_place(task.spec.container.mounts, clean_path(path)) for path in task.status.database_paths
-    )
-    return tuple(_with_unknown_database(place) for place in places)
-
-
 def contents_of_service(service: Service) -> list[MountContent]:
     """Return what the mounts of the service's present spec hold. Empty mounts and unseen ones are left out."""
     return [content for content in service.contents if is_mounted(content, service.spec)]
@@ -48,10 +37,7 @@ def contents_of_service(service: Service) -> list[MountContent]:
 
 def database_in(volume: Volume, subpath: str) -> DatabaseFiles | None:
     """Return the database that a task last found in this normalized part of the volume."""
-    for content in volume.contents:
-        if content.subpath == subpath:
-            return content.database
-    return DatabaseFiles() if subpath in volume.database_subpaths else None
+    return next((content.database for content in volume.contents if content.subpath == subpath), None)
 
 
 def database_as_of(volume: Volume, subpath: str, at: float) -> DatabaseFiles | None:
@@ -65,7 +51,3 @@ def database_as_of(volume: Volume, subpath: str, at: float) -> DatabaseFiles | N
 def server_contents(contents: Iterable[MountContent]) -> list[MountContent]:
     """Return the contents that are a database server's files."""
     return [content for content in contents if is_server(content.database)]
-
-
-def _with_unknown_database(place: MountContent) -> MountContent:
-    return replace(place, has_content=True, database=DatabaseFiles())

@@ -7,7 +7,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from enum import Enum, auto
 
-from pyswarm.data.contents import contents_of_service, contents_of_task, place_of, server_contents
+from pyswarm.data.contents import contents_of_service, place_of, server_contents
 from pyswarm.objects import MountContent, Service, Task
 from pyswarm.objects.anonymous_volumes import clean_path, is_within, uncovered_paths
 from pyswarm.specs import Mount, ServiceSpec
@@ -93,7 +93,7 @@ def may_hold_data(task: Task) -> bool:
     """Return whether the task has a place for data, even an empty one. Its status must list the image's volumes."""
     mounts = inspected_mounts(task.spec.container.mounts, task.status.image_volumes)
     has_place = any(mount.type != "bind" or not is_system_path(mount.source) for mount in mounts)
-    return has_place or bool(server_contents(contents_of_task(task)))
+    return has_place or bool(server_contents(task.status.contents))
 
 
 def database_sources(service: Service) -> list[str]:

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import hashlib
 import posixpath
+import re
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING
@@ -37,6 +38,8 @@ SLOT = "{{.Task.Slot}}"
 """The placeholder in a volume's name that is replaced by each task's slot (replica) number."""
 SHARED_SLOT = 1
 """The replica whose anonymous volumes `volumes_from` shares."""
+GENERATED_NAME = re.compile(r"[0-9a-f]{64}|[0-9a-z]{25,64}-(?P<slot>[0-9]{1,9})(\.[0-9]+)?")
+"""The name of a task's or a Compose project's anonymous volume. The operator of a stack cannot choose such a name."""
 
 
 def clean_path(path: str) -> str:

@@ -10,7 +10,7 @@ class DatabaseFiles(Message):
     """A database's files in a mount."""
 
     engine: str = ""
-    """An `Engine.name` from `pyswarm.data.engines`; "" if an agent before 0.9.0 has reported the database."""
+    """An `Engine.name` from `pyswarm.data.engines`; "" if the database has not been identified."""
     version: str = ""
     """The version that the files state, such as `16` or `10.11.6`; "" if they state none."""
     path: str = ""

@@ -177,7 +177,7 @@ class StackRevision(Message):
     """See `pyswarm.api.Release`."""
     start: DeployStart | None = None
     digest: str = ""
-    """Equal for revisions with the same services. Empty in a revision as 0.3.0 wrote it."""
+    """Equal for revisions with the same services."""
     live_commit: str = ""
     """The commit that the revision stands for, if not `commit`: a later one that changed nothing, or the one that an
     edit or image update started from."""
@@ -200,7 +200,7 @@ class StackRevision(Message):
     from_watch: bool = False
     """Whether it is a round of `deploy --watch`, or the automatic rollback of one. It has its own retention."""
     headlines: tuple[str, ...] = ()
-    """Its first changes, such as `Set GREETING`. Empty in a stack's first revision, and before 0.7.0."""
+    """Its first changes, such as `Set GREETING`. It may be empty, as in a stack's first revision."""
     missed_attempts: int = 0
     """If an outage kept this commit or image update from running: how many attempts in a row have ended that way."""
     image_changes: tuple[ImageChange, ...] = ()
@@ -214,7 +214,7 @@ class StackRevision(Message):
     update_obstacles: tuple[str, ...] = ()
     """Not stored. In a listing, a stack's newest revision says why `auto_update` does not replace it."""
     protection_digest: str = ""
-    """Equal for revisions whose volumes have the same replica and backup settings. Empty before 0.8.0."""
+    """Equal for revisions whose volumes have the same replica and backup settings."""
     steps: tuple[str, ...] = ()
     """For a rollback: the restored services that others await with `service_completed_successfully`."""
     keeps_secrets: bool = False

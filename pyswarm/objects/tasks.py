@@ -150,7 +150,7 @@ class TaskStatus(Message):
     failed_check: Reason | None = None
     """A starting task's last failed health check after its start period. It holds while `message` is its text."""
     database_paths: tuple[str, ...] = ()
-    """The targets of the `contents` with a database server's files. It is all that releases before 0.9.0 know."""
+    """Only `manager.migrations` reads it, into `contents`."""
     image_transfer: str = ""
     """The bytes and rate, for display, while another node sends the image of this task or of its preflight check."""
     hooks: tuple[HookResult, ...] = ()
@@ -172,7 +172,7 @@ class TaskStatus(Message):
     memory_killed_at: tuple[float, ...] = ()
     """When the last few of these kills were noticed, oldest first."""
     contents: tuple[MountContent, ...] = ()
-    """What the writable mounts hold, as far as the node has looked. Read it with `pyswarm.data.contents`."""
+    """What the writable mounts hold, as far as the node has looked."""
     killed_after: float | None = None
     """The grace period that a stopped task outlasted, or 0 if it exited in time. None from an agent before 0.9.0."""
 

@@ -98,7 +98,7 @@ class VolumeCopy(Message):
     freeze: float = 0.0
     """Seconds for which the volume's containers were paused to make this replica; 0 if unknown."""
     generation: str = ""
-    """The id of the replica's generation. Older releases leave it out, which means the volume's first."""
+    """The id of the replica's generation; "" stands for the volume's first."""
     was_home: bool = False
     """In `Volume.replaced_copies`: whether this is the live data that a former home node was left with."""
     series: str = ""
@@ -151,7 +151,7 @@ class VolumeBackups(Message):
     new_repository: bool = False
     """Whether the user lets the requested backup create a repository that has vanished."""
     generation: str = ""
-    """The id of the last backup's generation. Older releases leave it out, which means the volume's first."""
+    """The id of the last backup's generation; "" stands for the volume's first."""
     tried_generation: str = ""
     """The same for the last attempt, whatever its outcome."""
     ahead_of_failover: str = ""
@@ -304,7 +304,7 @@ class Volume(Message):
     moved_at: float = 0.0
     """When the last move to another node was completed."""
     database_subpaths: tuple[str, ...] = ()
-    """The parts, such as `/`, with a database server's files. It is all that releases before 0.9.0 know."""
+    """Only `manager.migrations` reads it, into `contents`."""
     settings_from: str = ""
     """The name of the volume from which `spec` has taken `copies`, `every` and `failover`, if they are not its own."""
     memberships: tuple[GroupMembership, ...] = ()

@@ -7,7 +7,7 @@ from collections import Counter, defaultdict
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from typing import NamedTuple
 
-from pyswarm.data.contents import contents_of_task, place_of, server_contents
+from pyswarm.data.contents import place_of, server_contents
 from pyswarm.data.engines import SERVER_PROGRAMS
 from pyswarm.data.mounts import is_written
 from pyswarm.data.versions import list_data_directories
@@ -157,7 +157,7 @@ def _count_servers(writers: Sequence[Writer], databases: Collection[str]) -> int
 def shared_database(service: Service, tasks: Sequence[Task], services: Collection[Service]) -> Reason | None:
     """Return a problem if a task has a database's files, and another replica or a copy of the service has them too."""
     active = [task for task in tasks if running(task) and wanted(task)]
-    databases = {c.target: c.source for task in active for c in server_contents(contents_of_task(task))}
+    databases = {c.target: c.source for task in active for c in server_contents(task.status.contents)}
     for own in writers_of(service.spec, databases.values()):
         if own.target not in databases:
             continue

@@ -97,16 +97,13 @@ def rollback_target(history: Sequence[StackRevision]) -> StackRevision | None:
             before = by_number[before].restores
     succeeded = (each for each in reversed(history) if each.state == "succeeded")
     earlier = [revision for revision in succeeded if revision.number < before]
-    if now.state == "succeeded" and now.digest:
+    if now.state == "succeeded":
         earlier = [revision for revision in earlier if _differs(revision, now)]
     return earlier[0] if earlier else None
 
 
 def _differs(first: StackRevision, second: StackRevision) -> bool:
-    if first.digest != second.digest:
-        return True
-    is_recorded = bool(first.protection_digest and second.protection_digest)
-    return is_recorded and first.protection_digest != second.protection_digest
+    return (first.digest, first.protection_digest) != (second.digest, second.protection_digest)
 
 
 def with_broken_commits(

@@ -12,7 +12,6 @@ from pyswarm.docker import human
 from pyswarm.objects import Reason, Task, TaskState
 from pyswarm.rules.restarts import is_last_attempt, is_step, may_be_step
 from pyswarm.rules.tasks import running, wanted
-from pyswarm.status import released
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason, task_error
 from pyswarm.workloads import (
@@ -126,10 +125,10 @@ def blocks_rollback(task: Task) -> bool:
 def failing_check(task: Task) -> Reason | None:
     """Return the last failure of a starting task's health check, unless the task is still in its start period.
     The arguments `starting` and `limit` say that the task may yet pass, and how long it may take."""
-    if not starting(task):
+    check = task.status.failed_check
+    if not starting(task) or check is None or check.text != task.status.message:
         return None
-    check = released.current(task.status.failed_check, task.status.message, released.failed_check)
-    failed = check and check.find(Code.UNHEALTHY)
+    failed = check.find(Code.UNHEALTHY)
     deadline = task.first_start_deadline
     return failed and reason(
         Code.UNHEALTHY,

@@ -1,8 +1,7 @@
 """Create `Reason` values (why an object is in its state), store them in objects, and read them back.
 
-Every field that holds a reason is paired with a plain text field, which Docker's clients and nodes of version 0.2.0
-read. The `with_*` functions set both fields. Always read a reason through the functions here, because an older node
-updates only the text field and leaves the stored reason stale.
+Every field that holds a reason is paired with a plain text field, which Docker's clients read. The `with_*` functions
+set both fields.
 
 To add a kind of reason, add a member to `Code` and its text to `pyswarm.status.wording`."""
 
@@ -21,7 +20,7 @@ from pyswarm.objects import (
     Volume,
     VolumeBackups,
 )
-from pyswarm.status import released, wording
+from pyswarm.status import wording
 from pyswarm.status.codes import Code
 from pyswarm.url_passwords import mask_passwords
 
@@ -84,6 +83,13 @@ def started(new: Reason | None, previous: Reason | None, now: float) -> Reason |
     return replace(new, since=previous.since if previous is not None and continues else now)
 
 
+def _paired(stored: Reason | None, text: str) -> Reason | None:
+    """Return the reason beside a text. A 0.9.0 leader may send only the text, which is then shown as it is."""
+    if not text:
+        return None
+    return stored or reason(Code.ERROR, detail=text)
+
+
 def _text(found: Reason | None) -> str:
     return "" if found is None else found.text
 
@@ -93,15 +99,14 @@ def _text(found: Reason | None) -> str:
 
 def task_error(status: TaskStatus) -> Reason | None:
     """Return why a task failed, or why it cannot be placed."""
-    return released.current(status.reason, status.err, released.task_error)
+    return _paired(status.reason, status.err)
 
 
 def failed_image(error: Reason) -> str:
     """Return the name, without a digest, of the image that a task could not get; "" for any other error."""
     if error.code not in (Code.IMAGE_UNAVAILABLE, Code.REGISTRY_DENIED):
         return ""
-    image = error.argument("image") or released.failed_image(error.text)
-    return image.partition("@")[0]
+    return error.argument("image").partition("@")[0]
 
 
 def with_error(status: TaskStatus, new: Reason | None, now: float) -> TaskStatus:
@@ -111,7 +116,7 @@ def with_error(status: TaskStatus, new: Reason | None, now: float) -> TaskStatus
 def task_waiting(task: Task) -> Reason | None:
     """Return why the orchestrator is not starting the task yet. The task may be waiting for its `depends_on` services,
     or for a node to check that the task could start there (a preflight check)."""
-    return released.current(task.waiting_reason, task.waiting_for, released.dependencies)
+    return _paired(task.waiting_reason, task.waiting_for)
 
 
 def with_waiting(task: Task, new: Reason | None, now: float = 0.0) -> Task:
@@ -124,13 +129,7 @@ def with_waiting(task: Task, new: Reason | None, now: float = 0.0) -> Task:
 def update_state(status: UpdateStatus) -> Reason | None:
     """Return what an update is doing, as a `Reason`. That reason's cause, if any, is what blocks the update or made it
     fail."""
-    return released.update(status)[0]
-
-
-def stop_first(status: UpdateStatus) -> Reason | None:
-    """Return why an update has fallen back from `order: start-first` to stopping old tasks first. Returns None if it
-    has not."""
-    return released.update(status)[1]
+    return _paired(status.reason, status.message)
 
 
 def with_update_reason(
@@ -139,11 +138,10 @@ def with_update_reason(
     """Return `status` with its reason set to `new`.
 
     Pass `note` if the update has fallen back from `order: start-first` to stopping old tasks first. It explains why."""
-    previous, previous_note = released.update(status)
     return replace(
         status,
-        reason=started(new, previous, now),
-        stop_first=started(note, previous_note, now),
+        reason=started(new, status.reason, now),
+        stop_first=started(note, status.stop_first, now),
         message=_text(new) + _text(note),
     )
 
@@ -153,7 +151,7 @@ def with_update_reason(
 
 def move_failure(volume: Volume) -> Reason | None:
     """Return why the volume's last move or restore failed."""
-    return released.current(volume.move_reason, volume.trouble, released.move_failure)
+    return _paired(volume.move_reason, volume.trouble)
 
 
 def with_move_failure(volume: Volume, new: Reason | None, now: float = 0.0) -> Volume:
@@ -162,7 +160,7 @@ def with_move_failure(volume: Volume, new: Reason | None, now: float = 0.0) -> V
 
 def copy_failure(volume: Volume) -> Reason | None:
     """Return why the volume has fewer or older copies than its spec asks for."""
-    return released.current(volume.copy_reason, volume.copy_trouble, released.copy_failure)
+    return _paired(volume.copy_reason, volume.copy_trouble)
 
 
 def with_copy_failure(volume: Volume, new: Reason | None, now: float = 0.0) -> Volume:
@@ -171,7 +169,7 @@ def with_copy_failure(volume: Volume, new: Reason | None, now: float = 0.0) -> V
 
 def backup_failure(backups: VolumeBackups) -> Reason | None:
     """Return why the last backup failed."""
-    return released.current(backups.reason, backups.trouble, released.backup_failure)
+    return _paired(backups.reason, backups.trouble)
 
 
 def with_backup_failure(backups: VolumeBackups, new: Reason | None, now: float = 0.0) -> VolumeBackups:
@@ -183,7 +181,7 @@ def with_backup_failure(backups: VolumeBackups, new: Reason | None, now: float =
 
 def node_status(status: NodeStatus) -> Reason | None:
     """Return why a node is not ready."""
-    return released.current(status.reason, status.message, released.other)
+    return _paired(status.reason, status.message)
 
 
 def with_node_reason(status: NodeStatus, new: Reason | None) -> NodeStatus:

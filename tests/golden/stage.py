@@ -158,7 +158,7 @@ class Stage:
     def new_leader(self) -> None:
         """Let another manager take over. Only the stored objects survive."""
         self._has_leader = True
-        objects = [obj for kind in _ALL for obj in kind(self)]
+        objects = list(self.view.objects())
         self._state = State(SeededIds(int(self.now)))
         self._state.load(objects, 1)
         self._planner = Planner(self._state, (*reconcilers(self.use, self.proxies), Allocator(), Scheduler()))
@@ -223,13 +223,11 @@ class Stage:
     def _advance(self, tx: Transaction, task: Task) -> None:
         state = self._next_state(task)
         assert state is not None
-        err = {TaskState.REJECTED: "no such image", TaskState.FAILED: "task: non-zero exit (1)"}.get(
-            state, ""
-        )
-        self._report(tx, task, state, err)
+        self._report(tx, task, state)
 
-    def _report(self, tx: Transaction, task: Task, state: TaskState, err: str = "") -> None:
-        status = replace(task.status, state=state, timestamp=self.now, err=err)
+    def _report(self, tx: Transaction, task: Task, state: TaskState) -> None:
+        error = _ERRORS.get(state)
+        status = replace(task.status, state=state, timestamp=self.now, reason=error, err=str(error or ""))
         if state == TaskState.RUNNING:
             status = replace(status, running_since=self.now, started_at=self.now)
         if state == TaskState.STARTING:
@@ -450,14 +448,12 @@ class Stage:
     def do_fail(self, names: list[str], options: Mapping[str, str]) -> None:
         for name in names:
             task = self._task(name)
-            self._change(
-                lambda tx, task=task: self._report(tx, task, TaskState.FAILED, "task: non-zero exit (1)")
-            )
+            self._change(lambda tx, task=task: self._report(tx, task, TaskState.FAILED))
 
     def do_reject(self, names: list[str], options: Mapping[str, str]) -> None:
         for name in names:
             task = self._task(name)
-            self._change(lambda tx, task=task: self._report(tx, task, TaskState.REJECTED, "no such image"))
+            self._change(lambda tx, task=task: self._report(tx, task, TaskState.REJECTED))
 
     def do_complete(self, names: list[str], options: Mapping[str, str]) -> None:
         for name in names:
@@ -570,14 +566,10 @@ def _notes(service: Service) -> str:
     return "; ".join(part for part in parts if part)
 
 
-_ALL: tuple[Callable[[Stage], Iterable[Object]], ...] = (
-    lambda stage: [stage.view.cluster] if stage.view.cluster is not None else [],
-    lambda stage: stage.view.nodes(),
-    lambda stage: stage.view.services(),
-    lambda stage: stage.view.tasks(),
-    lambda stage: stage.view.networks(),
-    lambda stage: stage.view.volumes(),
-)
+_ERRORS = {
+    TaskState.REJECTED: reason(Code.IMAGE_UNAVAILABLE, detail="no such image"),
+    TaskState.FAILED: reason(Code.EXITED, exit_code=1),
+}
 
 
 def _gpus(options: Mapping[str, str]) -> tuple[GenericResource, ...]:

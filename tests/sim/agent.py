@@ -372,7 +372,8 @@ class Agent:
         if local.task.desired_state > TaskState.COMPLETE:
             return
         if image == "missing":
-            self._update_status(local, state=TaskState.REJECTED, err="no such image")
+            error = reason(Code.IMAGE_UNAVAILABLE, detail="no such image")
+            self._update_status(local, state=TaskState.REJECTED, reason=error, err=error.text)
             return
         local.prepared = True
         self._update_status(local, state=TaskState.READY)

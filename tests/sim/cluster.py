@@ -18,6 +18,7 @@ from manager.dispatcher.assignments import Tracker, assignments_for
 from manager.dispatcher.reports import LatestReports
 from manager.dispatcher.service import Dispatcher
 from manager.leader import parts
+from manager.migrations import migrate
 from manager.orchestrator import TaskUse
 from manager.planner import Planner
 from manager.state import Reconciler, State, View
@@ -33,6 +34,7 @@ from tests.sim.agent import Agent, NetworkQuality, cancel_all
 from tests.sim.clock import VirtualClock
 from tests.sim.disks import Disks
 from tests.sim.invariants import Violated, World, check_step, check_survivors, show, wanted
+from tests.unit.manager.migrations.stores import UNSEALED
 
 T = TypeVar("T")
 
@@ -189,6 +191,7 @@ class Manager:
         while True:
             async with self.store.campaign(self.name, LEASE) as leadership:
                 with contextlib.suppress(PyswarmError):
+                    await migrate(self.store, leadership.fence, UNSEALED, self._cluster.clock.now())
                     await self._lead(leadership.fence, leadership.lost())
             await asyncio.sleep(self._cluster.rng.uniform(0.05, 0.3))
 

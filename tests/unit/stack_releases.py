@@ -11,8 +11,9 @@ from dataclasses import replace
 from pathlib import Path
 
 from manager.mount_contents import record_contents
+from pyswarm.data.contents import declared_place
 from pyswarm.errors import Unavailable
-from pyswarm.objects import Cluster, Node, PreflightResult, Task, TaskState, TaskStatus, alive
+from pyswarm.objects import Cluster, DatabaseFiles, Node, PreflightResult, Task, TaskState, TaskStatus, alive
 from pyswarm.rules.tasks import live
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason, with_error
@@ -106,12 +107,18 @@ def play_migrations(monkeypatch) -> list[int]:
     return applied
 
 
+def with_database(task: Task) -> Task:
+    place = declared_place(task.spec.container.mounts, "/db")
+    contents = (replace(place, has_content=True, database=DatabaseFiles()),)
+    return replace(task, status=replace(task.status, contents=contents))
+
+
 def report_database(manager: CliManager, name: str) -> None:
     """Report that the service's tasks have a database's files, as their agents would."""
 
     def report(tx) -> None:
         for task in list(tx.view.tasks_of_service(tx.view.service_named(name).id)):
-            reported = replace(task, status=replace(task.status, database_paths=("/db",)))
+            reported = with_database(task)
             tx.put(reported)
             record_contents(tx, reported)
 

@@ -14,7 +14,7 @@ from manager.changes.factory import ObjectFactory
 from manager.changes.sealed import unpack
 from manager.state import View
 from pyswarm.api import ChangeVariablesRequest, GitInputs, StackSources
-from pyswarm.data.contents import contents_of_task, server_contents
+from pyswarm.data.contents import server_contents
 from pyswarm.data.mounts import database_sources, is_written
 from pyswarm.data.versions import server_of
 from pyswarm.docker.labels import KEPT_OF
@@ -108,7 +108,7 @@ def find_dependencies(
 def _may_have_database(view: View, spec: ServiceSpec) -> bool:
     service = view.service_named(spec.name)
     tasks = filter(running, view.tasks_of_service(service.id) if service else ())
-    seen = [content for task in tasks for content in contents_of_task(task)]
+    seen = [content for task in tasks for content in task.status.contents]
     volumes = {
         mount.source for mount in spec.task.container.mounts if mount.type == "volume" and is_written(mount)
     }

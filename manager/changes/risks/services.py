@@ -8,7 +8,7 @@ from dataclasses import replace
 from manager.changes.risks.staged import Staged
 from manager.mount_contents import find_contents
 from manager.orchestrator.volumes.left_data import review
-from pyswarm.data.contents import contents_of_task, server_contents
+from pyswarm.data.contents import server_contents
 from pyswarm.data.mounts import is_worth_keeping
 from pyswarm.data.versions import list_data_directories
 from pyswarm.docker.labels import is_compose_run
@@ -118,7 +118,7 @@ def _holds_nothing(staged: Staged, notice: Reason) -> bool:
     tasks = list(filter(running, view.tasks_of_service(service.id) if service else ()))
 
     def is_known_empty(task: Task) -> bool:
-        content = next((content for content in contents_of_task(task) if content.target == path), None)
+        content = next((content for content in task.status.contents if content.target == path), None)
         has_settled = staged.tx.now - task.status.started_at > _FIRST_WRITES and view.is_ready(task.node_id)
         return has_settled and content is not None and not is_worth_keeping(content)
 

@@ -32,7 +32,7 @@ class Alarm:
     failed_deploy: StackRevision | None = None
     """The deploy whose own message reports the problem."""
     former_keys: tuple[str, ...] = ()
-    """Other keys under which the problem may be stored, such as those of releases up to 0.7.0."""
+    """Other keys under which the problem may be stored, such as those of other volumes in its group."""
 
 
 def incident_id(key: str) -> str:

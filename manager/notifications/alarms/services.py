@@ -55,9 +55,7 @@ def service_alarms(view: View, cluster: Snapshot) -> Iterator[Alarm]:
 
 def outage_of(service_id: str) -> Alarm:
     """Return the alarm for a service's outage, without a notice."""
-    key = f"service/{service_id}"
-    former_keys = (f"{key}/unplaced", f"{key}/held", f"{key}/unreachable")
-    return Alarm(key, subject_id=service_id, former_keys=former_keys)
+    return Alarm(f"service/{service_id}", subject_id=service_id)
 
 
 def is_switched_off(service: Service) -> bool:

@@ -23,7 +23,7 @@ from pyswarm.rules import canary
 from pyswarm.rules.tasks import SELF_ENDED, ended_at, is_global, lost, lost_in_reboot, running_since
 from pyswarm.rules.up_to_date import up_to_date
 from pyswarm.status.codes import Code
-from pyswarm.status.reasons import reason, stop_first, task_error
+from pyswarm.status.reasons import reason, task_error
 
 CHECK_PERIOD = 2.0
 """Seconds between checks of the counters, which is how often agents report them."""
@@ -141,7 +141,7 @@ def _leaves_no_old_task(view: View, service: Service, weight: float, status: Upd
     if service.spec.stopped or not (is_global(service) or service.replicas):
         return True
     takes_every_slot = math.ceil(round(weight * status.total, 6)) >= status.total > 0
-    return takes_every_slot and bool(stop_first(status) or exclusive_volume(view, service))
+    return takes_every_slot and bool(status.stop_first or exclusive_volume(view, service))
 
 
 def _crash(service: Service, tasks: Sequence[Task]) -> Reason | None:

@@ -79,7 +79,6 @@ from pyswarm.status.codes import Code
 from pyswarm.status.reasons import (
     reason,
     same,
-    stop_first,
     task_error,
     task_waiting,
     update_state,
@@ -295,7 +294,7 @@ def _can_resume(
 def _write_reason(context: ServiceContext, status: UpdateStatus, new: Reason) -> UpdateStatus:
     """Store the update status with the reason `new`. If the status says that the update had to fall back from
     start-first to stop-first order, that information is kept."""
-    return _write(context, with_update_reason(status, new, stop_first(status), context.now))
+    return _write(context, with_update_reason(status, new, status.stop_first, context.now))
 
 
 def _resume(context: ServiceContext, status: UpdateStatus) -> UpdateStatus:
@@ -614,7 +613,7 @@ def _record_obstacle(context: ServiceContext, obstacle: Reason | None) -> None:
 
 def _record_stop_first(context: ServiceContext, cause: Reason | None) -> None:
     status = context.service.update_status
-    if status is not None and stop_first(status) is None:
+    if status is not None and status.stop_first is None:
         note = reason(Code.STOP_FIRST, cause)
         _write(context, with_update_reason(status, update_state(status), note, context.now))
 

@@ -1,9 +1,9 @@
-"""Records which node has each volume's data (the volume's home node), in clusters created before pyswarm tracked this.
+"""Records which node has each volume's data (the volume's home node), where the record is missing or lacks it.
 
 No data is moved. The home node is inferred from the tasks that write to the volume: it is the node where they run, or
 last ran. If they are on several nodes, each node keeps its own separate volume, unless the volume's spec sets
 `per_node` to false. If there are no such tasks, the home is a node that reports having a volume of that name. A volume
-that was never used gets its home from the scheduler instead. The same inference replaces a damaged record.
+that was never used gets its home from the scheduler instead.
 
 It also records the data that a node is known to have: see `_stored_volumes` and `_kept_volumes`.
 """
@@ -74,7 +74,7 @@ class HomeFinder:
 
 
 def _stored_volumes(view: View, nodes: Iterable[Node]) -> Iterable[Volume]:
-    """Yield, with `stored_on` set, the volumes that were written before they had a record, or under an older leader."""
+    """Yield, with `stored_on` set, the volumes that were written before their record had a home."""
     for node in nodes:
         running = (task for task in view.tasks_of_node(node.id) if task.status.started_at and live(task))
         mounted = {name for task in running for name in volumes_of(task)}

@@ -188,14 +188,11 @@ def next_backup(volume: Volume, now: float, *, requested: bool = False) -> Volum
 
     A new volume may be an empty replacement for a lost volume of the same name. Its backups are therefore marked as
     provisional for `PROVISIONAL_PERIOD` after its first attempt, and a restore prefers the lost volume's backups to
-    them. That period ends early if a user has `requested` this backup. A volume that was already backed up by a pyswarm
-    version before 0.3.0 has no such period.
+    them. That period ends early if a user has `requested` this backup.
     """
     done = volume.backups
     if not done.series:
-        done = replace(
-            done, series=volume.id, provisional_until=0.0 if done.snapshot else now + PROVISIONAL_PERIOD
-        )
+        done = replace(done, series=volume.id, provisional_until=now + PROVISIONAL_PERIOD)
     return replace(
         done,
         tried=now,

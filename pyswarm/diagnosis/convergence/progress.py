@@ -55,7 +55,7 @@ from pyswarm.rules.tasks import (
 from pyswarm.rules.up_to_date import Known, Matcher
 from pyswarm.specs import update_config
 from pyswarm.status.codes import Code
-from pyswarm.status.reasons import reason, stop_first, task_error, task_waiting, update_state
+from pyswarm.status.reasons import reason, task_error, task_waiting, update_state
 from pyswarm.validation.constraints import keeps_tasks, meets_placement, takes_new_tasks
 
 Verdict = Literal["going", "stable", "failed"]
@@ -419,7 +419,7 @@ def _failed_update(base: Progress, service: Service, status: UpdateStatus) -> Pr
     before = f"service {outcome}: " if status.message else f"service {outcome}"
     if rolled_back and status.rollback_reason:
         return _failed(base, status.rollback_reason, f"{before}{status.message} (", ")")
-    after = note.text if (note := stop_first(status)) else ""
+    after = note.text if (note := status.stop_first) else ""
     if status.state == "paused" and service.previous_spec is not None:
         after += f". `{rollback_command(service)}` restores the previous version"
     return _failed(base, update_state(status), before, after)

@@ -12,7 +12,7 @@ from pyswarm.api import ExecInputMessage, ExecStart
 from pyswarm.clock import SystemClock
 from pyswarm.concurrency import run_concurrently, until_first
 from pyswarm.data import engines
-from pyswarm.data.contents import contents_of_service, contents_of_task
+from pyswarm.data.contents import contents_of_service
 from pyswarm.docker.container_state import state
 from pyswarm.dumps.framing import DumpHeader
 from pyswarm.dumps.scripts import ERROR_LIMIT, Tools, describe_failure
@@ -67,7 +67,7 @@ async def find_database(client: Client, name: str) -> Database:
         service = await client.get(Service, name)
         wanted = await client.tasks([("service", service.id), ("desired-state", "running")])
         tasks = sorted((task for task in wanted if state(task) == "running"), key=lambda task: task.slot)
-        contents = [*contents_of_service(service), *(c for task in tasks for c in contents_of_task(task))]
+        contents = [*contents_of_service(service), *(c for task in tasks for c in task.status.contents)]
         if (content := dumpable(contents)) and content.database:
             return Database(service=service, content=content, files=content.database, tasks=tasks)
         is_known = any(content.database for content in contents)

@@ -15,6 +15,7 @@ from manager.controller import Controller
 from manager.dns_records.probes import AddressProber
 from manager.dns_records.provider import Account
 from manager.dns_records.worker import DnsWorker
+from manager.migrations import migrate
 from manager.orchestrator.domains.dns_names import DnsReconciler
 from manager.planner import Transaction
 from manager.state import State
@@ -39,6 +40,7 @@ from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
 from tests.memory_store import MemoryServer, MemoryStore
 from tests.sim.clock import VirtualClock
+from tests.unit.manager.migrations.stores import UNSEALED
 
 ZONE, TOKEN = "example.com", b"auth_token=s3cr3t-t0k3n"
 HOSTS = (ZONE, f"shop.{ZONE}", f"*.apps.{ZONE}")
@@ -154,7 +156,7 @@ class Term:
         )
         worker = DnsWorker(self._controller, clock, _sealed, partial(cluster.connect, self))
         prober = AddressProber(self._controller, self._reports, answers, self._probe)
-        runs = (self._controller.run, worker.run, prober.run, self._receive_reports)
+        runs = (self._run_controller, worker.run, prober.run, self._receive_reports)
         self._tasks = [cluster.group.create_task(_until_deposed(run)) for run in runs]
 
     def __str__(self) -> str:
@@ -163,6 +165,10 @@ class Term:
     def kill(self) -> None:
         for task in self._tasks:
             task.cancel()
+
+    async def _run_controller(self) -> None:
+        await migrate(self._store, self._fence, UNSEALED, self._controller.clock.now())
+        await self._controller.run()
 
     async def _confirm(self) -> None:
         await self._store.commit((), self._fence)

@@ -18,6 +18,7 @@ from manager.dispatcher.reports import LatestReports
 from manager.leader.api import control_handlers
 from manager.leader.parts import LeaderParts
 from manager.leader.workers import workers
+from manager.migrations import migrate
 from manager.state import State
 from manager.store import Change, Fence, Put
 from pyswarm.api import LogMessage, LogsRequest, Method, NodeCommand, NodeReply
@@ -35,6 +36,7 @@ from tests.sim.clock import VirtualClock
 from tests.sim.cluster import all_reconcilers
 from tests.sim.releases.outside import Images, advance_container
 from tests.unit.leader import FACTS
+from tests.unit.manager.migrations.stores import UNSEALED
 
 T = TypeVar("T")
 WORKERS = ("releases", "git", "image updates", "notifications")
@@ -100,7 +102,9 @@ class ReleaseCluster:
 
     async def elect_leader(self) -> None:
         clock, ids = VirtualClock(), self._ids
-        controller = Controller(MemoryStore(self.server), State(ids), all_reconcilers({}), clock)
+        store = MemoryStore(self.server)
+        await migrate(store, None, UNSEALED, clock.now())
+        controller = Controller(store, State(ids), all_reconcilers({}), clock)
         factory = ObjectFactory(check_network, bytes, bytes)
         parts = LeaderParts(controller, LatestReports(), factory, self._info, clock, ids, streams=_Streams)
         parts.streams.node_images = self._images

@@ -15,7 +15,7 @@ from pyswarm.diagnosis.failed_releases import failure_text
 from pyswarm.errors import Invalid
 from pyswarm.objects import NodeState, StackRevision, TaskState, TaskStatus
 from pyswarm.rules.up_to_date import Known
-from pyswarm.status import released, wording
+from pyswarm.status import wording
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import failed_image, no_suitable_node, reason, with_error
 from tests.unit import stack_releases
@@ -191,16 +191,8 @@ def test_a_failed_pull_replaces_the_warning_about_its_digest(
     assert stderr.count(UNKNOWN) == pull_fails
 
 
-@pytest.mark.parametrize(
-    "error",
-    [
-        pull_error(Invalid("any wording"), "app:latest"),
-        released.task_error("cannot pull image app:latest: no"),
-    ],
-    ids=["current agent", "older agent"],
-)
-def test_a_failed_pull_names_its_image(error):
-    assert failed_image(error) == "app:latest"
+def test_a_failed_pull_names_its_image():
+    assert failed_image(pull_error(Invalid("any wording"), "app:latest")) == "app:latest"
 
 
 def test_why_does_not_repeat_the_cause_in_the_history(swarm, project, monkeypatch):

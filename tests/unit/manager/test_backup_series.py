@@ -5,7 +5,7 @@ from dataclasses import replace
 
 import pytest
 
-from manager.backup_series import as_copy, expects_repository, request_state_backup, with_destination
+from manager.backup_series import as_copy, expects_repository, request_state_backup
 from manager.changes.volumes import request_backup
 from manager.control.cluster_settings import update_cluster
 from manager.orchestrator.volumes.replication import next_backup
@@ -108,8 +108,7 @@ def test_a_restored_cluster_is_a_copy_until_it_takes_over() -> None:
 
 
 def test_a_destination_that_the_cluster_has_used_must_have_a_repository() -> None:
-    stage = _stage(data=VolumeBackups(snapshot="of 0.4.0"), new=VolumeBackups())
-    stage._put(with_destination(_volume(stage)))
+    stage = _stage(data=VolumeBackups(snapshot="abc", destination="/backups"), new=VolumeBackups())
     data, new = _volume(stage), _volume(stage, "new")
     assert expects_repository(stage.view, data, "/backups") and expects_repository(
         stage.view, new, "/backups"

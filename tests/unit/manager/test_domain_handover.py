@@ -219,14 +219,13 @@ def test_a_service_that_rolled_back_keeps_the_route_from_an_unready_one(names):
     assert not HandoverReconciler({}).plan(cell.rounds.view, (), rounds.NOW).puts
 
 
-@pytest.mark.parametrize(
-    ("ports", "route"), [((), {"port": 3000, "protocol": "https"}), ((3000,), {"port": 80})]
-)
-def test_an_outdated_task_is_addressed_as_it_was_started(ports, route):
+def test_a_task_from_before_the_first_domain_is_addressed_without_tls():
     cell = TrackedCluster()
     web = running_site(cell, "web")
-    task = replace(cell.rounds.tasks(web)[0], route_ports=ports, routes=())
-    web = replace(web, spec=routed(web.spec, "a.test", **route), spec_version=web.spec_version + 1)
+    task = replace(cell.rounds.tasks(web)[0], route_ports=(), routes=())
+    web = replace(
+        web, spec=routed(web.spec, "a.test", port=3000, protocol="https"), spec_version=web.spec_version + 1
+    )
     cell.rounds.put(web, task)
     [entry] = ProxyTracker(cell.rounds.view).value.services
     assert (entry.routes[0].protocol, entry.targets[0].port_for(0, entry.routes[0])) == ("http", 3000)

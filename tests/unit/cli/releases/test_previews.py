@@ -37,6 +37,7 @@ from pyswarm.rules.previews import owns_host
 from pyswarm.sops import encrypted_names
 from pyswarm.specs import Route, ServiceSpec, marked_as_built, with_container
 from tests import sops_files
+from tests.unit.manager.migrations.stores import upgrade_manager
 from tests.unit.previews import PREVIEWS, cleaning, deploy_preview, running_with_domains, write_shop
 from tests.unit.stack_releases import CRASH, NODES, service, specs, write
 from tests.unit.timing import DEADLINE
@@ -515,6 +516,7 @@ def test_a_rollback_to_an_older_releases_revision_protects_the_previews_again(ma
             lambda factory, content: pack(factory, replace(content, previews=None)),
         )
         deploy(1, allow=["192.0.2.0/24"])
+    upgrade_manager(manager)
     deploy(2)
     manager("stack", "rollback", "blog")
     assert manager.objects(lambda view: contents.snapshot(view, "blog").previews.allow) == ("192.0.2.0/24",)

@@ -3,13 +3,12 @@
 from __future__ import annotations
 
 import json
-from dataclasses import replace
 from types import SimpleNamespace
 
 import pytest
 
 from tests.unit.rest_client import rest_over
-from tests.unit.stack_releases import QUICK, service, specs, write
+from tests.unit.stack_releases import QUICK, service, specs, with_database, write
 from tests.unit.web_client import web_client_over
 
 DEPLOY = ("stack", "deploy")
@@ -112,7 +111,7 @@ async def test_the_web_ui_asks(tmp_path):
 def test_a_second_server_is_a_problem_while_it_lasts(swarm, project, services, is_problem):
     def report_database(tx):
         for task in list(tx.view.tasks()):
-            tx.put(replace(task, status=replace(task.status, database_paths=("/db",))))
+            tx.put(with_database(task))
 
     write_shop(project, **services)
     swarm(*DEPLOY)

@@ -9,6 +9,7 @@ import pytest
 
 from engine_api.containers import host_config, view
 from engine_api.containers.view import Container, containers
+from node_agent.task.lifecycle import start_error
 from pyswarm.docker import container_filters, container_state
 from pyswarm.errors import Invalid
 from pyswarm.objects import (
@@ -171,15 +172,16 @@ def test_inspect_merges_the_request_over_the_images_config() -> None:
 
 
 @pytest.mark.parametrize(
-    ("reason", "code"),
+    ("output", "code"),
     [
         ('exec: "x": executable file not found in $PATH', 127),
         ("exec /x: permission denied", 126),
         ("no port left", 128),
     ],
 )
-def test_a_container_that_cannot_start_gets_dockers_exit_code(reason: str, code: int) -> None:
-    assert view.exit_code(TaskStatus(state=TaskState.FAILED, err=reason)) == code
+def test_a_container_that_cannot_start_gets_dockers_exit_code(output: str, code: int) -> None:
+    error = start_error(Invalid(output))
+    assert view.exit_code(TaskStatus(state=TaskState.FAILED, err=error.text, reason=error)) == code
 
 
 def test_stats_show_a_counter_only_if_the_node_reports_it() -> None:

@@ -11,14 +11,13 @@ from manager.auth.rbac import Access
 from manager.auth.visibility import filter_reply
 from manager.image_lookup import Images
 from manager.mounted_volumes import mounted_spec
-from manager.orchestrator.volumes.owners import VolumeOwners
 from manager.scheduler.volume_affinity import Homes
 from pyswarm.api import NodeReply, SpecBox, UpdateRequest
 from pyswarm.api.node_commands import ImageHistory, InspectImage, ListImages, ResolveImage
 from pyswarm.errors import Invalid, NotFound, PermissionDenied
 from pyswarm.images.visibility import VISIBLE_TO, is_visible
 from pyswarm.message import own_fields
-from pyswarm.objects import Grant, Meta, NodeState, NodeStatus, Service, TaskStatus, Volume, VolumeUse
+from pyswarm.objects import Grant, NodeState, NodeStatus, Service, Volume
 from pyswarm.specs import STACK_LABEL, Driver, Mount, PreStartHook, VolumeSpec, with_container
 from pyswarm.stack_names import stack_of
 from tests.unit.leader import node, task
@@ -81,48 +80,6 @@ async def test_each_of_a_mounts_volume_settings_is_inherited_or_listed():
     )
     settings = {field.name for field in own_fields(Mount) if field.name.startswith("volume_")}
     assert settings - {"volume_labels", "volume_driver"} == {"volume_no_copy", "volume_subpath"}
-
-
-RECORDED = Volume(
-    id="v1", meta=Meta(created_at=100), spec=VolumeSpec(name="shop_uploads", driver=Driver(name="local"))
-)
-BLOG_USE = VolumeUse(stack="blog", service="blog_web", slot=1, path="/up", subpath="/", since=1)
-
-
-@pytest.mark.parametrize(
-    ("volume", "mount", "others", "stack"),
-    [
-        (RECORDED, UPLOADS, (), "shop"),
-        (replace(RECORDED, meta=Meta(created_at=99)), UPLOADS, (), ""),
-        (replace(RECORDED, meta=Meta(created_at=200)), UPLOADS, (), ""),
-        (replace(RECORDED, predates_record=True), UPLOADS, (), ""),
-        (replace(RECORDED, uses=(BLOG_USE,)), UPLOADS, (), ""),
-        (RECORDED, replace(UPLOADS, read_only=True), (), ""),
-        (RECORDED, replace(UPLOADS, volume_subpath="part"), (), ""),
-        (RECORDED, UPLOADS, (Service(id="s2", spec=service("blog", mounts=(UPLOADS,))),), ""),
-    ],
-    ids=[
-        "own",
-        "created-before",
-        "found-later",
-        "had-data",
-        "used-by-blog",
-        "read-only",
-        "subpath",
-        "shared",
-    ],
-)
-async def test_a_new_leader_repairs_only_a_stacks_own_volume(volume, mount, others, stack):
-    web = Service(id="s1", spec=service(mounts=(mount,)))
-    first = replace(task("t1", "n1"), meta=Meta(created_at=100), spec=web.spec.task)
-    first = replace(first, status=TaskStatus(state=first.status.state, started_at=101))
-    async with cluster(node("n1"), web, first, volume, *others) as c:
-        owners = VolumeOwners()
-        plan = await c.leader.controller.read(
-            lambda view: owners.plan(view, list(owners.everything(view)), 300)
-        )
-        await c.leader.put(*plan.puts)
-        assert await stack_of_uploads(c) == stack
 
 
 async def test_only_a_cluster_wide_user_hands_a_volume_over():

@@ -8,9 +8,8 @@ from dataclasses import replace
 import pytest
 
 from manager.dispatcher.records import mark_left
-from manager.notifications.alarms.alarm import incident_id
 from pyswarm.diagnosis import disks, explanations, stacks
-from pyswarm.objects import Channel, DiskShortage, Finding, ImageWatch, Incident, Notice
+from pyswarm.objects import Channel, DiskShortage, Finding, ImageWatch
 from tests.unit.manager.notifications.watched_stage import DOWN, NO_TASK, Watched
 from tests.unit.pyswarm.diagnosis.staged_diagnosis import snapshot
 
@@ -105,15 +104,3 @@ def test_each_data_disk_is_reported_when_it_is_nearly_full_and_when_it_is_full()
     assert after(replace(a, is_full=True), b) == ["/a is full", "/b is nearly full"]
     assert after(b) == ["Resolved: /a is full"]
     assert [len(list(disks.of_service(name, stage.view.nodes()))) for name in ("web", "db")] == [1, 0]
-
-
-@pytest.mark.parametrize("suffix", ["", "/unplaced", "/held", "/unreachable"])
-@pytest.mark.parametrize(
-    ("command", "end"), [("availability n1 active", "Resolved"), ("remove web", "Closed")]
-)
-def test_an_incident_of_0_7_0_goes_on(suffix, command, end):
-    stage = Watched("create web image=a")
-    notice = Notice(topic="service", title="Old")
-    stage._put(Incident(id=incident_id(f"service/{stage.web.id}{suffix}"), notice=notice, channels=("ops",)))
-    assert stage.after("availability n1 drain") == []
-    assert stage.after(command) == [f"{end}: Old"]

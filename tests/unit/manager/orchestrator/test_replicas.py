@@ -32,6 +32,7 @@ from pyswarm.risks.data_loss import drain_notices
 from pyswarm.rules.up_to_date import Known
 from pyswarm.specs import STACK_LABEL, VolumeSpec, with_container
 from tests.golden import stage as stages
+from tests.unit.manager.migrations.stores import upgrade
 from tests.unit.manager.orchestrator.replica_steps import mounted, play, running, write
 
 CHANGES = [
@@ -407,8 +408,11 @@ FORGED = {STACK_LABEL: "shop", OWNER_SERVICE_LABEL: "db", OWNER_REPLICA_LABEL: "
 def test_labels_give_a_volume_to_no_service(stage, name, before_upgrade):
     play(stage, "create db image=a:1")
     write(stage, running(stage)[0], started_at=1.0)
-    stage._has_leader = not before_upgrade
-    stage._put(Volume(id="v", spec=VolumeSpec(name=name, labels=FORGED), node_id="n1"))
+    forged = Volume(id="v", spec=VolumeSpec(name=name, labels=FORGED), node_id="n1")
+    if before_upgrade:
+        upgrade(stage, forged)
+    else:
+        stage._put(forged)
     play(stage, "new-leader", "fail db.1")
     assert [path for _, path in mounted(running(stage)[0])] == ["/data"]
     assert stage.view.get(Volume, "v").spec.labels == {STACK_LABEL: "shop"}
@@ -419,9 +423,7 @@ def test_a_volume_of_0_5_gets_its_owner_and_keeps_its_labels(stage, lines):
     play(stage, "create db image=a:1")
     volume = stage.view.by_name(Volume, write(stage, running(stage)[0], started_at=1.0))
     play(stage, *lines)
-    stage._has_leader = False
-    stage._put(replace(volume, owner=None))
-    play(stage, "new-leader")
+    upgrade(stage, replace(volume, owner=None))
     upgraded = stage.view.get(Volume, volume.id)
     assert (upgraded.owner, upgraded.spec.labels) == (volume.owner, {**FORGED, PATH_LABEL: "/data"})
 

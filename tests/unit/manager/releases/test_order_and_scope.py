@@ -17,6 +17,7 @@ from pyswarm.errors import Conflict, NotFound
 from pyswarm.objects import TaskState
 from pyswarm.rules.revisions import in_progress, live_commit
 from pyswarm.status.codes import Code
+from tests.unit.manager.migrations.stores import upgrade_manager
 from tests.unit.stack_releases import CRASH, QUICK, history, hooked, service, specs, with_files, write
 
 HANG = {"environment": ["HANG=1"]}
@@ -135,7 +136,16 @@ def test_a_rollback_skips_identical_revisions_and_reverts_only_their_counts(swar
         release(web=service(2, **{"x-note": note}), api=service(1, deploy={**QUICK, "replicas": 2}))
     swarm("service", "scale", "shop_web=4")
     for revision in history(swarm) if from_0_3 else ():
-        swarm.note(revision, digest="", worked=(), rescaled=(), created=(), declared_replicas=())
+        swarm.note(
+            revision,
+            digest="",
+            protection_digest="",
+            worked=(),
+            rescaled=(),
+            created=(),
+            declared_replicas=(),
+        )
+    upgrade_manager(swarm)
     swarm("stack", "rollback", "shop")
     assert live(swarm) == {"web": (1, 4), "api": (1, 1)}
 

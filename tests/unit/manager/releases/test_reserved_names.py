@@ -15,6 +15,7 @@ from pyswarm.objects import alive
 from pyswarm.specs import NetworkAttachmentSpec, NetworkSpec, ServiceSpec, TaskSpec, with_container
 from pyswarm.stack_names import stack_labels
 from tests.golden.stage import Stage
+from tests.unit.manager.migrations.stores import upgrade
 
 FACTORY = ObjectFactory(lambda view, spec: None, bytes, bytes)
 
@@ -132,6 +133,6 @@ def test_a_stack_that_joins_later_does_not_take_over_a_name():
 def test_a_revision_of_an_older_release_reserves_its_services_names():
     cluster = Stacks()
     cluster.deploy(APP, DB)
-    cluster._put(replace(cluster.view.revisions("staging")[-1], declared_names=()))
+    upgrade(cluster, replace(cluster.view.revisions("staging")[-1], declared_names=()))
     cluster.remove("staging_db")
     assert cluster.answers("db") == [[]]

@@ -5,7 +5,6 @@ from __future__ import annotations
 import json
 import shutil
 import subprocess
-from dataclasses import replace
 from functools import partial
 
 import pytest
@@ -17,14 +16,13 @@ from manager.releases import content
 from pyswarm.api import Release
 from pyswarm.client import Client
 from pyswarm.errors import Invalid
-from pyswarm.objects import StackRevision
 from pyswarm.remote import releases
 from pyswarm.remote.wait import NotConverged
 from pyswarm.specs import STACK_LABEL
+from tests.unit.manager.migrations.stores import upgrade_manager
 from tests.unit.stack_releases import (
     history,
     pinned,
-    running,
     service,
     settled,
     specs,
@@ -306,23 +304,14 @@ def test_the_history_and_the_files_of_a_deployed_stack_outlast_its_last_service(
     assert history(swarm) == []
 
 
-def test_a_new_leader_records_what_an_earlier_release_deployed(tmp_path, project):
-    def state(manager):
-        return manager.objects(lambda view: list(view.objects()))
-
+def test_a_stack_without_a_history_gets_one_to_roll_back_to(swarm, project):
     write(project, {"web": service(1)})
-    with running(tmp_path / "first") as first:
-        first("stack", "deploy", "shop")
-        first("stack", "history", "shop")
-        objects = state(first)
-    with running(
-        tmp_path / "second", *(each for each in objects if not isinstance(each, StackRevision))
-    ) as second:
-        settled(second, (1, "succeeded"))
-        assert [(r.trigger, r.images) for r in history(second)] == [("existing", (pinned(1),))]
-        web = second.objects(lambda view: view.service_named("shop_web"))
-        second.note(web, spec=replace(web.spec, labels={**web.spec.labels, "by": "0.2.0"}))
-        objects = state(second)
-    with running(tmp_path / "third", *objects) as third:
-        settled(third, (1, "succeeded"), (2, "succeeded"))
-        assert 'set label by to "0.2.0"' in third("stack", "diff", "shop").stdout
+    swarm("stack", "deploy", "shop")
+    swarm._call(lambda tx: [tx.delete(revision) for revision in tx.view.revisions("shop")])
+    upgrade_manager(swarm)
+    write(project, {"web": service(2)})
+    swarm("stack", "deploy", "shop")
+    swarm("stack", "rollback", "shop")
+    first, _, rollback = history(swarm)
+    assert (first.trigger, first.state, first.images) == ("existing", "succeeded", (pinned(1),))
+    assert (rollback.restores, rollback.digest) == (1, first.digest)

@@ -50,7 +50,6 @@ async def test_every_writable_mount_is_reported(bench, disk):
             MountContent(target=target, source=source, has_content=True, database=POSTGRES)
             for target, source in (("/anonymous", ""), ("/bind", "/srv/db"), ("/named", "rows"))
         )
-        assert bench.last("t1").database_paths == ("/anonymous", "/bind", "/named")
 
 
 async def test_late_content_is_noticed_soon_and_an_unreadable_mount_is_not_empty(bench, disk):

@@ -39,7 +39,7 @@ from pyswarm.specs import (
 )
 from pyswarm.status import external
 from pyswarm.status.codes import Code
-from pyswarm.status.reasons import no_suitable_node, reason
+from pyswarm.status.reasons import no_suitable_node, reason, with_waiting
 from pyswarm.status.wording import advice
 from tests.unit.pyswarm.diagnosis.sample_services import COMPLETE, FAILED, NODES, RUNNING, service, task
 
@@ -74,6 +74,7 @@ def test_a_crash_loop_shows_the_log_command_and_the_next_attempt() -> None:
             node="n1",
             timestamp=150.0 - age,
             err="task: non-zero exit (3)",
+            reason=reason(Code.EXITED, exit_code=3),
         )
         for age in (10, 20)
     ]
@@ -88,19 +89,20 @@ def test_a_crash_loop_shows_the_log_command_and_the_next_attempt() -> None:
 
 
 def test_a_waiting_task_names_its_dependency() -> None:
-    found = explained(task(1, TaskState.READY, waiting_for="waiting for db (healthy)"))
+    unmet = reason(Code.DEPENDENCY_UNMET, service="db", condition="healthy")
+    found = explained(with_waiting(task(1, TaskState.READY), reason(Code.WAITING_FOR_DEPENDENCIES, unmet)))
     assert found.said[1] == "web.1: waiting for db (healthy)."
     assert found.todo == ("Check db first: `pyswarm why db`.",)
 
 
 def test_a_pending_task_does_not_suggest_checking_another_service() -> None:
-    message = "update in progress (waiting for a place: no suitable node (1 node: 1 drained))"
+    cause = reason(Code.UPDATING, reason(Code.NO_CAPACITY, no_suitable_node({reason(Code.NODE_DRAINED): 1})))
     container = TaskSpec(container=ContainerSpec(image="b"))
     updated = replace(
         ONE,
         spec=replace(ONE.spec, task=container),
         spec_version=2,
-        update_status=UpdateStatus(state="updating", message=message),
+        update_status=UpdateStatus(state="updating", message=cause.text, reason=cause),
     )
     found = explained(task(1, RUNNING), of=updated)
     assert found.said[1] == "web.1: waiting for a place: no suitable node (1 node: 1 drained)."
@@ -161,9 +163,8 @@ def test_a_stack_lists_only_its_unhealthy_services() -> None:
 
 
 def test_a_volume_on_a_down_node_suggests_failover_instead_of_a_move() -> None:
-    held = task(
-        1, TaskState.PENDING, err="waiting for node w1, which holds the volume data: down; copy on w2"
-    )
+    cause = reason(Code.WAITING_FOR_VOLUME_NODE, reason(Code.NODE_DOWN), node="w1", volume="data", copy="w2")
+    held = task(1, TaskState.PENDING, err=cause.text, reason=cause)
     assert "volume update --node w2 data" in explained(held).todo[0]
 
 
@@ -240,7 +241,10 @@ def test_a_stuck_update_counts_the_old_task() -> None:
 
 
 def test_a_volume_on_an_unhealthy_node_suggests_repairing_the_node() -> None:
-    held = task(1, TaskState.PENDING, err="waiting for node w1, which holds the volume data: unwell (disk)")
+    cause = reason(
+        Code.WAITING_FOR_VOLUME_NODE, reason(Code.NODE_UNHEALTHY, check="disk"), node="w1", volume="data"
+    )
+    held = task(1, TaskState.PENDING, err=cause.text, reason=cause)
     assert "`pyswarm why w1`" in explained(held).todo[0]
 
 

@@ -34,6 +34,7 @@ def after(seconds, replica, web=WEB):
     return Snapshot(known=Known(dict(NODES), {web.id: web}), tasks=[replica], now=BEGAN + seconds)
 
 
+REFUSED = reason(Code.UNHEALTHY, output="refused")
 OTHER_PORT = starting(reason(Code.LISTENS_ON_OTHER_PORT, ports=22, port=3000))
 
 
@@ -45,7 +46,7 @@ OTHER_PORT = starting(reason(Code.LISTENS_ON_OTHER_PORT, ports=22, port=3000))
         (starting(reason(Code.NOT_LISTENING, port=3000)), "once it listens"),
         (starting(reason(Code.LISTENS_ON_OTHER_ADDRESS, addresses="127.0.0.1:3000", port=3000)), "0.0.0.0"),
         (starting(reason(Code.NOT_SERVING_TLS, port=3000)), "`protocol: https`"),
-        (starting(message="starting container, 2/3 failed checks: refused"), "should be ready by now"),
+        (starting(message=REFUSED.text, failed_check=REFUSED), "should be ready by now"),
     ],
 )
 def test_advice_comes_only_after_a_usual_start(replica, remedy, web):

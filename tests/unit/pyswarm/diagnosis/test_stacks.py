@@ -12,13 +12,16 @@ from pyswarm.diagnosis.stacks import summarize
 from pyswarm.objects import NodeState, NodeStatus, TaskState, UpdateStatus, Volume, VolumeBackups, VolumeOwner
 from pyswarm.rules.up_to_date import Known
 from pyswarm.specs import STACK_LABEL, BackupSpec, EndpointSpec, PortConfig, ServiceMode, VolumeSpec
+from pyswarm.status.codes import Code
+from pyswarm.status.reasons import reason
 from pyswarm.volume_owners import inherited_volume
 from tests.unit.pyswarm.diagnosis.sample_services import FAILED, NODES, RUNNING, service, task
 
 LABELS = {STACK_LABEL: "shop"}
 NODE = replace(NODES["n1"], status=NodeStatus(state=NodeState.READY, addr="10.0.0.1"))
 UP = task(1, RUNNING, node="n1", running_since=100.0)
-CRASHED = task(1, FAILED, TaskState.SHUTDOWN, age=9, node="n1", err="task: non-zero exit (3)", exit_code=3)
+EXITED = reason(Code.EXITED, exit_code=3)
+CRASHED = task(1, FAILED, TaskState.SHUTDOWN, age=9, node="n1", err=EXITED.text, reason=EXITED, exit_code=3)
 
 
 def member(name="web", id="s", **spec):
@@ -53,11 +56,15 @@ def test_state(tasks, now, expected):
     ("deadline", "limit"), [(600.0, "up to 10 minutes"), (0.0, "as long as it needs"), (None, "`retries`")]
 )
 def test_a_failing_health_check_is_shown_while_the_task_still_starts(deadline, limit):
-    message = (
-        "starting container, health check fails, but the task is left running so that it can finish its start"
-    )
+    check = reason(Code.UNHEALTHY, output="refused")
     starting = task(
-        1, TaskState.STARTING, node="n1", started_at=100.0, health="starting", message=f"{message}: refused"
+        1,
+        TaskState.STARTING,
+        node="n1",
+        started_at=100.0,
+        health="starting",
+        message=check.text,
+        failed_check=check,
     )
     starting = replace(starting, first_start_deadline=deadline)
     assert summary([starting], now=160).state == "starting"

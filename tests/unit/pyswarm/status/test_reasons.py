@@ -17,18 +17,13 @@ from pyswarm.api import InfoResponse
 from pyswarm.diagnosis import explanations
 from pyswarm.diagnosis.convergence.progress import assess
 from pyswarm.errors import Invalid, reworded
-from pyswarm.objects import Reason, Service, Task, TaskState, TaskStatus, UpdateStatus, Volume
+from pyswarm.objects import Reason, Task, TaskState, TaskStatus
 from pyswarm.rules.pending_reasons import change_key, pending_reason
-from pyswarm.rules.tasks import held_up
-from pyswarm.status import external, released, wording
+from pyswarm.status import external, wording
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import (
-    copy_failure,
     reason,
-    same,
-    stop_first,
     task_error,
-    update_state,
     with_error,
 )
 from pyswarm.transport import wire
@@ -87,18 +82,6 @@ def test_a_code_of_a_newer_version_survives_and_is_displayed() -> None:
     assert "--availability active" in wording.advice(read)
 
 
-def test_a_reason_is_stale_once_an_older_manager_has_changed_the_text() -> None:
-    status = with_error(TaskStatus(), reason(Code.NO_SUITABLE_NODE), 1.0)
-    assert task_error(replace(status, err="")) is None
-    changed = task_error(
-        replace(status, err="waiting for node w1, which holds the volume data: down; copy on w2")
-    )
-    expected = reason(
-        Code.WAITING_FOR_VOLUME_NODE, reason(Code.NODE_DOWN), node="w1", volume="data", copy="w2"
-    )
-    assert same(changed, expected)
-
-
 def test_the_start_time_lasts_as_long_as_the_code() -> None:
     status = with_error(TaskStatus(), reason(Code.ALLOCATION_FAILED, detail="a"), 1.0)
     status = with_error(status, reason(Code.ALLOCATION_FAILED, detail="b"), 2.0)
@@ -106,50 +89,15 @@ def test_the_start_time_lasts_as_long_as_the_code() -> None:
     assert with_error(status, reason(Code.NO_SUITABLE_NODE), 3.0).reason.since == 3.0
 
 
-def test_status_messages_of_released_versions_are_parsed() -> None:
-    message = (
-        "update paused due to no progress for 600 s: waiting for a place: no suitable node (3 nodes: 2 insufficient "
-        "memory, 1 drained) (stop-first: the volume data serves one task at a time)"
-    )
-    status = UpdateStatus(state="paused", message=message)
-    assert [each.code for each in update_state(status).walk()] == [
-        Code.UPDATE_PAUSED,
-        Code.NO_PROGRESS,
-        Code.NO_CAPACITY,
-        Code.NO_SUITABLE_NODE,
-        Code.INSUFFICIENT_MEMORY,
-        Code.NODE_DRAINED,
-    ]
-    assert stop_first(status) is not None
-    assert held_up(Service(id="s", update_status=status))
-    volume = Volume(id="v", copy_trouble="2 of its copies are missing: no other node can take its services")
-    assert same(copy_failure(volume), reason(Code.COPIES_MISSING, count=2))
-
-
-def test_texts_that_a_released_leader_matches_are_still_written() -> None:
-    assert "no progress for " in reason(Code.UPDATE_PAUSED, reason(Code.NO_PROGRESS, seconds=1)).text
-    assert reason(Code.UPDATING, reason(Code.NO_CAPACITY)).text.startswith("update in progress")
-    assert reason(Code.STOP_FIRST).text.startswith(" (stop-first: ")
-    assert reason(Code.COPIES_MISSING, count=1).text.endswith("missing: no other node can take its services")
-
-
-def test_a_containers_output_does_not_resume_a_paused_update() -> None:
-    output = "task: unhealthy container (probe exited 1): no progress for 5 s: x"
-    message = f"update paused due to failure or early termination of task t: {output}"
-    assert not held_up(Service(id="s", update_status=UpdateStatus(state="paused", message=message)))
-
-
 @pytest.mark.parametrize(
     "output", ["Access denied for user 'root'@'localhost'", "curl: (22) 401 Unauthorized"]
 )
 def test_a_health_checks_output_is_not_a_registry_error(output: str) -> None:
-    error = unhealthy_error(Health(exit_code=1, output=output))
-    for found in (error, released.task_error(error.text)):
-        assert "health check" in wording.advice(found)
+    assert "health check" in wording.advice(unhealthy_error(Health(exit_code=1, output=output)))
 
 
 def test_only_a_registrys_refusal_asks_for_a_login() -> None:
-    assert "chmod +x" in wording.advice(released.task_error('exec: "/app/run.sh": permission denied'))
+    assert "chmod +x" in wording.advice(start_error(Invalid('exec: "/app/run.sh": permission denied')))
     assert external.start_error('exec: "x": executable file not found in $PATH') == Code.COMMAND_NOT_FOUND
     assert external.pull_error("requested access to the resource is denied") == Code.REGISTRY_DENIED
     assert external.pull_error("open /var/lib/x: permission denied") == Code.IMAGE_UNAVAILABLE
@@ -181,13 +129,15 @@ def test_the_advice_to_log_in_names_the_registry(answer, image, command) -> None
 def test_a_missing_bind_source_is_named_in_the_advice() -> None:
     missing = BindSourceMissing("/srv/app.conf")
     error = start_error(reworded(missing, f"mounts[0]: {missing}"))
-    for found in (error, released.task_error(error.text)):
-        assert "the node that has /srv/app.conf" in wording.advice(found)
+    assert "the node that has /srv/app.conf" in wording.advice(error)
 
 
-def test_a_deeply_nested_reason_from_an_agent_is_not_stored() -> None:
-    nested = reason(Code.ERROR, reason(Code.ERROR, reason(Code.ERROR)), detail="x")
-    assert sanitized(TaskStatus(err="x", reason=nested)) == TaskStatus(err="x")
+def test_a_nested_or_long_reason_from_an_agent_keeps_its_code() -> None:
+    nested = reason(Code.EXITED, reason(Code.ERROR, reason(Code.ERROR)), exit_code=1)
+    assert sanitized(with_error(TaskStatus(), nested, 0)).reason == replace(nested, causes=())
+    long = sanitized(with_error(TaskStatus(), reason(Code.UNHEALTHY, output="x" * 100_000), 0))
+    assert (long.reason.code, long.reason.text) == (Code.UNHEALTHY, long.err)
+    assert len(wire.to_bytes(long)) < 20_000
 
 
 def test_a_missing_label_is_named_in_the_advice() -> None:

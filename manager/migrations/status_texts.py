@@ -1,33 +1,18 @@
-"""Convert the plain text status messages of earlier releases to structured `Reason` values. THIS IS THE ONLY
-CODE THAT MATCHES ON PYSWARM'S OWN TEXT.
+"""Parses the status texts of releases up to 0.2.0, which recorded no reason codes.
 
-Those releases record only text, without a reason code. Their records survive in the store and in backups, and their
-agents and managers run next to newer ones during an upgrade. The patterns here match the texts of those releases, so
-the patterns must not change when the current texts in `pyswarm.status.wording` do."""
+The patterns match the texts of those releases, so they must not change when those in `pyswarm.status.wording` do."""
 
 from __future__ import annotations
 
 import re
 from collections.abc import Callable, Sequence
 
-from pyswarm.objects import Argument, Reason, UpdateStatus
+from pyswarm.objects import Argument, Reason
 from pyswarm.status import external
 from pyswarm.status.codes import Code
 
-Parser = Callable[[str], Reason]
+_Parser = Callable[[str], Reason]
 _Patterns = Sequence[tuple[Code, str]]
-
-
-def current(stored: Reason | None, text: str, parse: Parser) -> Reason | None:
-    """Return the up-to-date `Reason` of a record that holds its explanation twice: as the structured reason `stored`,
-    and as the plain `text`.
-
-    If the two agree, `stored` is returned, and otherwise `parse(text)`. They disagree after a manager of an older
-    version has updated the record, because such a manager changes only the text and leaves the structured reason
-    stale."""
-    if not text:
-        return None
-    return stored if stored is not None and stored.text == text else parse(text)
 
 
 def _reason(code: Code, text: str, *causes: Reason, **arguments: str | None) -> Reason:
@@ -41,7 +26,7 @@ def other(text: str) -> Reason:
     return _reason(Code.ERROR, text, detail=text)
 
 
-def _match(text: str, patterns: _Patterns, parse_cause: Parser = other) -> Reason | None:
+def _match(text: str, patterns: _Patterns, parse_cause: _Parser = other) -> Reason | None:
     """Return the reason for the first pattern that matches the whole text, or None. The pattern's named groups become
     the reason's arguments, except the group `cause`, which `parse_cause` turns into a nested reason."""
     for code, pattern in patterns:
@@ -109,12 +94,6 @@ def task_error(text: str) -> Reason:
     )
 
 
-def failed_image(text: str) -> str:
-    """Return the image that a task's error names, or "". Agents before 0.8.0 send no argument `image`."""
-    found = re.search(r"\bimage (\S*\w)", text)
-    return found[1] if found else ""
-
-
 _DEPENDENCIES: _Patterns = (
     (Code.DEPENDENCY_NOT_DEPLOYED, r"(?P<service>\S+) \(not deployed\)"),
     (Code.DEPENDENCY_UNMET, r"(?P<service>\S+) \((?P<condition>.*)\)"),
@@ -149,8 +128,8 @@ _MAX_DEPTH = 4
 own output, which could imitate pyswarm's messages."""
 
 
-def _update(text: str, depth: int = 0) -> Reason:
-    found = _match(text, _UPDATES, lambda cause: _update(cause, depth + 1)) if depth < _MAX_DEPTH else None
+def update(text: str, depth: int = 0) -> Reason:
+    found = _match(text, _UPDATES, lambda cause: update(cause, depth + 1)) if depth < _MAX_DEPTH else None
     if found is not None:
         return found
     if re.match(r"waiting for \S+ \(", text):
@@ -158,26 +137,10 @@ def _update(text: str, depth: int = 0) -> Reason:
     return task_error(text)
 
 
-def update(status: UpdateStatus) -> tuple[Reason | None, Reason | None]:
-    """Return the two reasons in a service's update status.
-
-    The first describes the update's state. The second says why the update has fallen back from `order: start-first` to
-    stopping old tasks first. Versions up to 0.2.0 store both as text in the one `message` field."""
-    stored = (status.reason, status.stop_first)
-    if status.message == "".join(each.text for each in stored if each is not None):
-        return stored
-    text, mark, note = status.message.partition(_STOP_FIRST)
-    stop_first = _reason(Code.STOP_FIRST, mark + note, task_error(note.removesuffix(")"))) if mark else None
-    return current(status.reason, text, _update), stop_first
-
-
-# ---------------------------------------------------------------------------------------------- deploys
-
-
-def failed_check(message: str) -> Reason:
-    """Agents before 0.6.0 send no `TaskStatus.failed_check`."""
-    failed = r"starting container, (?:\d+/\d+ failed checks|health check fails[^:]*)(?:: (?P<output>.*))?"
-    return _match(message, ((Code.UNHEALTHY, failed),)) or other(message)
+def split_update(message: str) -> tuple[str, Reason | None]:
+    """Return the text of an update's state, and the reason why the update stops old tasks first, if it does."""
+    text, mark, note = message.partition(_STOP_FIRST)
+    return text, _reason(Code.STOP_FIRST, mark + note, task_error(note.removesuffix(")"))) if mark else None
 
 
 # ---------------------------------------------------------------------------------------------- volumes
