@@ -13,7 +13,7 @@ from pyswarm import __version__
 from pyswarm.client import Client
 from pyswarm.errors import Conflict, NotAdmitted, PyswarmError
 from pyswarm.host import daemons, tmpfs
-from pyswarm.host.nodeconfig import NodeConfig, load
+from pyswarm.host.nodeconfig import AGENT_SOCKET, NodeConfig, load
 from pyswarm.objects import Node
 from pyswarm.operations.upgrades.rolling import check_releases
 
@@ -24,21 +24,22 @@ def _load_checked(state: Path) -> NodeConfig:
     """Load the node's configuration, or exit with a message, after which the installer rolls back."""
     config = load(state)
     try:
-        check_releases(asyncio.run(_known_nodes(config)), __version__)
+        for socket in (config.run / AGENT_SOCKET, config.socket):
+            check_releases(asyncio.run(_known_nodes(socket)), __version__)
     except (NotAdmitted, Conflict) as error:
         raise SystemExit(str(error)) from None
     return config
 
 
-async def _known_nodes(config: NodeConfig) -> list[Node]:
-    """Return the nodes that the running daemon knows: on a worker, only itself. Raises NotAdmitted if it is too old."""
+async def _known_nodes(socket: Path) -> list[Node]:
+    """Return the nodes that a running daemon knows: an agent, only its own. Raises NotAdmitted if it is too old."""
     try:
-        async with Client.local(config.socket) as client:
+        async with Client.local(socket) as client:
             return list(await client.nodes())
     except NotAdmitted:
         raise
     except PyswarmError:
-        return []  # a node whose daemons do not answer may need this very upgrade
+        return []  # a worker has no manager, and a daemon that does not answer may need this very upgrade
 
 
 nodeconfig = SimpleNamespace(load=_load_checked)

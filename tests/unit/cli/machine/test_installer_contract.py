@@ -82,12 +82,18 @@ def test_the_previous_installer_restarts_this_release(previous, tmp_path, monkey
     assert (done.returncode, machine.steps()) == (0, ["stop", "mount", "start"]), done.stderr
 
 
-def test_the_previous_installer_stops_no_daemon_while_a_node_is_too_old(previous, tmp_path, monkeypatch):
+@pytest.mark.parametrize("socket", [nodeconfig.AGENT_SOCKET, "pyswarm.sock"])
+def test_the_previous_installer_stops_no_daemon_while_a_node_is_too_old(
+    socket, previous, tmp_path, monkeypatch
+):
     machine = Machine(tmp_path, ROOT, monkeypatch)
     forgotten = Node(
         id="w", description=NodeDescription(hostname="w", engine_version=release_of(PROTOCOL - 2))
     )
-    with CliManager(tmp_path, objects=[forgotten]):
+    (daemon := tmp_path / "daemon").mkdir()
+    (tmp_path / socket).parent.mkdir(exist_ok=True)
+    (tmp_path / socket).symlink_to(daemon / "pyswarm.sock")
+    with CliManager(daemon, objects=[forgotten]):
         done = machine.run_installer_of(previous)
     assert (done.returncode, machine.steps()) == (1, [])
     assert f"go through {release_of(PROTOCOL - 1)}" in done.stderr
