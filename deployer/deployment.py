@@ -380,7 +380,7 @@ class Deployment:
         )
         self.on_event(Accepted(self.stack.name, response.actions))
         self._report(response.image_warnings)
-        for text in response.other_warnings:
+        for text in response.plain_warnings or ():
             self.warn(text)
         if not self.options.wait:  # otherwise `wait` reports what is still left after the rollout
             self._report(response.left_data)

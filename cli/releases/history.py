@@ -193,7 +193,7 @@ async def rollback(client: Client, name: str, number: int | None, dry_run: bool,
         return
     response = await client.rollback_stack(name, target, keep_secrets=keep_secrets, skipped_steps=skipped)
     left_data = response.left_data if options["detach"] else ()  # otherwise it is reported after the rollout
-    for warning in (*response.other_warnings, *left_data):
+    for warning in (*(response.plain_warnings or ()), *left_data):
         show_warning(str(warning))
     for line in filter(None, (action_line(action, with_id=False) for action in response.actions)):
         click.echo(line)

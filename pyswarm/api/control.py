@@ -374,14 +374,6 @@ class DeployResponse(Message):
         """Return the `risks` with the `left_data`, which a script is told only after the rollout."""
         return (*self.left_data, *self.risks)
 
-    @property
-    def other_warnings(self) -> tuple[str, ...]:
-        """Return the `plain_warnings`, also for a manager before 0.8.0."""
-        if self.plain_warnings is not None:
-            return self.plain_warnings
-        repeated = {reason.text for reason in (*self.image_warnings, *self.all_risks)}
-        return tuple(text for text in self.warnings if text not in repeated)
-
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RemoveStackRequest(Message):

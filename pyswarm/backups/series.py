@@ -7,7 +7,7 @@ records where the data came from:
     A/x      a copy that was restored from A, such as a staging volume or a rehearsal
     A+x      the same writer, after a user has declared that it takes over from A
 
-The id is an ordinary restic tag, so agents of earlier releases write and prune these series too."""
+The id is an ordinary restic tag."""
 
 from __future__ import annotations
 

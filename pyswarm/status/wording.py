@@ -225,7 +225,6 @@ def _volume_exclusive(fields: Fields) -> str:
 
 
 def _file_conflict(fields: Fields) -> str:
-    """Agents before 0.5.0 do not name the bind's source."""
     return (
         f"{fields['path']} has changed both in the project and in the container: deploy with "
         f"`--bind {fields['source'] or 'PATH'}=replace` or `=keep`, or set `x-pyswarm: {{on_conflict: keep}}` or "

@@ -35,7 +35,11 @@ async def deploy(scope: Scope, step: steps.Deploy, *, only_check: bool) -> Colle
             _report(scope, action)
     for container, status in (change for found in changes.values() for change in found):
         scope.report("Container", container, status)
-    for text in (*map(str, response.image_warnings), *response.other_warnings, *map(str, response.left_data)):
+    for text in (
+        *map(str, response.image_warnings),
+        *(response.plain_warnings or ()),
+        *map(str, response.left_data),
+    ):
         scope.display.warn(text)
     if not only_check:
         await _finish_creating(scope, changes)

@@ -10,7 +10,7 @@ from dataclasses import replace
 
 from manager import replica_volumes, shared_volumes
 from manager.state import Changed, Key, Plan, View, named_volumes
-from pyswarm.objects import SLOT_OF_LABEL, GroupMembership, Node, Service, Task, Volume
+from pyswarm.objects import SLOT_OF_LABEL, GroupMembership, Service, Task, Volume
 from pyswarm.rules.tasks import lost
 from pyswarm.stack_names import stack_of
 from pyswarm.validation.volume_groups import connected, forms_groups, grouping_mounts
@@ -101,10 +101,6 @@ def _find_affected_volumes(view: View, change: Changed) -> Iterator[Volume]:
                 yield from _find_shareable_volumes(view, view.service_named(owner.service))
         case Service(spec=spec):
             yield from _find_volumes_of(view, spec.name)
-        case Node() as node:  # an upgraded node begins to share its inherited volumes
-            before, _ = change.of(Node)
-            if before and before.description.engine_version != node.description.engine_version:
-                yield from (volume for volume in view.volumes() if volume.node_id == node.id)
         case _:
             pass
 

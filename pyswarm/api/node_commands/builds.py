@@ -68,7 +68,8 @@ class BuildImage(NodeRequest[Built]):
     """Mark the build steps' standard error output as `BuildEvent.is_error`."""
     mirror: str = ""
     """The name of a cached copy of the build context on the node. If this is set and `context` is "-", the client does
-    not send a tar archive. Instead it updates the cached copy, with the protocol in `pyswarm.images.context_listing`."""
+    not send a tar archive. Instead it updates the cached copy, with the protocol in
+    `pyswarm.images.context_listing`."""
     pinned_images: Mapping[str, str] = field(default_factory=dict[str, str])
     """The ids of the images that the same deploy has built, by name. The build uses them even if the names have moved
     to other images."""

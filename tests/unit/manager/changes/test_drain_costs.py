@@ -79,7 +79,7 @@ def play_stores(manager, *, copies_fail=False):
     async def ask(node_id, request, seconds):
         if isinstance(request, LocateImages):
             present = stores[node_id] & set(request.references)
-            return {"present": present, "local": present, "by_users": stores[node_id] & {BASE}}
+            return {"present": present, "local": present, "pulled": [], "by_users": stores[node_id] & {BASE}}
         if isinstance(request, EnsureImage) and not copies_fail:
             stores[node_id].add(request.reference)
             return {}

@@ -37,7 +37,12 @@ def stores(monkeypatch):
             case "image.identify":
                 return dict.fromkeys(present, sorted([*stores.tags, DIGEST]))
             case "image.locate":
-                return {"present": present, "local": [], "pulled": present if stores.pulled else []}
+                return {
+                    "present": present,
+                    "local": [],
+                    "by_users": [],
+                    "pulled": present if stores.pulled else [],
+                }
             case "image.describe" if stores.in_registry or (node in stores.holders and not needs_registry):
                 return {}
             case "image.inspect":

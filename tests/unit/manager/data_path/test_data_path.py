@@ -298,7 +298,7 @@ def test_an_upgraded_cluster_warns_until_a_mode_is_chosen(tmp_path):
 async def test_a_plain_peer_may_send_through_a_masquerading_router(mode, source, senders):
     async with leading(objects=NODES) as leader:
         await set_mode(leader, mode)
-        await Agent(leader, "a").register(HOME, source, old=True)
+        await Agent(leader, "a").register(HOME)
         await Agent(leader, "a").register(HOME, source)
         table = (await (await Agent(leader, "m").register(NODE.local_addr)).receive()).peers
         assert plan_data_path(table, replace(NODE, id="m")).senders == senders

@@ -55,7 +55,8 @@ def test_copies_are_made_and_replaced(swarm, project, monkeypatch):
             if not request.defer:
                 stores[node_id] &= set(request.keep)
             return {"remaining": 0}
-        return dict.fromkeys(("present", "local"), stores[node_id] & set(request.references))
+        present = stores[node_id] & set(request.references)
+        return {"present": present, "local": present, "pulled": [], "by_users": []}
 
     monkeypatch.setattr(swarm.parts.inventory, "ask", ask)
     for node in NODES:
@@ -101,7 +102,7 @@ def test_changes_in_quick_succession_delay_the_removal_of_images_up_to_a_limit(
 @pytest.mark.parametrize("command", ["stack rollback shop", "service rollback -d shop_web"])
 def test_a_rollback_needs_its_image_on_a_node_or_in_a_registry(swarm, project, command):
     release(swarm, project, 1, 2)
-    swarm.played.answers["image.locate"] = {"present": [], "local": []}
+    swarm.played.answers["image.locate"] = {"present": [], "local": [], "pulled": [], "by_users": []}
     assert "no ready node or registry has its image" in swarm(*command.split(), code=1).stderr
     assert (len(history(swarm)), specs(swarm)["shop_web"].task.container.image) == (2, pinned(2))
     swarm.played.answers["image.describe"] = {}
@@ -112,7 +113,7 @@ def test_a_rollback_needs_its_image_on_a_node_or_in_a_registry(swarm, project, c
 @pytest.mark.parametrize("fault", ["CRASH", "HANG"])
 def test_a_failed_or_cancelled_release_is_not_undone_without_the_image(swarm, project, fault):
     release(swarm, project, 1)
-    swarm.played.answers["image.locate"] = {"present": [], "local": []}
+    swarm.played.answers["image.locate"] = {"present": [], "local": [], "pulled": [], "by_users": []}
     write(project, {"web": service(2, environment=[f"{fault}=1"])})
     swarm("stack", "deploy", "--atomic", "-d", "shop")
     if fault == "HANG":

@@ -19,7 +19,7 @@ from manager.volumes.mover import REPOSITORY_WAIT, VolumeMover
 from manager.volumes.replicator import VolumeReplicator
 from manager.volumes.work import MAX_CONCURRENT, wait_for_reconnects
 from pyswarm.api import AnswerMessage, Demand, NodeReply
-from pyswarm.api.node_commands import BackUpVolume, NodeRequest, read
+from pyswarm.api.node_commands import BackUpVolume, MakeSpace, MeasureVolume, NodeRequest, read
 from pyswarm.clock import RandomIds, SystemClock
 from pyswarm.concurrency import run_concurrently
 from pyswarm.errors import Conflict, Invalid
@@ -43,12 +43,27 @@ from tests.unit.manager.orchestrator.staged_volumes import staged
 
 pytestmark = pytest.mark.virtual_time
 
-DONE = NodeReply(kind="result", text="{}")
+DONE = NodeReply(kind="result", text='{"kept": ""}')
+
+
+async def _demands_after_space_check(broker: LogBroker, node: str) -> AsyncIterator[Demand]:
+    """Yield a node's demands, except those of the check for space, which are answered at once."""
+
+    async def answer(id: str) -> AsyncIterator[AnswerMessage]:
+        yield AnswerMessage(demand_id=id)
+        yield AnswerMessage(reply=NodeReply(kind="result", text="0"))
+
+    async for demand in broker.listen(node):
+        if demand.command.verb in (MeasureVolume.verb, MakeSpace.verb):
+            async for _ in broker.answer(node, answer(demand.id)):
+                pass
+        else:
+            yield demand
 
 
 async def _agent(broker: LogBroker, node: str, reply: NodeReply, after: float) -> None:
     """Return an agent that answers each stream request with these replies, after a delay."""
-    async for demand in broker.listen(node):
+    async for demand in _demands_after_space_check(broker, node):
 
         async def messages(id: str = demand.id) -> AsyncIterator[AnswerMessage]:
             yield AnswerMessage(demand_id=id)
@@ -84,7 +99,7 @@ async def test_an_abandoned_move_stops_copying() -> None:
 
     async def agent(node: str) -> None:
         """An agent that stays busy for a long time."""
-        demand = await anext(broker.listen(node))
+        demand = await anext(_demands_after_space_check(broker, node))
 
         async def messages() -> AsyncIterator[AnswerMessage]:
             yield AnswerMessage(demand_id=demand.id)
@@ -181,7 +196,9 @@ async def test_backups_to_the_same_place_take_turns() -> None:
             await asyncio.sleep(0.05)
             active.remove(demand.id)
             made.release()
-            yield AnswerMessage(reply=NodeReply(kind="result", text='{"snapshot": "1"}'))
+            yield AnswerMessage(
+                reply=NodeReply(kind="result", text='{"snapshots": ["1"], "freeze": 0.0, "prune_error": ""}')
+            )
 
         async for _ in broker.answer("n1", messages()):
             pass
