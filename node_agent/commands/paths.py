@@ -105,7 +105,7 @@ class PathCommands:
     async def _fill(self, request: ask.FillVolume, exchange: Exchange) -> ask.Nothing:
         await in_thread(self._require_new, request.name)
         pieces = ((TAR, data) async for _, data in exchange.parts())
-        await self._moves.receive(request.name, "filled", "", pieces)
+        await self._moves.receive(request.name, "filled", "", pieces, blocks=False)
         await self._moves.settle(request.name, request.labels)
         await _record_uploader(await in_thread(self._moves.data, request.name), request.uid, request.gid)
         return {}

@@ -174,11 +174,9 @@ class VolumeCommands:
         return {}
 
     async def _receive(self, request: ask.ReceiveVolume, exchange: Exchange) -> ask.Nothing:
-        parts = exchange.parts()
-        if request.source:
-            await self._moves.receive_from(request.source, request.name, request.number, request.since, parts)
-        else:
-            await self._moves.receive(request.name, request.number, request.since, parts)
+        await self._moves.receive_from(
+            request.source, request.name, request.number, request.since, exchange.parts()
+        )
         return {}
 
     async def _digest(self, request: ask.DigestVolume, exchange: Exchange) -> ask.Digest:

@@ -55,7 +55,7 @@ class DockerVolumes:
             async with aclosing(
                 sender.send(request.number, request.since, in_use=not request.final)
             ) as pieces:
-                await self._moves.receive(request.name, request.number, request.since, pieces)
+                await self._moves.receive(request.name, request.number, request.since, pieces, blocks=True)
             if request.final:
                 if await digest(source) != await self._moves.digest(request.name, arriving=True):
                     raise Conflict(_DIFFERS.format(request.docker_name))

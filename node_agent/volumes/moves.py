@@ -238,7 +238,7 @@ class VolumeMoves:
         await disk.make_space(self._root, need, "the copy on the receiving node", self._trash)
 
     async def receive(
-        self, name: str, number: str, since: str, pieces: AsyncIterator[Piece], *, blocks: bool = True
+        self, name: str, number: str, since: str, pieces: AsyncIterator[Piece], *, blocks: bool
     ) -> None:
         """Receive a volume's data from another node: all of it, or only the changes since the earlier transfer `since`.
 

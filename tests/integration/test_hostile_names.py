@@ -339,7 +339,7 @@ async def test_moving_a_volume(node: Node) -> None:
     with node.swapping():
         for number in map(str, range(TRANSFERS)):
             with suppress(Invalid):
-                await other.receive("data", number, "", node.moves.send("data", number, ""))
+                await other.receive("data", number, "", node.moves.send("data", number, ""), blocks=True)
             assert_no_secret(node.directory / "other")
 
 

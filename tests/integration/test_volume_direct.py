@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from node_agent.volumes import peer_pieces, peer_transfer
-from node_agent.volumes.copy import digest
+from node_agent.volumes.copy import VolumeSender, digest
 from node_agent.volumes.peer_transfer import ExpectedTransfer
 from pyswarm.concurrency import run_concurrently
 from pyswarm.errors import Invalid, Unavailable
@@ -100,7 +100,7 @@ async def test_a_pass_ends_when_its_receiver_is_gone(pair: Pair) -> None:
 async def test_data_is_relayed_when_no_direct_connection_works(pair: Pair, tmp_path: Path) -> None:
     """The managers relay the data, and no connection arrives at the target's listener."""
     moves = volume_moves(tmp_path / "volumes", peers=pair.ends["two"])
-    pieces = pair.sender.send("1")
+    pieces = VolumeSender(pair.here, tmp_path / "sent", blocks=True).send("1")
     async with aclosing(pieces):
         await moves.receive_from("one", "data", "1", "", pieces)
     await moves.settle("data", {})
@@ -142,4 +142,4 @@ async def test_a_sender_that_never_got_through_is_a_failure_to_retry(pair: Pair,
 
     moves = volume_moves(tmp_path / "volumes", peers=pair.ends["two"])
     with pytest.raises(Unavailable, match="connection"):
-        await moves.receive_from("one", "data", "1", "", nothing(), blocks=True)
+        await moves.receive_from("one", "data", "1", "", nothing())

@@ -260,7 +260,7 @@ class Node:
             self.write(b"after the freeze")
             for name in hooks:
                 async with aclosing(self.moves.send(name, number, since, staged=True)) as pieces:
-                    await target.moves.receive(name, number, since, pieces)
+                    await target.moves.receive(name, number, since, pieces, blocks=True)
 
 
 LABELS = {"data": {}, "wal": {}}
@@ -349,7 +349,7 @@ async def test_a_volume_moves_off_a_full_disk(
 
     async def send(number: str, since: str = "") -> None:
         async with aclosing(moves.send("data", number, since, moving=True)) as pieces:
-            await other.moves.receive("data", number, since, pieces)
+            await other.moves.receive("data", number, since, pieces, blocks=True)
 
     if not full_from_the_start:
         await send("0")

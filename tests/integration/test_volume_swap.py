@@ -53,7 +53,7 @@ async def _copied(
         async for piece in source.moves.send("data", number, since):
             yield piece
 
-    await target.moves.receive("data", number, since, pieces())
+    await target.moves.receive("data", number, since, pieces(), blocks=True)
     theirs = await target.moves.digest("data", arriving=True, links=False)
     assert theirs == await source.moves.digest("data", of=number)
     return await target.moves.settle("data", {}, at, generation)
@@ -266,7 +266,7 @@ async def test_data_from_a_failed_pass_never_replaces_the_volume(tmp_path: Path)
         yield "", b""
 
     with pytest.raises(NotFound):
-        await other.moves.receive("data", "2", "1", broken())
+        await other.moves.receive("data", "2", "1", broken(), blocks=True)
     other.file().unlink()
     other.write("written here")
     assert await other.moves.settle("data", {}, 2.0) == ""

@@ -8,11 +8,12 @@ from dataclasses import replace
 
 from playwright.sync_api import expect
 
-from pyswarm.api import NodeReply
+from pyswarm.api import BuildStep
 from pyswarm.api.node_commands import BuildImage
 from pyswarm.objects import BrokenCommit, Channel, GitSettings, GitSource, Notice
 from pyswarm.transport.rpc import Peer
 from tests.e2e.browser import check, open_web_ui, visit
+from tests.unit.build_events import event, reply_of
 from tests.unit.stack_releases import NODES, service, settled, write
 
 ERROR = "compose.yml:2:1: <b>unexpected end</b>"
@@ -64,8 +65,8 @@ def test_a_stack_shows_its_repository_builds_and_channels_and_a_canary_is_promot
         command = BuildImage(context="-", tags=("shop-web",), stack="shop").command(NODES[0].id)
         build = page.get_by_role("region", name="Building shop-web")
         with swarm.parts.builds.tracking(command, Peer("admin")) as note:
-            for line in ("STEP 2/5: RUN make", "\x1b[91mcc <i>main.c</i>"):
-                note(NodeReply(kind="progress", text=line))
+            make = BuildStep(id=1, position="2/5", instruction="RUN make")
+            note(reply_of(event("started", make), event("output", make, "\x1b[91mcc <i>main.c</i>")))
             expect(build).to_contain_text(re.compile(r"\d+ sSTEP 2/5: RUN makecc <i>main.c</i>"))
             check(page, "repository")
         expect(build).to_be_hidden()

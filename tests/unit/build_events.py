@@ -1,11 +1,15 @@
 """Short ways to write and read a build's events."""
 
-from pyswarm.api import BuildEvent, BuildStep
+from pyswarm.api import BuildEvent, BuildStep, NodeReply
 from pyswarm.images.build_lines import BuildText
 
 
 def event(kind, step: BuildStep | None = None, text: str = "", **fields) -> BuildEvent:
     return BuildEvent(kind=kind, step=step, text=text, **fields)
+
+
+def reply_of(*events: BuildEvent) -> NodeReply:
+    return NodeReply(kind="events", events=events)
 
 
 def as_lines(on_line):

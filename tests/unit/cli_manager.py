@@ -40,12 +40,14 @@ from pyswarm.api import (
     NodeCommand,
     NodeReply,
 )
+from pyswarm.api.node_commands import BuildImage
 from pyswarm.clock import RandomIds, SystemClock
 from pyswarm.errors import NotFound, PyswarmError
 from pyswarm.objects import Node, Object, ProxyReport, Task, TaskStatus
 from pyswarm.transport.rpc import SERVER_OPTIONS, Peer, add_servicer, identify_local
 from tests.memory_store import MemoryServer, MemoryStore
 from tests.servicers import Calls
+from tests.unit.build_events import event, reply_of
 from tests.unit.timing import DEADLINE
 
 T = TypeVar("T")
@@ -88,7 +90,8 @@ class ScriptedStreams(AgentStreams):
                 if more.eof:
                     break
         answer = self.played.answers.get(first.verb, NotFound(f"no {first.verb} here"))
-        yield NodeReply(kind="progress", text=f"doing {first.verb}")
+        line, is_build = f"doing {first.verb}", first.verb.startswith(BuildImage.verb)
+        yield reply_of(event("output", text=line)) if is_build else NodeReply(kind="progress", text=line)
         if isinstance(answer, PyswarmError):
             yield NodeReply.of_error(answer)
         else:

@@ -12,7 +12,8 @@ from pathlib import Path
 from manager.controller import Mutation
 from manager.git.remote import Head
 from manager.planner import Transaction
-from pyswarm.api import NodeCommand, NodeReply
+from pyswarm.api import BuildEvent, NodeCommand, NodeReply
+from pyswarm.api.node_commands import CollectImages
 from pyswarm.errors import Invalid
 from pyswarm.objects import Task, TaskState, TaskStatus, alive
 from pyswarm.status.codes import Code
@@ -68,11 +69,15 @@ class Images:
         elif command.verb in ("image.inspect", "image.ensure", "image.identify"):
             yield _result()
         elif command.verb == "image.locate":
-            yield _result(present=request.get("references", []), local=[], pulled=[])
+            yield _result(present=request.get("references", []), local=[], pulled=[], by_users=[])
+        elif command.verb == CollectImages.verb:
+            yield _result(remaining=0)
         else:
             assert command.verb.startswith("image.build"), command.verb
             arguments = request["args"]
-            yield NodeReply(kind="progress", text=f"compiling {arguments['CODE']}")
+            yield NodeReply(
+                kind="events", events=(BuildEvent(kind="output", text=f"compiling {arguments['CODE']}"),)
+            )
             await asyncio.sleep(float(arguments["SECONDS"]))
             if arguments["CODE"].startswith("unbuildable"):
                 yield NodeReply.of_error(Invalid("syntax error"))

@@ -6,7 +6,6 @@ import asyncio
 
 import pytest
 
-from pyswarm.api import NodeReply
 from tests.unit import cli_manager
 
 
@@ -18,7 +17,7 @@ def endless_builds(monkeypatch):
     async def hanging(self, messages, peer):
         async for reply in command(self, messages, peer):
             yield reply
-            if reply == NodeReply(kind="progress", text="doing image.build"):
+            if reply.kind == "events":
                 builds.append(reply)
                 try:
                     await asyncio.Event().wait()

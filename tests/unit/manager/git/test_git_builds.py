@@ -11,17 +11,27 @@ from dataclasses import replace
 import pytest
 
 from node_agent.sandbox import bases
-from pyswarm.api import AnswerMessage, Empty, NodeReply
+from pyswarm.api import AnswerMessage, BuildStep, Empty
 from pyswarm.api.node_commands import BuildImage, BuildInSandbox, read
 from pyswarm.concurrency import run_concurrently
 from pyswarm.errors import Conflict, Invalid, PermissionDenied
 from pyswarm.objects import GitSettings, GitSource, Grant
+from tests.unit.build_events import event, reply_of
 from tests.unit.leader import node
 from tests.unit.manager.auth.rbac_cluster import ROOT, SHOP, cluster, messages, service
 from tests.unit.timing import DEADLINE
 
 BUILD = BuildImage(context="-", tags=("example.test/shop:1",), stack="shop")
-OUTPUT = ("STEP 1/2: FROM scratch", "copying", "STEP 2/2: RUN make", "cc main.c", "")
+BASE = BuildStep(id=1, position="1/2", instruction="FROM scratch")
+MAKE = BuildStep(id=2, position="2/2", instruction="RUN make")
+OUTPUT = (
+    event("started", BASE),
+    event("output", BASE, "copying"),
+    event("done", BASE),
+    event("started", MAKE),
+    event("output", MAKE, "cc main.c"),
+    event("output", MAKE, ""),
+)
 
 
 @asynccontextmanager
@@ -34,8 +44,8 @@ async def building(c, request: BuildImage, peer=ROOT):
 
             async def replies(demand=demand):
                 yield AnswerMessage(demand_id=demand.id)
-                for line in OUTPUT:
-                    yield AnswerMessage(reply=NodeReply(kind="progress", text=line))
+                for each in OUTPUT:
+                    yield AnswerMessage(reply=reply_of(each))
                 await asyncio.Event().wait()
 
             received.append(demand.command)
