@@ -1,4 +1,6 @@
-"""Everything that this release must ask about a 0.9.0 peer. The next release deletes this module and its callers.
+"""Everything that this release must ask about a 0.9.0 peer.
+
+The next release deletes this module, its callers, and the fields that are marked "Read only by 0.9.0".
 
 0.9.0 states no protocol number, and neither do the releases before it. Only their versions tell them apart."""
 

@@ -107,7 +107,7 @@ def release_finding(node_id: str, version: str) -> Finding | None:
         return None
     remedy = (
         f"The node is refused, so `pyswarm upgrade` cannot reach it. Install that release or {__version__} on the "
-        f"machine itself, which keeps its containers and data, or run `pyswarm node rm --force {node_id}`."
+        f"machine itself, which keeps its data, or run `pyswarm node rm --force {node_id}`."
     )
     return Finding(check=RELEASE_CHECK, text=text, remedy=remedy, severe=True)
 

@@ -1,5 +1,4 @@
-"""Runs the current code on state from an earlier version, on state from an unknown version, and in one cluster with an
-earlier version."""
+"""Runs the current code on the recorded state of each release, and on state from an unknown version."""
 
 from __future__ import annotations
 

@@ -99,6 +99,29 @@ def test_the_previous_installer_stops_no_daemon_while_a_node_is_too_old(
     assert f"go through {release_of(PROTOCOL - 1)}" in done.stderr
 
 
+REPORT_AFTER_REPLACEMENT = """
+import sys
+import cli.commands.upgrade, cli.main, pyswarm.contexts, pyswarm.transport.rpc
+from pyswarm.operations.upgrades.rolling import UpgradeFailed
+
+for name, module in [*sys.modules.items()]:
+    if name.partition(".")[0] in ("cli", "pyswarm") and hasattr(module, "__path__"):
+        module.__path__ = ["/".join((sys.argv[1], *name.split(".")))]
+from pyswarm.contexts.connection_errors import explain
+from pyswarm.host.full_disk import problem
+from pyswarm.host.manager_findings import damage
+sys.stderr.isatty = lambda: True
+cli.main._report_error(UpgradeFailed("w1 was rolled back\\nit is broken"), debug=False)
+"""
+"""The previous release's command imports these modules only on a failure, when its own node may have new files."""
+
+
+def test_the_previous_command_reports_a_failure_after_its_files_were_replaced(previous):
+    command = [sys.executable, "-c", REPORT_AFTER_REPLACEMENT, ROOT]
+    done = subprocess.run(command, cwd=previous, capture_output=True, text=True, check=False)
+    assert done.stderr == "Error: w1 was rolled back\nit is broken\n"
+
+
 @pytest.mark.parametrize(
     "module",
     [
