@@ -179,3 +179,4 @@ nav:
           - adr/0300-mount-contents.md
           - adr/0320-database-upgrades.md
           - adr/0330-kept-logs.md
+          - adr/0340-migrations.md

@@ -1,4 +1,4 @@
-"""Finds the secrets that only builds use, but that the cluster stores, as releases before 0.9.0 did."""
+"""Finds the secrets that only builds use, but that the cluster stores."""
 
 from __future__ import annotations
 

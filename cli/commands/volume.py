@@ -407,7 +407,7 @@ async def backups(client: Client, ref: str, format: str, node: str, quiet: bool,
         if listed.backup["provisional"]:
             yield "provisional"
         if not listed.own:
-            yield "of another volume of this name" if listed.backup["series"] else "made by 0.2.0"
+            yield "of another volume of this name" if listed.backup["series"] else "without a series"
 
     rows = [
         row(
@@ -438,7 +438,7 @@ async def verify(client: Client, ref: str, snapshot: str, node: str) -> None:
     done = await node_client.ask(client, VerifyBackup(name=name, snapshot=snapshot), node=node)
     backup, size = done["backup"], human.decimal_size(done["size"])
     result = (
-        "the content matches" if backup["checksum"] else "restic found no damage (0.2.0 recorded no checksum)"
+        "the content matches" if backup["checksum"] else "restic found no damage (the backup has no checksum)"
     )
     click.echo(f"{name} {backup['id'][:8]}: restored {size}, {result}")
 

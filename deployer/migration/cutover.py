@@ -379,7 +379,7 @@ class Cutover:
             try:
                 home = (await self._client.get(Volume, volume.name)).node_id
             except NotFound:
-                if volume.anonymous:  # 0.4.0 did not record it
+                if volume.anonymous:  # it may never have had a record
                     continue
                 raise Conflict(
                     f"volume {volume.name} was removed, so its changes cannot be copied back"

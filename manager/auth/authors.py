@@ -2,7 +2,7 @@
 
 An input is something stored with a stack that shapes a later deploy by another user: a variable (or its removal), an
 env file, a registry login, the git secret or the git connection. It keeps the role that its author had when setting it.
-An input from before release 0.5.0 has no recorded author, so it may be the work of any of the stack's operators.
+An input without a recorded author may be the work of any of the stack's operators.
 
 Rollbacks and image updates read no inputs: they reuse specs that passed this check when they were deployed."""
 

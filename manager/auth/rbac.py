@@ -445,7 +445,7 @@ def operator_of(stack: str) -> tuple[Grant, ...]:
 
 def _author(users: Iterable[User], author_id: str) -> User:
     for user in users:
-        if user.is_author(author_id):
+        if user.identity == author_id:
             return user
     raise PermissionDenied("the user who set this up was removed")
 

@@ -185,7 +185,7 @@ def _client(view: View, settings: SsoSettings, client_secret: bytes) -> OidcClie
 
 
 def _record_endpoints(tx: Transaction, provider: SsoProvider, endpoints: tuple[str, ...]) -> None:
-    """Reserve the hosts of endpoints that have moved, or that release 0.6.0 did not record."""
+    """Reserve the hosts of endpoints that have moved, or are not recorded yet."""
     cluster = cluster_of(tx.view)
     if (sso := cluster.spec.sso) and sso.provider == provider and sso.endpoints != endpoints:
         tx.put(replace(cluster, spec=replace(cluster.spec, sso=replace(sso, endpoints=endpoints))))

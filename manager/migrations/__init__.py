@@ -17,13 +17,14 @@ from collections.abc import Callable, Iterable, Sequence
 from dataclasses import replace
 
 from manager.migrations import (
+    authors,
     encodings,
     incidents,
     mount_contents,
     reasons,
     revisions,
-    routes,
     secrets,
+    tasks,
     volumes,
 )
 from manager.migrations.old_state import OldState
@@ -50,7 +51,7 @@ MIGRATIONS: Sequence[Migration] = (
     volumes.record_owners,  # 6
     volumes.record_stacks,  # 7
     mount_contents.describe_databases,  # 8
-    routes.record_task_routes,  # 9
+    tasks.record_routes,  # 9
     incidents.merge_outages,  # 10
     incidents.record_subjects,  # 11
     revisions.start_histories,  # 12
@@ -58,6 +59,8 @@ MIGRATIONS: Sequence[Migration] = (
     revisions.add_preview_settings,  # 14
     revisions.digest_protection,  # 15
     revisions.declare_names,  # 16
+    tasks.record_kills,  # 17
+    authors.record_identities,  # 18
 )
 """A migration's number is its position. Never reorder or remove a released entry."""
 

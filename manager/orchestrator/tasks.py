@@ -83,7 +83,7 @@ def _replica_hostname(service: Service, replica: int | str, earlier: Sequence[Ta
     """Return the default host name for a replica's next task, or "" if the task's own id serves.
 
     `replica` is the slot number, or the node id for a global service. `earlier` are its tasks, oldest first. The name
-    of the last one that started is inherited, because a task of 0.4.0 is named after its id. A new replica's name is
+    of the last one that started is inherited, even if that was named after its id. A new replica's name is
     derived from the service's name, so that it finds its data again after the stack was removed and deployed anew."""
     if not KEEPS_HOSTNAME.holds(service.spec) or workload_of(service.spec) is RUN:
         return ""

@@ -31,7 +31,7 @@ def record_settings(view: View) -> DnsSettings | None:
 def choose_record_name(view: View, service: Service, host: str) -> str:
     """Return the name whose records answer for a host. Previews share a wildcard, or they could fill a zone."""
     own = view.get(DnsName, host)
-    # Records from 0.6.0 stay while their preview does, because the wildcard may be someone else's.
+    # A preview's own records stay while it does, because the wildcard may be someone else's.
     return wildcard_for(host) if service.preview_of and (own is None or own.unused_since) else host
 
 

@@ -129,7 +129,7 @@ class RevisionContent(Message):
     """The services as the stack's files declare them. A stored revision has them only if they may differ from
     `services`. Clients get them only with the stack's current state."""
     previews: PreviewSettings | None = None
-    """The settings for the stack's previews, without a domain if it has none. None in a revision before 0.7.0."""
+    """The settings for the stack's previews, without a domain if it has none. None if they are unknown."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

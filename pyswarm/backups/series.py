@@ -59,9 +59,7 @@ def latest_series(times: Times, own: str = "") -> Sequence[str]:
             if line := [series for series in times if _continues(series, own[: separator.start()])]:
                 return [_successor(line, times)]
     lines = group_by(times, lambda series: re.sub(r"(\+\w+)+$", "", series))
-    heads = {line: _successor(members, times) for line, members in lines.items()}
-    if heads.get("") == "" and any(line and not is_copy(line) for line in heads):
-        del heads[""]  # made before 0.3.0, which had no series
+    heads = _without_untagged({line: _successor(members, times) for line, members in lines.items()})
     # A copy whose original has made a backup meanwhile is no recovery of it.
     return [
         head
@@ -86,6 +84,13 @@ def times_by_series(backups: Iterable[tuple[str, float]]) -> Times:
     for series, time in backups:
         times.setdefault(series, []).append(time)
     return times
+
+
+def _without_untagged(heads: Mapping[str, str]) -> Mapping[str, str]:
+    """Leave out the snapshots from before 0.3.0, which have no series, if an original series has followed them."""
+    if heads.get("") == "" and any(line and not is_copy(line) for line in heads):
+        return {line: head for line, head in heads.items() if line}
+    return heads
 
 
 def _path(series: str) -> str:

@@ -173,11 +173,7 @@ def choose_group(
         for each in candidates
         if all(each["time"] in volume_backups for volume_backups in by_time.values())
     ]
-    if latest and all(
-        volume_backups and not any(each["series"] for each in volume_backups)
-        for volume_backups in backups.values()
-    ):
-        # 0.2.0 backed up each volume separately.
+    if latest and all(map(_were_made_separately, backups.values())):
         return {name: choose_backup(volume_backups, wanted) for name, volume_backups in backups.items()}
     chosen = choose_backup(complete if latest and complete else candidates, wanted, series)
     if missing := [name for name, volume_backups in by_time.items() if chosen["time"] not in volume_backups]:
@@ -187,3 +183,8 @@ def choose_group(
             f"{named}: choose another backup, or restore only this volume with `{alone}`"
         )
     return {name: volume_backups[chosen["time"]] for name, volume_backups in by_time.items()}
+
+
+def _were_made_separately(backups: Sequence[Backup]) -> bool:
+    """Return whether a volume has only snapshots from before 0.3.0, which share no moment with other volumes'."""
+    return bool(backups) and not any(backup["series"] for backup in backups)

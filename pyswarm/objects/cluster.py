@@ -89,7 +89,7 @@ class SignedIn(Message):
     ends: float = 0.0
     """When the session ends unless it is renewed, in Unix time."""
     limit: float = 0.0
-    """The time beyond which the session cannot be renewed; 0 for sessions created by 0.2.0."""
+    """The time beyond which the session cannot be renewed."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -142,10 +142,6 @@ class User(Message):
     def identity(self) -> str:
         """The id by which records name her as their author. It outlives her credentials."""
         return self.first_id or self.id
-
-    def is_author(self, author_id: str) -> bool:
-        """Return whether a record with this author is hers. A leader before 0.9.0 records her current `id`."""
-        return author_id in (self.identity, self.id)
 
 
 ENCRYPTED_SCHEMA = 2

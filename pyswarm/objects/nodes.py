@@ -95,8 +95,7 @@ class NodeDescription(Message):
     """The problems that the node's agent has found."""
     volumes: tuple[str, ...] = ()
     """The named volumes that held data on this node when its agent connected. The managers use this list to locate a
-    volume's data if they have no record of which node holds it. That is the case for volumes of removed stacks, and for
-    volumes created by pyswarm versions that kept no such record."""
+    volume's data if they have no record of which node holds it. That is the case for volumes of removed stacks."""
     volume_filesystem: str = ""
     """The type of the file system that holds the node's volumes. 0.9.0 takes "" for an outdated agent."""
     volume_reflinks: bool = False

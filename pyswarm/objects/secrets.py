@@ -15,7 +15,7 @@ class Secret(Message):
     meta: Meta = field(default_factory=Meta)
     spec: SecretSpec = field(default_factory=SecretSpec)
     operator: str = ""
-    """The operator who created this secret outside any stack, or took it out of one. Not recorded before 0.5.0."""
+    """The operator who created this secret outside any stack, or took it out of one."""
     reserved_for: str = ""
     """The cluster's setting whose credentials this secret holds or held, such as `backup.secret`."""
 

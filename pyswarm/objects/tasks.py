@@ -174,7 +174,7 @@ class TaskStatus(Message):
     contents: tuple[MountContent, ...] = ()
     """What the writable mounts hold, as far as the node has looked."""
     killed_after: float | None = None
-    """The grace period that a stopped task outlasted, or 0 if it exited in time. None from an agent before 0.9.0."""
+    """The grace period that a stopped task outlasted, or 0 if it exited in time."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -28,7 +28,7 @@ class StoredData:
 
 
 def generation_of(volume: Volume) -> Generation:
-    """Return the current generation. The first has the volume's id, so older releases' volumes need no migration."""
+    """Return the current generation. The first has the volume's id."""
     return volume.generation or Generation(id=volume.id, volume_id=volume.id)
 
 

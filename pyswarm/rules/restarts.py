@@ -110,9 +110,14 @@ def _failed_to_start(task: Task) -> bool:
 
 
 def returns_after_eviction(task: Task) -> bool:
-    """Return whether a task that the cluster has stopped is replaced despite `restart: "no"`. A task of 0.4.0, which
-    has no `replica_hostname`, may have been stopped long ago, and an upgrade must not run it again."""
-    return task.job_iteration is None and RETURNS_AFTER_EVICTION.holds(task) and bool(task.replica_hostname)
+    """Return whether a task that the cluster has stopped is replaced despite `restart: "no"`."""
+    return task.job_iteration is None and RETURNS_AFTER_EVICTION.holds(task) and not _predates_replicas(task)
+
+
+def _predates_replicas(task: Task) -> bool:
+    """Return whether a stack's task is from before replicas kept their identity. It may have been stopped long ago, and
+    an upgrade must not run it again. No migration can fill in the host name: a 0.9.0 leader would then run the task."""
+    return not task.replica_hostname
 
 
 def is_last_attempt(task: Task) -> bool:

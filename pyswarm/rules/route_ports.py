@@ -69,7 +69,7 @@ def match(task: Task, spec: ServiceSpec) -> bool:
     """Return whether the task has opened all ports of the routes in `spec`, or is waiting for exactly those.
     They must also agree on which ports use TLS.
 
-    A task that was created without route ports, as before 0.4.0, matches any ports without TLS."""
+    A task that was created without route ports matches any ports without TLS."""
     if not task.route_ports:
         return not tls_of_spec(spec)
     wanted = frozenset(port or image_port(task) for port in of_spec(spec))

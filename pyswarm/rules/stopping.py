@@ -19,8 +19,6 @@ KILL_MARGIN = 10.0
 """Seconds that a node gets to kill a container and report that."""
 LINGER = 10.0
 """Seconds for which a `--rm` container is kept after it exits, so that waiting clients can read its exit code."""
-_KILLED = 137
-"""The exit code of a process that SIGKILL has ended."""
 
 
 def configured_grace_period(spec: TaskSpec) -> float:
@@ -68,10 +66,6 @@ def describe_kill(task: Task) -> Reason | None:
     status, seconds = task.status, task.status.killed_after
     if status.state != TaskState.SHUTDOWN:
         return None
-    if seconds is None:  # an agent before 0.9.0 reports only the exit code, and knows no raised period
-        is_meant = task.spec.container.stop_signal.upper() in ("SIGKILL", "KILL", "9")
-        is_killed = status.exit_code == _KILLED and not status.oom_killed and not is_meant
-        seconds = configured_grace_period(task.spec) if is_killed else 0.0
     return reason(Code.KILLED_AT_STOP, period=_format_period(seconds)) if seconds else None
 
 

@@ -7,9 +7,7 @@ A template is a format string, or a function if the text has optional parts. It 
 `cause` (the text of the reason's first cause) and `causes` (the texts of all causes, separated by commas). A field that
 is not set is the empty string.
 
-Texts marked "Docker" are Swarm's own, which Docker's clients and users' scripts look for. Texts marked "0.2.0" are
-matched by managers or clients of that release: keep them for as long as such nodes can be part of a cluster.
-"""
+Texts marked "Docker" are Swarm's own, which Docker's clients and users' scripts look for."""
 
 from __future__ import annotations
 
@@ -269,7 +267,7 @@ TEXT: dict[str, Template] = {
     Code.NO_SUITABLE_NODE: _no_suitable_node,  # Docker
     Code.ALLOCATION_FAILED: "{detail}",
     Code.WAITING_FOR_CLUSTER_RESTORE: "waiting for `pyswarm restore` to load its images and volumes",
-    Code.WAITING_FOR_VOLUME_NODE: _with(  # 0.2.0
+    Code.WAITING_FOR_VOLUME_NODE: _with(
         "waiting for node {node}, which holds the volume {volume}: {cause}", "copy", "; copy on {copy}"
     ),
     Code.WAITING_FOR_PATH_NODE: "waiting for node {node}, which has {source}: {cause}",
@@ -279,9 +277,9 @@ TEXT: dict[str, Template] = {
     Code.WAITING_FOR_VOLUME_CHECK: "waiting for the nodes to report which of them has the volume {volume}",
     Code.WAITING_FOR_VOLUME_REMOVAL: "waiting for the nodes to discard the data of the removed volume {volume}",
     Code.WAITING_FOR_DISK: _missing_disk,
-    Code.WAITING_FOR_DEPENDENCIES: "waiting for {causes}",  # 0.2.0
+    Code.WAITING_FOR_DEPENDENCIES: "waiting for {causes}",
     Code.DEPENDENCY_UNMET: "{service} ({condition})",
-    Code.DEPENDENCY_NOT_DEPLOYED: "{service} (not deployed)",  # 0.2.0
+    Code.DEPENDENCY_NOT_DEPLOYED: "{service} (not deployed)",
     Code.RESTART_DELAY: _restart_delay,
     Code.IN_PROGRESS: _with("{step}", "elapsed", " ({elapsed} s)"),
     Code.STOPPING: "being stopped",
@@ -378,7 +376,7 @@ TEXT: dict[str, Template] = {
     Code.RELEASE_CANCELLED: _with("it was cancelled", "user", " by {user}"),
     Code.PRE_DEPLOY_CANCELLED: "the job that ran the command was removed",
     # Updates.
-    Code.UPDATING: _with("update in progress", "cause", " ({cause})"),  # Docker, 0.2.0
+    Code.UPDATING: _with("update in progress", "cause", " ({cause})"),  # Docker
     Code.UPDATE_COMPLETED: "update completed",  # Docker
     Code.UPDATE_PAUSED: "update paused due to {cause}",  # Docker
     Code.UPDATE_ROLLED_BACK: "update rolled back due to {cause}",  # Docker
@@ -440,12 +438,12 @@ TEXT: dict[str, Template] = {
     Code.CANARY_NO_REQUESTS: "the canary got no requests, so the update continued without testing the new version",
     Code.CANARY_NO_OLD_TASKS: "the canary ended early, because no task of the previous version was left running",
     Code.TASK_STUCK: _with("task {task} is {state}", "cause", " ({cause})"),
-    Code.NO_PROGRESS: "no progress for {seconds} s: {cause}",  # 0.2.0
-    Code.NO_CAPACITY: "waiting for a place: {cause}",  # 0.2.0
-    Code.STOP_FIRST: " (stop-first: {cause})",  # 0.2.0; appended to the update's message
+    Code.NO_PROGRESS: "no progress for {seconds} s: {cause}",
+    Code.NO_CAPACITY: "waiting for a place: {cause}",
+    Code.STOP_FIRST: " (stop-first: {cause})",  # appended to the update's message
     Code.VOLUME_EXCLUSIVE: _volume_exclusive,
     # Volumes.
-    Code.COPIES_MISSING: _copies_missing,  # 0.2.0
+    Code.COPIES_MISSING: _copies_missing,
     Code.COPY_FAILED: "{detail}",
     Code.FAILOVER_BLOCKED: "failover cannot take effect: {detail}",
     Code.BACKUP_FAILED: "{detail}",

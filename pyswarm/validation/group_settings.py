@@ -18,7 +18,7 @@ from pyswarm.stack_names import stack_of
 
 def own_spec(volume: Volume) -> VolumeSpec:
     """Return the volume's spec without the settings that it has taken from its group."""
-    # A leader of 0.7.0 drops `settings_from`. The next deploy corrects a named volume, but not an anonymous one.
+    # No file declares an anonymous volume, so any settings that it has are its group's.
     if volume.settings_from or volume.owner:
         return replace(volume.spec, copies=0, every=0.0, failover=None)
     return volume.spec

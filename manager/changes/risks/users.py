@@ -105,7 +105,7 @@ def _list_deployed_stacks(view: View, user: User | None) -> set[str]:
     return {
         source.id
         for source in view.all(GitSource)
-        if user.is_author(source.author_id)
+        if user.identity == source.author_id
         and not source.preview_of
         and _has_role(view, user, "operator", source)
     }

@@ -41,7 +41,7 @@ class ListedBackup:
     latest: bool
     """Whether a restore chooses it by default."""
     own: bool
-    """False if it is of another volume with the same name, or was made by 0.2.0."""
+    """False if it is of another volume with the same name, or has no series."""
 
 
 @dataclass(frozen=True, slots=True)

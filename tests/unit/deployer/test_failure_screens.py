@@ -8,7 +8,7 @@ from dataclasses import replace
 
 import pytest
 
-from node_agent.task.lifecycle import Health, HealthPolicy, pull_error, waiting_message
+from node_agent.task.lifecycle import Health, HealthPolicy, failed_check, pull_error, waiting_message
 from pyswarm.api import LogMessage
 from pyswarm.diagnosis.convergence.progress import assess
 from pyswarm.diagnosis.failed_releases import failure_text
@@ -42,7 +42,13 @@ def sick(now):
     policy = HealthPolicy(argv=("wget",), interval=2, timeout=2, retries=2, start_period=0, start_interval=2)
     health = Health(state="starting", started_at=now - 90, probes=3, streak=2, output=REFUSED)
     message = waiting_message(policy, health)
-    return TaskStatus(state=TaskState.STARTING, timestamp=now, started_at=now - 90, message=message)
+    return TaskStatus(
+        state=TaskState.STARTING,
+        timestamp=now,
+        started_at=now - 90,
+        message=message,
+        failed_check=failed_check(policy, health),
+    )
 
 
 FAILURES = {

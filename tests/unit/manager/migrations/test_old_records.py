@@ -8,15 +8,19 @@ from manager.migrations import status_texts
 from manager.notifications.alarms.alarm import incident_id
 from pyswarm.data.contents import database_in, server_contents
 from pyswarm.objects import (
+    Cluster,
     DatabaseFiles,
+    GitSource,
     Incident,
     Meta,
     MountContent,
     Service,
     StackRevision,
     Task,
+    TaskState,
     TaskStatus,
     UpdateStatus,
+    User,
     Volume,
     VolumeBackups,
     VolumeUse,
@@ -103,6 +107,27 @@ async def test_the_incidents_of_one_outage_become_one():
         "s",
         ("chat", "mail"),
     )
+
+
+@pytest.mark.parametrize(
+    ("status", "signal", "killed_after"),
+    [
+        ({}, "", 10.0),
+        ({"oom_killed": True}, "", None),
+        ({}, "SIGKILL", None),
+        ({"killed_after": 0.0}, "", 0.0),
+    ],
+)
+async def test_an_exit_code_tells_that_a_stopping_task_was_killed(status, signal, killed_after):
+    ended = TaskStatus(state=TaskState.SHUTDOWN, exit_code=137, **status)
+    stored = await migrated(Task(id="t", spec=service(stop_signal=signal).task, status=ended))
+    assert stored["t"].status.killed_after == killed_after
+
+
+async def test_an_author_is_named_by_her_first_id():
+    cluster = Cluster(id="c", users=(User(id="second", first_id="first", name="ann"),))
+    stored = await migrated(cluster, GitSource(id="shop", author_id="second"))
+    assert stored["shop"].author_id == "first"
 
 
 async def test_a_damaged_revision_stops_no_leader():

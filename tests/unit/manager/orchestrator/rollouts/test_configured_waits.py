@@ -171,24 +171,8 @@ def test_a_stop_has_time_for_requests_hooks_and_the_exit():
     assert stop_time(replace(task, proxied=True)) == 60 + HOOK_TIMEOUT + 60
 
 
-@pytest.mark.parametrize(
-    ("status", "signal", "period"),
-    [
-        ({"killed_after": 90.0}, "", "1m30s"),
-        ({"killed_after": 0.0}, "", None),
-        ({}, "", "10s"),
-        ({}, "SIGKILL", None),
-        ({"oom_killed": True}, "", None),
-    ],
-    ids=[
-        "killed",
-        "its own exit code",
-        "older agent",
-        "older agent, asked for",
-        "older agent, out of memory",
-    ],
-)
-def test_a_kill_is_told_from_other_ends(status, signal, period):
-    ended = TaskStatus(state=TaskState.SHUTDOWN, exit_code=137, **status)
-    kill = describe_kill(replace(task_with(stop_signal=signal), status=ended))
+@pytest.mark.parametrize(("killed_after", "period"), [(90.0, "1m30s"), (0.0, None)])
+def test_a_kill_is_told_from_other_ends(killed_after, period):
+    ended = TaskStatus(state=TaskState.SHUTDOWN, exit_code=137, killed_after=killed_after)
+    kill = describe_kill(replace(task_with(), status=ended))
     assert (kill and kill.argument("period")) == period

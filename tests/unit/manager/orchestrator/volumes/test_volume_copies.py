@@ -126,5 +126,3 @@ def test_only_scheduled_backups_of_a_new_volume_are_provisional() -> None:
     assert (first.series, first.provisional_until) == ("v", 100.0 + PROVISIONAL_PERIOD)
     assert next_backup(replace(new, backups=first), 200.0).provisional_until == first.provisional_until
     assert not next_backup(replace(new, backups=first), 200.0, requested=True).provisional_until
-    upgraded = replace(new, backups=replace(new.backups, snapshot="of 0.2.0"))
-    assert not next_backup(upgraded, 100.0).provisional_until
