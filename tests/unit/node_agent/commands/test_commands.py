@@ -131,7 +131,7 @@ async def test_a_streamed_context_is_unpacked_built_and_removed(tmp_path: Path) 
     data = archive(Dockerfile=b"FROM scratch", file=b"x" * 5000)
     pieces = [data[n : n + 1000] for n in range(0, len(data), 1000)]
     replies = await run(commands, "image.build", {"context": "-", "tags": ["t"]}, pieces)
-    assert [r.kind for r in replies] == ["progress", "result"]
+    assert [r.kind for r in replies] == ["events", "result"]
     ((request, files),) = images.built
     assert request.tags == ("t",)
     assert files == {"Dockerfile": b"FROM scratch", "file": b"x" * 5000}
