@@ -54,7 +54,12 @@ def test_which_revision_a_rollback_restores(revisions, target):
         word, _, restores = text.partition(":")
         state = {"ok": "succeeded", "never": "failed"}.get(word, word)
         return StackRevision(
-            id="", number=number, state=state, applied_at=word != "never", restores=int(restores or 0)
+            id="",
+            digest=str(number),
+            number=number,
+            state=state,
+            applied_at=word != "never",
+            restores=int(restores or 0),
         )
 
     found = rollback_target([revision(*each) for each in enumerate(revisions.split(), 1)])
