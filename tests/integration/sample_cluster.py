@@ -21,6 +21,7 @@ from pyswarm.objects import (
     NodeState,
     NodeStatus,
     Object,
+    Reason,
     Secret,
     Service,
     Task,
@@ -48,6 +49,8 @@ from pyswarm.specs import (
     TaskSpec,
     VolumeSpec,
 )
+from pyswarm.status.codes import Code
+from pyswarm.status.reasons import no_suitable_node, reason
 
 GIB = 1 << 30
 NOW = time.time()
@@ -92,7 +95,7 @@ def _service(
     *,
     port: int = 0,
     waits_for: Sequence[Dependency] = (),
-    lacks: str = "",
+    lacks: Reason | None = None,
     updating: bool = False,
     mounts: Sequence[Mount] = (),
 ) -> Sequence[Object]:
@@ -139,7 +142,7 @@ def _service(
                 node_id="" if without else NODES[(slot + len(name)) % 2].id,
                 spec=spec,
                 spec_version=1 if updating and slot > replicas // 2 else 2,
-                status=TaskStatus(state=TaskState.PENDING, err=lacks, timestamp=since)
+                status=TaskStatus(state=TaskState.PENDING, err=str(lacks), reason=lacks, timestamp=since)
                 if without
                 else TaskStatus(state=TaskState.RUNNING, timestamp=since, running_since=since),
                 networks=(NetworkAttachment(network_id=NETWORK.id, addresses=(f"10.0.1.{slot + 1}/24",)),),
@@ -162,7 +165,7 @@ CLUSTER: Sequence[Object] = (
         3,
         "shop/api:2.1",
         waits_for=[Dependency(service="shop_store", condition="service_healthy")],
-        lacks="no suitable node (3 nodes: 2 insufficient memory, 1 down)",
+        lacks=no_suitable_node({reason(Code.INSUFFICIENT_MEMORY): 2, reason(Code.NODE_DOWN): 1}),
     ),
     *_service("shop_web", 4, "shop/web:2.1", port=8080, waits_for=[Dependency(service="shop_api")]),
     *_service("blog_php", 6, "blog/php:8", port=8081, updating=True),

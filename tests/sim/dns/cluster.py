@@ -167,7 +167,10 @@ class Term:
             task.cancel()
 
     async def _run_controller(self) -> None:
-        await migrate(self._store, self._fence, UNSEALED, self._controller.clock.now())
+        store = MemoryStore(
+            self.cluster.server
+        )  # without latency, whose random draws would change every history
+        await migrate(store, self._fence, UNSEALED, self._controller.clock.now())
         await self._controller.run()
 
     async def _confirm(self) -> None:

@@ -35,6 +35,8 @@ from pyswarm.images.registries import HUB
 from pyswarm.objects import Cluster, Node, NodeState, NodeStatus, Service, Task, TaskState, TaskStatus
 from pyswarm.remote.detach_keys import Keys
 from pyswarm.specs import NodeSpec, ServiceSpec
+from pyswarm.status.codes import Code
+from pyswarm.status.reasons import reason, with_error
 from tests.unit import docker_engine
 from tests.unit.cli_manager import CliManager
 
@@ -302,7 +304,12 @@ def test_a_timeout_prints_the_reason_and_the_log(swarm: CliManager) -> None:
     swarm("service", "create", "-d", "--name", "web", "--restart-condition", "none", "nginx")
     task: Task = swarm.wait_for(lambda view: next((t for t in view.tasks() if t.node_id), None))
     swarm.report(
-        task, TaskStatus(state=TaskState.FAILED, timestamp=2.0, err="task: non-zero exit (3)", exit_code=3)
+        task,
+        with_error(
+            TaskStatus(state=TaskState.FAILED, timestamp=2.0, exit_code=3),
+            reason(Code.EXITED, exit_code=3),
+            0,
+        ),
     )
     result = swarm("service", "update", "--timeout", "60s", "--label-add", "a=b", "web", code=1)
     assert "Error: service web: web.1: task: non-zero exit (3)" in result.stderr
@@ -938,7 +945,7 @@ def test_help_is_a_command_too(capsys: pytest.CaptureFixture[str]) -> None:
 
 
 def test_task_events_show_the_exit_reason() -> None:
-    status = TaskStatus(state=TaskState.FAILED, exit_code=3, err="task: non-zero exit (3)")
+    status = with_error(TaskStatus(state=TaskState.FAILED, exit_code=3), reason(Code.EXITED, exit_code=3), 0)
     task = Task(id="t1", node_id="n1", status=status)
     event = EventMessage(action="update", kind="task", id="t1", name="web.1", object=ObjectBox(task=task))
     assert line(event).endswith(

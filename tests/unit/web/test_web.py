@@ -35,6 +35,8 @@ from pyswarm.specs import (
     TaskSpec,
     VolumeSpec,
 )
+from pyswarm.status.codes import Code
+from pyswarm.status.reasons import reason, with_error
 from tests.unit.pyswarm.diagnosis.sample_services import assess
 from tests.unit.pyswarm.diagnosis.sample_services import service as slot_service
 from tests.unit.pyswarm.diagnosis.sample_services import task as slot_task
@@ -104,7 +106,8 @@ async def test_a_browser_gets_the_current_state_and_then_changes(tmp_path):
             assert task["status"]["state"] == "running" and "spec" not in task
             assert "previous_spec" not in known["objects"]["service", "s1"]
             ui.manager.report(
-                _task(1), TaskStatus(state=TaskState.FAILED, err="task: non-zero exit (137): OOM killed")
+                _task(1),
+                with_error(TaskStatus(state=TaskState.FAILED), reason(Code.OOM_KILLED, exit_code=137), 0),
             )
             known = await wait_for_state(lambda k: k["status"]["service/s1"].get("trouble"))
             assert known["objects"]["task", "t1"]["status"]["err"].endswith("OOM killed")
