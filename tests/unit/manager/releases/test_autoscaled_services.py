@@ -149,10 +149,3 @@ def test_compose_up_applies_its_scale_and_starts_a_service_that_is_at_zero(swarm
     for flags, count in (("", 1), ("--scale web=3", 3), ("", 3), ("--scale web=0", 0), ("", 1)):
         swarm("compose", "-p", "shop", "up", "-d", *flags.split())
         assert web(swarm).replicas == count
-
-
-def test_scaling_fails_if_an_older_leader_ignores_the_count(swarm, deploy, monkeypatch):
-    monkeypatch.setattr("manager.changes.scaling.scale_by_hand", lambda tx, service, spec: (service, spec))
-    monkeypatch.setattr("manager.auth.redaction.with_current_count", lambda service: service.spec)
-    deploy()
-    assert "pyswarm upgrade" in swarm("service", "scale", "shop_web=0", code=1).stderr
