@@ -191,7 +191,9 @@ class Manager:
         while True:
             async with self.store.campaign(self.name, LEASE) as leadership:
                 with contextlib.suppress(PyswarmError):
-                    await migrate(self.store, leadership.fence, UNSEALED, self._cluster.clock.now())
+                    # Without latency, whose random draws would change the histories of all known seeds.
+                    store = MemoryStore(self._cluster.server)
+                    await migrate(store, leadership.fence, UNSEALED, self._cluster.clock.now())
                     await self._lead(leadership.fence, leadership.lost())
             await asyncio.sleep(self._cluster.rng.uniform(0.05, 0.3))
 
