@@ -13,7 +13,7 @@ import asyncio
 import gc
 import time
 
-from manager.gc_tuning import GcTuner
+from manager.leader.gc_tuning import GcTuner
 from tests.large_requests import STACKS, life_of, operating
 
 LIMIT = 1.0

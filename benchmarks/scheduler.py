@@ -18,8 +18,8 @@ from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).parent.parent))
 
-from manager.allocator import Allocator
 from manager.dispatcher.assignments import Tracker
+from manager.networks.allocator import Allocator
 from manager.scheduler.scheduler import Scheduler
 from pyswarm.objects import Service, Task, TaskState
 from pyswarm.specs import IpamPool

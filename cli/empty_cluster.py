@@ -5,12 +5,12 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, cast
 
 from manager import query
-from manager.allocator import check_network
-from manager.built_in import built_in_networks
-from manager.changes import stacks
-from manager.changes.factory import ObjectFactory
-from manager.planner import Transaction
-from manager.state import State
+from manager.core.built_in import built_in_networks
+from manager.core.factory import ObjectFactory
+from manager.core.planner import Transaction
+from manager.core.state import State
+from manager.networks.allocator import check_network
+from manager.stacks import changes as stack_changes
 from pyswarm.api import DeployRequest, DeployResponse, ListRequest, ListResponse, methods
 from pyswarm.client import Client
 from pyswarm.clock import Clock, RandomIds
@@ -55,6 +55,6 @@ class _EmptyManager:
         """Stage the deploy as the managers do, for their errors and warnings. Secrets stay in memory, unencrypted."""
         factory = ObjectFactory(check_network, seal=bytes, unseal=bytes)
         try:
-            return stacks.deploy(Transaction(self._state, self._clock.now()), factory, request)
+            return stack_changes.deploy(Transaction(self._state, self._clock.now()), factory, request)
         finally:
             self._state.rollback()

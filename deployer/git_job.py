@@ -1,4 +1,4 @@
-"""Plans or deploys one git commit. The leader runs this as a child process (`manager.git.follower`).
+"""Plans or deploys one git commit. The leader runs this as a child process (`manager.releases.git.follower`).
 
 It reads a `GitJob` from standard input and writes a `GitJobResult` to standard output, and its builds' output to
 standard error. All its API calls are made on behalf of the user who connected the repository.

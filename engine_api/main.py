@@ -1,7 +1,7 @@
 """The process that serves Docker's clients and Prometheus:
 `python -m engine_api.main STATE_DIR CONTROL open|locked KIND=FD...`.
 
-`manager.engine_sockets` starts it. CONTROL is the address of the manager's control API, which this process uses just as
+`manager.sockets.engine` starts it. CONTROL is the address of the manager's control API, which this process uses just as
 the command line does. `locked` means that the manager is waiting for its unlock key. Each KIND=FD names an inherited
 file descriptor:
 - `local` and `far` are the Engine API's listening sockets, for local and for remote (TLS) clients.

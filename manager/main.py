@@ -22,19 +22,18 @@ from typing import Any
 import grpc
 import grpc.aio
 
-from manager import bootstrap, gc_tuning
 from manager.backups import files as backup_files
 from manager.backups.keeper import BackupKeeper
-from manager.control.manager_info import ManagerInfo
-from manager.engine_sockets import EngineSockets
+from manager.core.manager_info import ManagerInfo
 from manager.keys.ca import Authority
 from manager.keys.external_ca import Cfssl
 from manager.keys.identity import CERTIFICATE_CHECK, follow_certificate, node_tls, served_certificate
 from manager.keys.lock import Vault
 from manager.keys.sealer import Sealer
 from manager.keys.trust import trust_of
-from manager.leader_proxy import LeaderProxy
-from manager.leadership import LEASE, LeaderContext, lead
+from manager.leader import gc_tuning
+from manager.leader.leader_proxy import LeaderProxy
+from manager.leader.leadership import LEASE, LeaderContext, lead
 from manager.raft import joining, log_settings
 from manager.raft.compaction import Compactor
 from manager.raft.etcd_errors import DataDamaged, MemberRemoved
@@ -42,7 +41,9 @@ from manager.raft.etcd_process import EtcdProcess, find_etcd
 from manager.raft.liveness import until_gone
 from manager.raft.membership import Membership
 from manager.raft.versions import version_text
-from manager.startup import recovery
+from manager.sockets.engine import EngineSockets
+from manager.sockets.ui import WebUISocket
+from manager.startup import bootstrap, recovery
 from manager.startup.locked import inner_socket, local_server, not_locked, unlocked, vault_service
 from manager.startup.repair import Repair
 from manager.startup.voting import etcd_config, has_others, joined, manager_caller, other_managers
@@ -51,7 +52,6 @@ from manager.store.etcd import EtcdStore
 from manager.store.layout import in_parts
 from manager.store.quarantine import Quarantine
 from manager.store.schema import refuse_newer
-from manager.ui_socket import WebUISocket
 from pyswarm import __version__, hostport
 from pyswarm.api import RotateRequest
 from pyswarm.clock import RandomIds, SystemClock

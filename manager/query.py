@@ -9,9 +9,9 @@ from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import replace
 from itertools import accumulate, chain
 
-from manager import replica_volumes, shared_volumes
-from manager.names import display_name
-from manager.state import View
+from manager.core.names import display_name
+from manager.core.state import View
+from manager.mounts import replica_volumes, shared_volumes
 from pyswarm.api import Filter, StackSize, TaskCounts
 from pyswarm.backups.volume_state import move_outcome
 from pyswarm.docker.labels import KEPT_OF, carries

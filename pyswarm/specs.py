@@ -919,7 +919,7 @@ class VolumeSpec(Message):
     driver: Driver = field(default_factory=lambda: Driver(name="local"))
     per_node: bool | None = None
     """Whether each node that runs a task with this volume has its own separate volume, as in Swarm. With None, the
-    scheduler decides from how services use the volume (see `manager.scheduler.volume_affinity`)."""
+    scheduler decides from how services use the volume (see `manager.mounts.volume_affinity`)."""
     copies: int = 0
     """The number of nodes that should have the volume's data, including its home node. With 2 or more, the other nodes
     keep a recent replica."""

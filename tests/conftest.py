@@ -25,7 +25,7 @@ pytest.register_assert_rewrite(
     "tests.integration.ssh_servers",
     "tests.integration.transfer_pair",
     "tests.integration.web_pages",
-    "tests.unit.manager.skewed_leader",
+    "tests.unit.manager.core.skewed_leader",
 )
 
 TESTS = Path(__file__).parent
@@ -154,7 +154,7 @@ def repository(tmp_path):
 @pytest.fixture
 def git_manager(tmp_path, project, monkeypatch):
     """A manager whose follower is not running."""
-    from manager.git import follower
+    from manager.releases.git import follower
     from tests.unit import cli_manager
     from tests.unit.stack_releases import running
 

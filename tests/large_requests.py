@@ -8,9 +8,9 @@ from dataclasses import dataclass, replace
 
 from manager.auth.counts import LIMITS, MAX_FILTERS, MAX_SEARCHES
 from manager.control.authorization import Authorizer
+from manager.core.planner import Transaction
 from manager.dispatcher.assignments import Tracker
 from manager.leader.parts import all_reconcilers
-from manager.planner import Transaction
 from pyswarm import __version__, api, specs
 from pyswarm.api import DeployRequest, methods
 from pyswarm.objects import Grant, Network, Node, NodeDescription, NodeState, NodeStatus, TaskState, User

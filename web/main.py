@@ -1,6 +1,6 @@
 """The process that serves the web UI on a manager: `python -m web.main STATE_DIR CONTROL page=FD`.
 
-The manager listens on the web UI's port (see `manager.ui_socket`). On the first connection, it starts this process and
+The manager listens on the web UI's port (see `manager.sockets.ui`). On the first connection, it starts this process and
 passes it the listening socket as `FD`. This process uses the manager's control API, and exits after a period without
 connections. With `link=FD` it serves the nodes' proxies instead, and stays, because they expect a prompt handshake.
 """

@@ -13,8 +13,8 @@ from cli.backups.restore_events import Loading, LoadingEnded, OnEvent
 from cli.backups.survivors import Survey
 from cli.backups.volumes import cluster_view
 from manager.keys.sealer import Sealer
-from manager.orchestrator.volumes.groups import restore_group
 from manager.store.backup import Backup
+from manager.volumes.groups import restore_group
 from pyswarm.api.node_commands import Backup as VolumeBackup
 from pyswarm.api.node_commands import ListBackups
 from pyswarm.backups import secret_file

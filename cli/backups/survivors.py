@@ -8,8 +8,8 @@ import asyncio
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass, field, replace
 
-from manager.data_path.addressing import probe_address
 from manager.keys.trust import trust_of
+from manager.networks.data_path.addressing import probe_address
 from manager.raft.liveness import responding_hosts
 from pyswarm import hostport
 from pyswarm.errors import Invalid

@@ -22,7 +22,7 @@ from pyswarm.remote import node_client
 from pyswarm.volume_owners import display_name
 
 if TYPE_CHECKING:
-    from manager.state import View
+    from manager.core.state import View
     from manager.store.backup_images import Writer
     from pyswarm.client import Client
 
@@ -33,7 +33,7 @@ async def groups(client: Client) -> Sequence[Sequence[Volume]]:
 
     Only volumes whose data is stored on one particular node are included.
     """
-    from manager.orchestrator.volumes import groups as volume_groups
+    from manager.volumes import groups as volume_groups
 
     view = await cluster_view(client)
     return list(volume_groups.groups(view, lambda volume: bool(volume.node_id)))
@@ -41,7 +41,7 @@ async def groups(client: Client) -> Sequence[Sequence[Volume]]:
 
 async def cluster_view(client: Client) -> View:
     """Return the objects that decide the volumes' groups, so that the leader's own rules can be applied to them."""
-    from manager.state import State
+    from manager.core.state import State
 
     state = State(RandomIds())
     state.load(

@@ -142,7 +142,7 @@ def create_cluster(
     spec = _cluster_spec(options)
     check_ports(config)
     from cli.machine import state_backups as state_backup
-    from manager import bootstrap
+    from manager.startup import bootstrap
 
     backup = state_backup.read(options.restore, options.passphrase) if options.restore else None
     created = not options.state_dir.exists()

@@ -13,11 +13,10 @@ from pathlib import Path
 from cli.machine import initializing
 from cli.machine import state_backups as state_backup
 from cli.machine.initializing import InitOptions, InitResult
-from manager import bootstrap
 from manager.keys.identity import node_tls
 from manager.keys.lock import Vault
 from manager.keys.sealer import Sealer
-from manager.startup import recovery
+from manager.startup import bootstrap, recovery
 from manager.startup.repair import lacking_space
 from manager.startup.voting import etcd_config, other_managers
 from manager.store.etcd_client import EtcdClient

@@ -14,8 +14,8 @@ from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass, field, replace
 
 from manager.auth.rbac import Access
-from manager.planner import Transaction
-from manager.state import Changed, View
+from manager.core.planner import Transaction
+from manager.core.state import Changed, View
 from pyswarm.api import PLAN_ATTEMPT, PRIVILEGED_PLAN_ATTEMPT, DeployRequest, GitInputs, StackSources
 from pyswarm.errors import Invalid, PermissionDenied
 from pyswarm.images.references import registry_of

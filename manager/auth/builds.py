@@ -13,7 +13,7 @@ from typing import Any
 
 from manager.auth import reserved_hosts
 from manager.auth.rbac import Access, is_privileged
-from manager.state import View
+from manager.core.state import View
 from pyswarm.api import NodeCommand, node_commands
 from pyswarm.api.node_commands import BuildImage, BuildInSandbox
 from pyswarm.errors import Invalid, PermissionDenied

@@ -7,7 +7,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from functools import cached_property
 from typing import NamedTuple
 
-from manager.state import View
+from manager.core.state import View
 from pyswarm.docker.labels import CONTAINER_NAME_LABEL
 from pyswarm.docker.replica_names import FullNames
 from pyswarm.errors import PermissionDenied

@@ -13,7 +13,7 @@ from typing import Any, cast
 from manager.auth import builds, reserved_hosts
 from manager.auth.rbac import Access, is_privileged
 from manager.auth.redaction import without_auth
-from manager.state import View
+from manager.core.state import View
 from pyswarm.api import NodeCommand
 from pyswarm.api.node_commands import BuildImage
 from pyswarm.errors import Invalid, PermissionDenied
@@ -184,7 +184,7 @@ def authorize(access: Access, view: View, command: NodeCommand) -> NodeCommand:
     if command.verb == BuildImage.verb:
         stack = str(arguments.get("stack", ""))
         if IS_ALWAYS_CONFINED.holds(view.stack(stack).kind) and access.may("operator", stack):
-            return command  # `manager.git.builds` confines it, whoever asks
+            return command  # `manager.releases.git.builds` confines it, whoever asks
         return builds.sandboxed(access, view, command, arguments)
     if command.verb in _FILE_VERBS and isinstance(described := arguments.get("container"), str):
         service = view.get(Service, unpacked(described).id)

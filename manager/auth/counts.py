@@ -9,7 +9,7 @@ from collections import Counter
 from collections.abc import Callable, Iterable, Sequence, Sized
 from functools import partial
 
-from manager.state import Changed, View
+from manager.core.state import Changed, View
 from pyswarm import api
 from pyswarm.errors import Invalid
 from pyswarm.generated_values import MAX_VARIABLES

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from manager.auth.rbac import Access
-from manager.state import View
+from manager.core.state import View
 from pyswarm.api.node_commands import Struct
 from pyswarm.errors import PermissionDenied
 from pyswarm.images.visibility import is_visible

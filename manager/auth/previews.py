@@ -9,7 +9,7 @@ from dataclasses import fields
 from typing import Any
 
 from manager.auth import privileges
-from manager.state import Changed, View, base_name
+from manager.core.state import Changed, View, base_name
 from pyswarm.backups.image_rules import images_of
 from pyswarm.errors import Conflict, Invalid, PermissionDenied
 from pyswarm.images.references import familiar, parse

@@ -8,8 +8,8 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterable
 
-from manager.names import display_name
-from manager.state import Changed, View
+from manager.core.names import display_name
+from manager.core.state import Changed, View
 from pyswarm.errors import Invalid
 from pyswarm.objects import (
     KINDS,

@@ -18,9 +18,9 @@ from dataclasses import dataclass, field, replace
 
 from manager.auth import counts, previews, privileges, quotas, reserved_hosts, reserved_secrets
 from manager.auth.claims import ClaimCheck
-from manager.built_in import DEFAULT_NETWORK
-from manager.changes.backup_secrets import meant_for_backups
-from manager.state import Changed, View, named_volumes
+from manager.core.built_in import DEFAULT_NETWORK
+from manager.core.state import Changed, View, named_volumes
+from manager.secrets.backup_secrets import meant_for_backups
 from pyswarm.api import DeployRequest
 from pyswarm.docker.labels import LENT_TO, is_lent_to
 from pyswarm.errors import PermissionDenied
@@ -499,7 +499,7 @@ def _names(obj: Object) -> tuple[str, ...]:
 def _is_side_effect(changed: Changed) -> bool:
     """Return whether this is a change to a node's record that leaves its spec and role alone, and so needs no
     permission. For example, removing a volume also removes its name from the nodes' volume lists. The
-    record of a stack's previews needs none either: `manager.changes.previews` is called only after a check."""
+    record of a stack's previews needs none either: `manager.stacks.previews` is called only after a check."""
     before, after = changed.before, changed.after
     if isinstance(changed.obj, StackPreviews):
         return True

@@ -9,7 +9,7 @@ import re
 from collections.abc import Iterable, Mapping
 
 from manager.auth.reserved_secrets import is_open_to_operators
-from manager.state import View
+from manager.core.state import View
 from pyswarm.errors import Conflict
 from pyswarm.objects import Service
 from pyswarm.specs import ClusterSpec

@@ -13,9 +13,9 @@ from dataclasses import replace
 from typing import cast
 
 from manager.auth import privileges
-from manager.changes.setting_secrets import BACKUP_SECRET, DNS_SECRET_LABEL
-from manager.planner import Transaction
-from manager.state import View
+from manager.core.planner import Transaction
+from manager.core.state import View
+from manager.secrets.setting_secrets import BACKUP_SECRET, DNS_SECRET_LABEL
 from pyswarm.errors import Conflict, Fatal
 from pyswarm.message import Message, own_fields
 from pyswarm.objects import Cluster, GitSource, Secret, Service

@@ -13,8 +13,8 @@ from typing import Any, TypeVar
 
 from manager.auth import images
 from manager.auth.rbac import Access
-from manager.names import HIDDEN_NAME, Names
-from manager.state import View
+from manager.core.names import HIDDEN_NAME, Names
+from manager.core.state import View
 from pyswarm.api import EventMessage, InfoResponse, ListResponse, NodeReply, ObjectBox
 from pyswarm.api.node_commands import DiskUse, ListImages, ListVolumes, Sizes, Struct, VolumeCopies
 from pyswarm.diagnosis import disks

@@ -1,1 +1,1 @@
-"""The workers that back up and verify the cluster's state, volumes and images."""
+"""Backs up and verifies the cluster's state and images, and sets up the destination of all backups."""

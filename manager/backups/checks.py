@@ -11,8 +11,8 @@ from dataclasses import dataclass
 from itertools import takewhile
 from pathlib import Path
 
-from manager.dispatcher.broker import LogBroker
-from manager.volumes.copy import ask_node
+from manager.core.broker import LogBroker
+from manager.volumes.transfer import ask_node
 from pyswarm.api.node_commands import CheckRepository
 from pyswarm.backups.restic import Repository, check_repository, is_missing, run_once
 from pyswarm.backups.secret_file import check_new_password

@@ -9,11 +9,11 @@ import logging
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, replace
 
-from manager.backups.volume_verifier import FIRST_DELAY, after_attempt, next_time
-from manager.controller import Controller
-from manager.planner import Transaction
-from manager.volumes.copy import data_repository
+from manager.core.controller import Controller
+from manager.core.planner import Transaction
+from manager.volumes.backup_verifier import FIRST_DELAY, after_attempt, next_time
 from manager.volumes.locks import Locks
+from manager.volumes.transfer import data_repository
 from manager.volumes.work import POLL
 from pyswarm.api import StateBackup
 from pyswarm.backups.image_rules import verification_of

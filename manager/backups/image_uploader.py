@@ -11,12 +11,12 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 
 from manager.backups import destination
-from manager.controller import Controller
-from manager.planner import Transaction
-from manager.release_images.plan import affects_images
-from manager.state import Changed, View
-from manager.volumes.copy import data_repository
+from manager.core.controller import Controller
+from manager.core.planner import Transaction
+from manager.core.state import Changed, View
+from manager.images.plan import affects_images
 from manager.volumes.locks import Holder, Locks
+from manager.volumes.transfer import data_repository
 from pyswarm.api.node_commands import BackUpImage, InspectImage
 from pyswarm.backups import image_snapshots, secret_file
 from pyswarm.backups.image_rules import (

@@ -12,9 +12,9 @@ from dataclasses import dataclass, replace
 from itertools import accumulate
 from pathlib import Path
 
-from manager.backup_series import withholds_state
 from manager.backups import destination, files
 from manager.keys.sealer import Sealer
+from manager.mounts.backup_series import withholds_state
 from manager.store import Batch, Compacted, Put, Records, backup
 from manager.store.etcd import EtcdStore
 from pyswarm.api import StateBackup

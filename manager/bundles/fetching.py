@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from manager.bundles.references import bundles_of_node
-from manager.controller import Controller
-from manager.state import View
+from manager.core.controller import Controller
+from manager.core.state import View
 from pyswarm.api import BundleChunk, FetchBundleRequest, FetchBundleResponse
 from pyswarm.bundle_format import FETCH_BATCH
 from pyswarm.errors import Invalid, NotFound, PermissionDenied

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
 
-from manager.planner import Transaction
-from manager.state import View
+from manager.core.planner import Transaction
+from manager.core.state import View
 from pyswarm.bundles import exceeded_limit
 from pyswarm.errors import Invalid
 from pyswarm.objects import ChunkSummary, Object, Service, StackRevision, StoredBundle, Task, alive

@@ -9,7 +9,7 @@ from collections.abc import Sequence
 
 from manager.auth.rbac import Access
 from manager.bundles.references import unused_bundles
-from manager.state import View
+from manager.core.state import View
 from pyswarm.errors import Conflict
 from pyswarm.objects import StoredBundle
 

@@ -11,10 +11,10 @@ from dataclasses import replace
 from manager.auth.rbac import Access, access_of
 from manager.bundles.references import check_limits, unused_bundles
 from manager.bundles.shares import OverShare, check_share
-from manager.controller import Controller
-from manager.planner import Transaction
+from manager.core.controller import Controller
+from manager.core.planner import Transaction
+from manager.core.state import View
 from manager.raft.log_settings import snapshot_count
-from manager.state import View
 from manager.store import Compacted, Delete, Put
 from manager.store.layout import in_parts
 from pyswarm.api import BundleChunk, DeployRequest, UploadBundleRequest, UploadBundleResponse

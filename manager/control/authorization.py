@@ -16,9 +16,9 @@ from manager import query
 from manager.auth import command_permissions, counts
 from manager.auth.rbac import Access, access_of
 from manager.auth.visibility import filter_error, filter_response
-from manager.controller import Controller, requested_by
-from manager.names import display_name
-from manager.state import Changed, View
+from manager.core.controller import Controller, requested_by
+from manager.core.names import display_name
+from manager.core.state import Changed, View
 from pyswarm.api import ExecInputMessage, NodeCommand, methods
 from pyswarm.api.methods import AnyMethod, Duplex, RequestT, ResponseT, ServerStream, Unary
 from pyswarm.clock import Clock

@@ -7,12 +7,12 @@ from contextlib import aclosing, asynccontextmanager, nullcontext
 from dataclasses import dataclass, field
 
 from manager.auth import command_permissions
-from manager.changes.risks.staged import Disks
-from manager.control.permissions import Permissions
+from manager.auth.permissions import Permissions
 from manager.control.streams import AgentStreams
-from manager.controller import Controller
-from manager.release_images.inventory import Inventory
-from manager.release_images.removals import find_only_copies
+from manager.core.controller import Controller
+from manager.core.staged import Disks
+from manager.images.inventory import Inventory
+from manager.images.removals import find_only_copies
 from pyswarm.api import NodeCommand, NodeReply
 from pyswarm.api.node_commands import RemoveImages, read
 from pyswarm.transport.rpc import Peer

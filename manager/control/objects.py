@@ -8,28 +8,32 @@ from dataclasses import dataclass, replace
 from functools import partial
 from typing import Generic, TypeVar
 
-from manager import one_offs, query
+from manager import query
+from manager.auth.permissions import Permissions
 from manager.auth.redaction import box, redacted
-from manager.backup_series import end_restore, request_state_backup
 from manager.bundles.references import claim_bundles
-from manager.changes import desired, nodes, removal
-from manager.changes.factory import ObjectFactory
-from manager.changes.refills import stage_refill
-from manager.changes.secrets import update_labels
-from manager.control import services, volumes
-from manager.control.cluster_settings import change_settings
-from manager.control.disk_survey import DiskSurvey
-from manager.control.manager_info import ManagerInfo
-from manager.control.permissions import Permissions
-from manager.control.pinning import ImagePinning
-from manager.control.writes import dry_run, when_free
-from manager.controller import Controller
-from manager.names import display_name
-from manager.planner import Transaction
+from manager.cluster.settings import change_settings
+from manager.core.controller import Controller
+from manager.core.factory import ObjectFactory
+from manager.core.manager_info import ManagerInfo
+from manager.core.names import display_name
+from manager.core.planner import Transaction
+from manager.core.state import View
+from manager.core.writes import dry_run, when_free
+from manager.databases.refill_requests import stage_refill
+from manager.images.inventory import Inventory
+from manager.mounts import one_offs
+from manager.mounts.backup_series import end_restore, request_state_backup
+from manager.nodes import changes as node_changes
+from manager.nodes.disk_survey import DiskSurvey
 from manager.query import cluster_of
-from manager.release_images.inventory import Inventory
 from manager.releases import edits
-from manager.state import View
+from manager.releases.handlers.pinning import ImagePinning
+from manager.secrets.changes import update_labels
+from manager.services import desired
+from manager.services import handlers as service_handlers
+from manager.stacks import removal
+from manager.volumes import handlers as volume_handlers
 from pyswarm.api import (
     ALL_RISKS,
     CreateRequest,
@@ -189,11 +193,11 @@ class ObjectService:
         spec = request.spec
         match obj:
             case Service():
-                return services.stage_update(tx, obj, request)
+                return service_handlers.stage_update(tx, obj, request)
             case Node() if spec.node is not None:
                 if request.external_addrs is not None:
-                    obj = nodes.with_external_addrs(tx.view, obj, request.external_addrs)
-                return nodes.update_node(tx, obj, spec.node)
+                    obj = node_changes.with_external_addrs(tx.view, obj, request.external_addrs)
+                return node_changes.update_node(tx, obj, spec.node)
             case Cluster() if request.restored_services is not None:
                 return end_restore(tx, obj, request.restored_services)
             case Cluster() if request.take_over or request.new_repository:
@@ -203,7 +207,7 @@ class ObjectService:
             case Cluster() if spec.cluster is not None:
                 return change_settings(tx, obj, spec.cluster, self.factory, self.manager)
             case Volume():
-                return volumes.stage_update(tx, obj, request, access)
+                return volume_handlers.stage_update(tx, obj, request, access)
             case Secret() if spec.secret is not None:
                 wanted = replace(spec.secret, labels=obj.spec.labels, data=obj.spec.data)
                 same = wanted == obj.spec and spec.secret.data in (b"", self.factory.content(obj))

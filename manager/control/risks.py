@@ -8,24 +8,24 @@ from contextlib import suppress
 from dataclasses import dataclass, replace
 from functools import partial
 
-from manager.changes.reboots import stage_reboots
-from manager.changes.risks import table
-from manager.changes.risks.nodes import list_removed
-from manager.changes.risks.staged import Disks, Staged, list_drained
-from manager.control import users
-from manager.control.backups import BackupService
-from manager.control.deploys import DeployService
-from manager.control.disk_survey import DiskSurvey
+from manager import risks
+from manager.auth.permissions import Permissions
+from manager.backups.handlers import BackupService
 from manager.control.image_removals import ImageRemovals
 from manager.control.objects import ObjectService
-from manager.control.permissions import Permissions
-from manager.control.revisions import RevisionService
-from manager.control.variables import VariableService
-from manager.control.writes import dry_run
-from manager.controller import Controller
-from manager.mount_contents import find_contents
-from manager.planner import Transaction
-from manager.state import View
+from manager.core.controller import Controller
+from manager.core.planner import Transaction
+from manager.core.staged import Disks, Staged, list_drained
+from manager.core.state import View
+from manager.core.writes import dry_run
+from manager.mounts.mount_contents import find_contents
+from manager.nodes.disk_survey import DiskSurvey
+from manager.nodes.reboot_requests import stage_reboots
+from manager.nodes.removal_risks import list_removed
+from manager.releases.handlers.deploys import DeployService
+from manager.releases.handlers.revisions import RevisionService
+from manager.stacks.variables import VariableService
+from manager.users import handlers as user_handlers
 from pyswarm.api import CheckRisksRequest, RisksResponse, SpecBox, WriteBox
 from pyswarm.errors import Invalid, PyswarmError
 from pyswarm.objects import Node
@@ -75,7 +75,7 @@ class RiskService:
             staged = Staged(
                 tx, self.permissions.factory, deployed, replace(disks, removed_images=removed_images)
             )
-            return RisksResponse(risks=table.find(staged)), list_drained(staged), list_removed(staged)
+            return RisksResponse(risks=risks.find(staged)), list_drained(staged), list_removed(staged)
 
         response, drained, removed = await self.controller.submit(partial(dry_run, partial(find, Disks())))
         if (
@@ -153,9 +153,9 @@ class RiskService:
         elif write.set_up_backups:
             self.backups.stage(tx, write.set_up_backups, created=False)
         elif write.save_user:
-            users.stage_save(tx, write.save_user)
+            user_handlers.stage_save(tx, write.save_user)
         elif write.remove_user:
-            users.stage_removal(tx, write.remove_user)
+            user_handlers.stage_removal(tx, write.remove_user)
         elif write.refill:
             self.objects.stage_refill(tx, write.refill, peer, is_trial=True)
         access.authorize(tx.view, tx.changes[mark:])

@@ -9,24 +9,24 @@ from dataclasses import dataclass, field, replace
 from functools import partial
 
 from manager.auth import images, visibility
-from manager.backups.dumps import record_dump
-from manager.backups.volume_scheduler import REPOSITORY_VERBS, with_repository
-from manager.backups.volume_verifier import record_manual_verification
-from manager.changes.factory import ObjectFactory
-from manager.control.builds import BuildTracker
-from manager.control.command_events import RECORDED, event_of_demand
-from manager.control.events import Events
-from manager.control.history import HistoryService
-from manager.control.permissions import Permissions
-from manager.controller import Controller
-from manager.dispatcher.broker import Conversation, LogBroker
-from manager.dispatcher.images import ImageRelay
-from manager.git import builds as git_builds
-from manager.image_lookup import RESOLVE_TIMEOUT, Images
+from manager.auth.permissions import Permissions
+from manager.core.broker import Conversation, LogBroker
+from manager.core.controller import Controller
+from manager.core.factory import ObjectFactory
+from manager.core.names import Names
+from manager.core.state import View
+from manager.history.command_events import RECORDED, event_of_demand
+from manager.history.event_stream import Events
+from manager.history.handlers import HistoryService
+from manager.images.builds import BuildTracker
+from manager.images.distribution import ImageRelay
+from manager.images.lookup import RESOLVE_TIMEOUT, Images
 from manager.logs.query import LogQuery
-from manager.names import Names
 from manager.releases import reading
-from manager.state import View
+from manager.releases.git import builds as git_builds
+from manager.volumes.backup_dumps import record_dump
+from manager.volumes.backup_scheduler import REPOSITORY_VERBS, with_repository
+from manager.volumes.backup_verifier import record_manual_verification
 from manager.volumes.locks import Waiting
 from pyswarm.api import (
     AnswerInput,

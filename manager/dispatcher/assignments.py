@@ -14,13 +14,13 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, replace
 from typing import TypeVar
 
-from manager.data_path import claims
+from manager.core.state import Changed, View
 from manager.dispatcher.tables import IngressTable, Tables
 from manager.dispatcher.task_dependencies import Dependencies, dependencies_of, is_dispatched
-from manager.orchestrator.tasks import preflight_successors
-from manager.routing.members import ingress_network, name_ownership, serves_ingress
-from manager.routing.proxy_nodes import runs_proxy
-from manager.state import Changed, View
+from manager.domains.routing.proxy_nodes import runs_proxy
+from manager.networks.data_path import claims
+from manager.networks.members import ingress_network, name_ownership, serves_ingress
+from manager.tasks.records import preflight_successors
 from pyswarm.objects import (
     Assignments,
     Cluster,

@@ -12,8 +12,8 @@ from collections.abc import Callable
 from dataclasses import dataclass, field, replace
 from typing import Literal, Protocol
 
-from manager.controller import Controller
-from manager.planner import Transaction
+from manager.core.controller import Controller
+from manager.core.planner import Transaction
 from pyswarm.api import SessionRequest
 from pyswarm.clock import Clock
 from pyswarm.errors import Cloned, Contested

@@ -13,8 +13,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 
-from manager.routing.members import healthy
-from manager.state import Changed
+from manager.core.state import Changed
+from manager.networks.members import healthy
 from pyswarm.objects import Assignments, Task, TaskState
 
 

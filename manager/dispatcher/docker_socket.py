@@ -11,8 +11,8 @@ import contextlib
 from collections.abc import AsyncGenerator, AsyncIterator, Sequence
 from pathlib import Path
 
-from manager.controller import Controller
-from manager.state import Changed, View
+from manager.core.controller import Controller
+from manager.core.state import Changed, View
 from pyswarm.api import SocketPiece
 from pyswarm.concurrency import run_concurrently
 from pyswarm.errors import PermissionDenied, Unavailable

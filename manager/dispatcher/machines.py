@@ -12,10 +12,10 @@ from collections.abc import Awaitable, Callable, Collection, Sequence
 from contextlib import suppress
 from dataclasses import replace
 
-from manager.controller import Controller
-from manager.data_path.addressing import probe_address
-from manager.planner import Transaction
-from manager.state import Changed, View
+from manager.core.controller import Controller
+from manager.core.planner import Transaction
+from manager.core.state import Changed, View
+from manager.networks.data_path.addressing import probe_address
 from pyswarm.errors import Conflict, Unavailable
 from pyswarm.objects import Node, NodeState
 

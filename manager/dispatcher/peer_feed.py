@@ -9,8 +9,8 @@ import asyncio
 from collections.abc import Callable
 from dataclasses import replace
 
-from manager.data_path.peers import PeerDirectory
-from manager.state import View
+from manager.core.state import View
+from manager.networks.data_path.peers import PeerDirectory
 from pyswarm.objects import Assignments, PeerTable
 
 MAX_IMMEDIATE = 50

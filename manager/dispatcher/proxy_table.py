@@ -7,11 +7,11 @@ from collections.abc import Callable, Iterable, Mapping
 from dataclasses import replace
 from typing import TypeVar
 
-from manager.certificates.served import proxy_certificates, proxy_challenges
-from manager.routing import ui_domain
-from manager.routing.members import ingress_network
-from manager.routing.targets import proxy_service
-from manager.state import Changed, View
+from manager.core.state import Changed, View
+from manager.domains.certificates.served import proxy_certificates, proxy_challenges
+from manager.domains.routing import ui_domain
+from manager.domains.routing.targets import proxy_service
+from manager.networks.members import ingress_network
 from pyswarm.objects import (
     Certificate,
     Cluster,

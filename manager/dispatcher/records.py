@@ -5,14 +5,14 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable
 from dataclasses import replace
 
-from manager import replica_volumes
-from manager.data_path import addressing, claims
+from manager.core.planner import Transaction
 from manager.dispatcher import registration
 from manager.dispatcher.clones import with_clone_finding
-from manager.mount_contents import record_contents
-from manager.orchestrator.nodes.survivors import keep_survivors
-from manager.planner import Transaction
-from manager.scheduler.volume_affinity import local_volumes
+from manager.mounts import replica_volumes
+from manager.mounts.mount_contents import record_contents
+from manager.mounts.volume_affinity import local_volumes
+from manager.networks.data_path import addressing, claims
+from manager.nodes.survivors import keep_survivors
 from pyswarm.api import SessionRequest
 from pyswarm.errors import PermissionDenied, Removed
 from pyswarm.objects import (

@@ -17,17 +17,16 @@ from itertools import islice
 from pathlib import Path
 
 from manager.bundles.fetching import read_bundle
-from manager.changes.nodes import volumes_held_by
-from manager.controller import Controller
-from manager.data_path import claims
-from manager.data_path.addressing import probe_address
+from manager.core.broker import LogBroker
+from manager.core.controller import Controller
+from manager.core.heartbeats import MAX_HEARTBEAT_RATE, registration_time
+from manager.core.planner import Transaction
+from manager.core.state import Changed, View
 from manager.dispatcher import registration
 from manager.dispatcher.assignments import Tracker
-from manager.dispatcher.broker import LogBroker
 from manager.dispatcher.clones import CloneGuard
 from manager.dispatcher.connection_draining import ConnectionDraining
 from manager.dispatcher.docker_socket import DockerSocket
-from manager.dispatcher.images import ImageRelay
 from manager.dispatcher.peer_feed import PeerFeed
 from manager.dispatcher.proxy_table import unsealed
 from manager.dispatcher.records import (
@@ -40,14 +39,15 @@ from manager.dispatcher.records import (
     update_description,
 )
 from manager.dispatcher.reports import LatestReports
-from manager.dispatcher.usage_history import UsageHistory
-from manager.dns_records import withdrawals
-from manager.heartbeats import MAX_HEARTBEAT_RATE, registration_time
+from manager.domains.dns_records import withdrawals
+from manager.domains.routing import ui_domain
+from manager.history.usage_history import UsageHistory
+from manager.images.distribution import ImageRelay
 from manager.keys.trust import trust_of
-from manager.orchestrator.serving.reconciler import list_suspects
-from manager.planner import Transaction
-from manager.routing import ui_domain
-from manager.state import Changed, View
+from manager.networks.data_path import claims
+from manager.networks.data_path.addressing import probe_address
+from manager.nodes.changes import volumes_held_by
+from manager.tasks.serving.reconciler import list_suspects
 from pyswarm import node_addresses
 from pyswarm.api import (
     AnswerInput,

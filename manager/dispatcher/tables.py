@@ -9,17 +9,17 @@ from __future__ import annotations
 from bisect import bisect_left, insort
 from collections.abc import Iterable, Mapping
 
-from manager.data_path import claims
-from manager.data_path.peers import registered_nodes
+from manager.core.state import View
 from manager.dispatcher.proxy_table import ProxyTracker
-from manager.routing.members import (
+from manager.networks.data_path import claims
+from manager.networks.data_path.peers import registered_nodes
+from manager.networks.members import (
     ingress_network,
     ingress_target,
     member_of,
     node_addresses,
     service_entries,
 )
-from manager.state import View
 from pyswarm.objects import (
     IngressChange,
     IngressPort,

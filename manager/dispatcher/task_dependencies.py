@@ -6,8 +6,8 @@ from collections.abc import Iterable
 from dataclasses import dataclass, field
 from typing import TypeVar
 
+from manager.core.state import View
 from manager.scheduler.usage import volumes_of
-from manager.state import View
 from pyswarm.objects import (
     Config,
     Network,

@@ -9,11 +9,11 @@ from collections.abc import AsyncIterator, Callable
 from dataclasses import replace
 
 from manager.auth.redaction import box
+from manager.core.state import Changed
 from manager.history.archive import Archive
 from manager.history.failures import new_failure
 from manager.history.index import Record
 from manager.history.owners import owner_of
-from manager.state import Changed
 from pyswarm.abridged import abridged
 from pyswarm.api import EventMessage, ObjectBox, StoredEvents
 from pyswarm.concurrency import within

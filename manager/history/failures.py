@@ -9,14 +9,14 @@ from collections.abc import AsyncIterator, Sequence
 from contextlib import aclosing
 from typing import NamedTuple
 
-from manager.controller import Controller
-from manager.dispatcher.broker import LogBroker
+from manager.core.broker import LogBroker
+from manager.core.controller import Controller
+from manager.core.state import Changed
 from manager.history.archive import Archive
 from manager.history.index import Record
 from manager.history.owners import owner_of
 from manager.logs.node_log import read_node
 from manager.logs.selection import NodePart
-from manager.state import Changed
 from pyswarm.abridged import abridged_task
 from pyswarm.api import FailuresRequest, LogMessage, LogsRequest, StoredFailure
 from pyswarm.logs.batches import unpacked

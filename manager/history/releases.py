@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from manager.core.state import Changed
 from manager.history.archive import Archive
-from manager.state import Changed
 from pyswarm.api import ReleaseLogRequest
 from pyswarm.clock import Clock
 from pyswarm.objects import GitSource, StackRevision

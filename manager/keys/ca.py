@@ -5,7 +5,7 @@ A node joins with a token, which determines its initial role. Each renewed certi
 
 The root CA can be rotated while the cluster runs (`begin_rotation`). The new root is stored next to the old root, and
 is cross-signed by it. New certificates are signed by the new root and include the cross-signed certificate, so that
-nodes with either root trust them. `manager.orchestrator.ca_rotation` makes the nodes renew their certificates, and
+nodes with either root trust them. `manager.keys.ca_rotation` makes the nodes renew their certificates, and
 finally drops the old root."""
 
 from __future__ import annotations

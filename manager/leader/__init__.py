@@ -1,2 +1,1 @@
-"""Assembles the leader: `parts` builds what is shared, `workers` lists the background work, and `api` binds the gRPC
-methods. `manager.leadership` runs the result for one term."""
+"""Assembles and runs the leader. `reconcilers`, `workers` and `api` list what the subjects provide."""

@@ -5,32 +5,32 @@ Every method also needs a row in `tests/unit/access/table.py`."""
 
 from __future__ import annotations
 
-from manager.control.backups import BackupService
-from manager.control.certificates import DomainService
-from manager.control.cluster import ClusterService
-from manager.control.deploys import DeployService
-from manager.control.disk_survey import DiskSurvey
-from manager.control.dns import DnsService
-from manager.control.drains import DrainService
-from manager.control.git import GitService
+from manager.backups.handlers import BackupService
+from manager.cluster.handlers import ClusterService
 from manager.control.image_removals import ImageRemovals
-from manager.control.notifications import ChannelService
 from manager.control.objects import ObjectService
-from manager.control.pinning import ImagePinning
-from manager.control.previews import PreviewService
-from manager.control.reboots import RebootService
-from manager.control.release_logs import ReleaseLogService
-from manager.control.revisions import RevisionService
 from manager.control.risks import RiskService
-from manager.control.sso import SsoService
-from manager.control.stack_keys import StackKeyService
-from manager.control.usage import UsageService
-from manager.control.users import UserService
-from manager.control.variables import VariableService
-from manager.control.visits import VisitService
+from manager.domains.certificates.handlers import DomainService
+from manager.domains.dns_records.handlers import DnsService
+from manager.domains.visits import VisitService
+from manager.history.usage_handlers import UsageService
 from manager.keys.ca import CAService
 from manager.leader.parts import LeaderParts
+from manager.nodes.disk_survey import DiskSurvey
+from manager.nodes.drain_handlers import DrainService
+from manager.nodes.reboot_handlers import RebootService
+from manager.notifications.handlers import ChannelService
 from manager.raft.role_manager import RoleManager
+from manager.releases.git.handlers import GitService
+from manager.releases.handlers.deploys import DeployService
+from manager.releases.handlers.pinning import ImagePinning
+from manager.releases.handlers.previews import PreviewService
+from manager.releases.handlers.release_logs import ReleaseLogService
+from manager.releases.handlers.revisions import RevisionService
+from manager.stacks.stack_keys import StackKeyService
+from manager.stacks.variables import VariableService
+from manager.users.handlers import UserService
+from manager.users.sso_handlers import SsoService
 from pyswarm.api import methods
 from pyswarm.transport.handlers import Handlers, bind
 

@@ -5,31 +5,31 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
 from pathlib import Path
 
-from manager.allocator import Allocator
+from manager import risks
+from manager.auth.permissions import Permissions
 from manager.bundles.storage import BundleStorage
-from manager.changes.factory import ObjectFactory
-from manager.changes.risks import table as risks
-from manager.control.builds import BuildTracker
-from manager.control.events import Events
-from manager.control.history import HistoryService
-from manager.control.manager_info import ManagerInfo
-from manager.control.permissions import Permissions
 from manager.control.streams import AgentStreams
-from manager.controller import Controller
+from manager.core.controller import Controller
+from manager.core.factory import ObjectFactory
+from manager.core.manager_info import ManagerInfo
+from manager.core.state import Reconciler
 from manager.dispatcher.assignments import Tracker
 from manager.dispatcher.reports import LatestReports
 from manager.dispatcher.service import Dispatcher
-from manager.encryption_switch import DataPathService
-from manager.git.follower import GitFollower, Workspace
-from manager.image_lookup import Images
+from manager.history.event_stream import Events
+from manager.history.handlers import HistoryService
+from manager.images.builds import BuildTracker
+from manager.images.inventory import Inventory
+from manager.images.keeper import ImageKeeper
+from manager.images.lookup import Images
+from manager.leader.reconcilers import TaskUse, reconcilers
+from manager.networks.allocator import Allocator
+from manager.networks.data_path.encryption_switch import DataPathService
 from manager.notifications.protection import report_openings
-from manager.orchestrator import TaskUse, reconcilers
-from manager.release_images.inventory import Inventory
-from manager.release_images.keeper import ImageKeeper
+from manager.releases.git.follower import GitFollower, Workspace
 from manager.releases.history import trim_histories
 from manager.releases.supervisor import RevisionSupervisor
 from manager.scheduler.scheduler import Scheduler
-from manager.state import Reconciler
 from pyswarm.clock import Clock, IdSource
 from pyswarm.host import clones
 from pyswarm.host.spans import timed

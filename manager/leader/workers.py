@@ -9,27 +9,27 @@ from collections.abc import Callable, Coroutine, Mapping
 
 from manager.backups.cluster_verifier import ClusterVerifier
 from manager.backups.image_uploader import ImageBackups
-from manager.backups.volume_scheduler import BackupScheduler
-from manager.backups.volume_verifier import BackupVerifier
-from manager.certificates.worker import CertificateWorker
-from manager.dispatcher.image_prefetch import ImagePrefetch
+from manager.databases.scratch_remover import ScratchRemover
 from manager.dispatcher.machines import MachineProber
-from manager.dns_records.probes import AddressProber
-from manager.dns_records.worker import DnsWorker
+from manager.domains.certificates.worker import CertificateWorker
+from manager.domains.dns_records.probes import AddressProber
+from manager.domains.dns_records.worker import DnsWorker
+from manager.images.prefetch import ImagePrefetch
 from manager.leader.parts import LeaderParts
 from manager.logs.remover import LogRemover
+from manager.nodes.reboot_sender import RebootSender
 from manager.notifications.delivery import Delivery
 from manager.notifications.watcher import Watcher
 from manager.raft.liveness import responding_hosts
-from manager.reboot_sender import RebootSender
 from manager.releases.auto_update import ImageUpdater
 from manager.releases.preview_cleanup import PreviewCleanup
+from manager.volumes.backup_scheduler import BackupScheduler
+from manager.volumes.backup_verifier import BackupVerifier
 from manager.volumes.disk_check import DiskCheck
 from manager.volumes.locks import Locks
 from manager.volumes.mover import VolumeMover
 from manager.volumes.remover import VolumeRemover
 from manager.volumes.replicator import VolumeReplicator
-from manager.volumes.scratch_remover import ScratchRemover
 from manager.volumes.work import wait_for_reconnects
 from pyswarm.backups.rehearsal import is_rehearsal
 

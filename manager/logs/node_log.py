@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection
 from dataclasses import replace
 
-from manager.dispatcher.broker import LogBroker
+from manager.core.broker import LogBroker
 from manager.logs import gaps
 from manager.logs.selection import NodePart
 from pyswarm.api import Demand, LogMessage, LogsRequest

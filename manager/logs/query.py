@@ -11,12 +11,12 @@ from collections.abc import AsyncGenerator, Callable, Collection, Sequence
 from contextlib import AsyncExitStack, aclosing
 from dataclasses import dataclass, field, replace
 
-from manager.controller import Controller
-from manager.dispatcher.broker import LogBroker
+from manager.core.broker import LogBroker
+from manager.core.controller import Controller
+from manager.core.state import Changed, View
 from manager.logs import gaps
 from manager.logs.node_log import labelled, read_node
 from manager.logs.selection import NodePart, Sees, Selection, check, select, selected_tasks
-from manager.state import Changed, View
 from pyswarm.api import LogMessage, LogsRequest, StoredFailure
 from pyswarm.concurrency import within
 from pyswarm.grouping import group_by

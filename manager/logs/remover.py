@@ -7,11 +7,11 @@ import logging
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from manager.controller import Controller
-from manager.dispatcher.broker import LogBroker
+from manager.core.broker import LogBroker
+from manager.core.controller import Controller
+from manager.core.state import Changed, View
 from manager.logs.selection import removed_services
-from manager.state import Changed, View
-from manager.volumes.copy import ask_node
+from manager.volumes.transfer import ask_node
 from pyswarm.api.node_commands import ForgetLogs
 from pyswarm.concurrency import run_all, within
 from pyswarm.errors import PyswarmError

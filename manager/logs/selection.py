@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Sequence
 from dataclasses import dataclass
 
-from manager.state import View
+from manager.core.state import View
 from pyswarm.api import LogsRequest
 from pyswarm.errors import NoSuchObject
 from pyswarm.grouping import group_by

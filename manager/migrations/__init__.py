@@ -16,6 +16,7 @@ import logging
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import replace
 
+from manager.core.state import State, View
 from manager.migrations import (
     authors,
     encodings,
@@ -28,7 +29,6 @@ from manager.migrations import (
     volumes,
 )
 from manager.migrations.old_state import OldState
-from manager.state import State, View
 from manager.store import Change, Delete, Fence, Put, Records
 from manager.store.etcd import Seal
 from manager.store.layout import in_parts

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import replace
 
+from manager.core.state import View
 from manager.migrations.old_state import OldState
 from manager.notifications.alarms.alarm import incident_id
-from manager.state import View
 from manager.store import Delete
 from pyswarm.objects import GitSource, Incident
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import dataclass
 
-from manager.state import View
+from manager.core.state import View
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

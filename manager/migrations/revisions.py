@@ -7,12 +7,12 @@ from collections.abc import Iterator
 from contextlib import suppress
 from dataclasses import replace
 
-from manager.changes.previews import own_settings
-from manager.changes.sealed import unpack
+from manager.core.sealed import unpack
 from manager.migrations.old_state import OldState
 from manager.releases import content as contents
 from manager.releases.history import revision_id, with_content
 from manager.releases.scope import Specs, rescalings
+from manager.stacks.previews import own_settings
 from pyswarm.api import RevisionContent
 from pyswarm.errors import Fatal
 from pyswarm.objects import Meta, ServiceCount, StackRevision

@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import replace
 
-from manager import replica_volumes
+from manager.core.state import View
 from manager.migrations.old_state import OldState
-from manager.mounted_volumes import is_only_for
+from manager.mounts import replica_volumes
+from manager.mounts.mounted_volumes import is_only_for
 from manager.scheduler.usage import volumes_of
-from manager.state import View
 from pyswarm.objects import SLOT_OF_LABEL, Service, Task, Volume, VolumeOwner, volume_name
 from pyswarm.objects.anonymous_volumes import (
     GENERATED_NAME,

@@ -13,12 +13,12 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any
 
-from manager import child_process
-from manager.controller import Controller
+from manager.core import child_process
+from manager.core.controller import Controller
+from manager.core.planner import Transaction
+from manager.core.state import Changed
 from manager.notifications import attempts, heartbeat, undelivered
 from manager.notifications.outcome import Outcome
-from manager.planner import Transaction
-from manager.state import Changed
 from pyswarm.clock import Clock
 from pyswarm.diagnosis.domains import utc
 from pyswarm.errors import Conflict, Invalid, PyswarmError, Unavailable

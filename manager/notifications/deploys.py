@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from manager.changes.data_warnings import anonymous_volume_notes
+from manager.core.state import View
 from manager.notifications.quoting import body_of
-from manager.state import View
+from manager.volumes.data_warnings import anonymous_volume_notes
 from pyswarm.diagnosis.failed_releases import (
     advice_for,
     failure_text,

@@ -12,8 +12,8 @@ from dataclasses import replace
 from functools import partial
 from urllib.parse import urlsplit
 
-from manager.controller import Controller
-from manager.planner import Transaction
+from manager.core.controller import Controller
+from manager.core.planner import Transaction
 from pyswarm.api import AddChannelRequest
 from pyswarm.errors import Invalid, PyswarmError
 from pyswarm.host.http_client import HttpClient

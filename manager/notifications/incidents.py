@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
 
+from manager.core.planner import Transaction
+from manager.core.state import View
 from manager.notifications import outbox, problems, undelivered
 from manager.notifications.alarms.alarm import Alarm, incident_id
 from manager.notifications.alarms.channels import channel_key
-from manager.planner import Transaction
-from manager.state import View
 from pyswarm.docker import human
 from pyswarm.objects import Channel, Incident, Notice
 

@@ -10,8 +10,8 @@ from __future__ import annotations
 from collections.abc import Iterable
 from dataclasses import replace
 
+from manager.core.planner import Transaction
 from manager.notifications import undelivered
-from manager.planner import Transaction
 from pyswarm.objects import Channel, Notice
 from pyswarm.stack_kinds import REPORTS_PROBLEMS
 from pyswarm.url_passwords import mask_passwords

@@ -5,7 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 
-from manager.certificates import status as certificates
+from manager.core.state import View
+from manager.domains.certificates import status as certificates
 from manager.notifications.alarms.alarm import MINOR_GRACE, Alarm, is_reported
 from manager.notifications.alarms.backups import cluster_backup_alarms, volume_alarms
 from manager.notifications.alarms.channels import channel_alarms, channel_key
@@ -14,7 +15,6 @@ from manager.notifications.alarms.deploying import context_alarms, update_alarms
 from manager.notifications.alarms.domains import dns_alarms, domain_alarms
 from manager.notifications.alarms.nodes import node_alarms
 from manager.notifications.alarms.services import is_switched_off, service_alarms
-from manager.state import View
 from pyswarm.api import DnsResponse, StateBackup
 from pyswarm.backups.volume_state import with_settings
 from pyswarm.diagnosis.explanations import Snapshot

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from manager.changes.risks import openings
+from manager.core.planner import Transaction
+from manager.domains import openings
 from manager.notifications import outbox
 from manager.notifications.quoting import body_of
-from manager.planner import Transaction
 from pyswarm.objects import Channel, Notice, Reason, Service, StackPreviews
 from pyswarm.stack_names import stack_of
 

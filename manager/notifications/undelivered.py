@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from manager.planner import Transaction
+from manager.core.planner import Transaction
 from pyswarm.objects import Channel, Incident, Notice
 
 MIN_RESEND_DELAY, MAX_RESEND_DELAY = 20.0, 300.0

@@ -11,12 +11,12 @@ from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import partial
 
-from manager.controller import Controller
-from manager.data_path.paths import list_paths
+from manager.core.controller import Controller
+from manager.core.planner import Transaction
+from manager.core.state import Changed, View
+from manager.networks.data_path.paths import list_paths
 from manager.notifications import deploys, incidents, outbox, problems
 from manager.notifications.alarms.alarm import Alarm
-from manager.planner import Transaction
-from manager.state import Changed, View
 from pyswarm.api import StateBackup
 from pyswarm.clock import Clock
 from pyswarm.concurrency import within

@@ -13,19 +13,19 @@ from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import NamedTuple
 
+from manager import risks
 from manager.auth.rbac import Access
-from manager.changes.desired import changed_service
-from manager.changes.factory import ObjectFactory
-from manager.changes.risks import table as risks
-from manager.changes.risks.staged import Staged
-from manager.controller import Controller
-from manager.image_lookup import Images
-from manager.planner import Transaction
+from manager.core.controller import Controller
+from manager.core.factory import ObjectFactory
+from manager.core.planner import Transaction
+from manager.core.staged import Staged
+from manager.core.state import Changed, View
+from manager.images.lookup import Images
 from manager.releases import deploys, order, retries, unattended
 from manager.releases.content import services_of
 from manager.releases.digests import choose_digests, image_of, mention_newer_image, read_candidate, tag_of
 from manager.releases.rejected_images import SKIPPED, find_fallbacks, tracked_services, watch_of
-from manager.state import Changed, View
+from manager.services.desired import changed_service
 from pyswarm.api import DeployRequest, Release
 from pyswarm.clock import Clock
 from pyswarm.concurrency import within

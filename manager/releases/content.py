@@ -10,8 +10,8 @@ from collections.abc import Collection, Iterable, Sequence
 from dataclasses import replace
 from typing import TypeVar
 
-from manager.changes.previews import own_settings
-from manager.state import View
+from manager.core.state import View
+from manager.stacks.previews import own_settings
 from pyswarm.api import DeployAction, DeployRequest, RevisionContent, SourceFile, StackSources
 from pyswarm.docker.labels import BACKUP_LABEL, KEPT_OF
 from pyswarm.errors import Invalid

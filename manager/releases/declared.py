@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterable
 from dataclasses import replace
 
-from manager.changes.factory import ObjectFactory
-from manager.changes.sealed import unpack
+from manager.core.factory import ObjectFactory
+from manager.core.sealed import unpack
+from manager.core.state import View
 from manager.releases import content as contents
-from manager.state import View
 from pyswarm.api import RevisionContent
 from pyswarm.rules.outside_changes import Specs, merged
 from pyswarm.rules.revisions import current, files_revision, live_commit

@@ -8,16 +8,14 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
 
+from manager import risks
 from manager.auth.rbac import Access
-from manager.changes import leftovers, stacks
-from manager.changes import notes as lasting_notes
-from manager.changes.factory import ObjectFactory
-from manager.changes.risks import table as risks
-from manager.changes.risks.staged import Staged
-from manager.changes.sealed import unpack
-from manager.dns_records import status as dns_status
-from manager.orchestrator.config_gc import versions
-from manager.planner import Transaction
+from manager.core.factory import ObjectFactory
+from manager.core.planner import Transaction
+from manager.core.sealed import unpack
+from manager.core.staged import Staged
+from manager.core.state import View
+from manager.domains.dns_records import status as dns_status
 from manager.releases import content as contents
 from manager.releases import (
     declared,
@@ -31,7 +29,10 @@ from manager.releases import (
 )
 from manager.releases.scope import Baseline
 from manager.releases.views import RevisionProgress, RevisionScope, updated, views
-from manager.state import View
+from manager.secrets.collector import versions
+from manager.stacks import changes as stack_changes
+from manager.stacks import leftovers
+from manager.stacks import notes as lasting_notes
 from pyswarm.api import KEPT_SECRET, DeployRequest, DeployResponse, Release, RevisionContent
 from pyswarm.errors import Conflict, Invalid
 from pyswarm.objects import Config, Network, PreviewSettings, Reason, Secret, StackRevision, Volume
@@ -75,7 +76,7 @@ def deploy(
     request = replace(request, secrets=tuple(_with_kept_value(tx.view, factory, s) for s in request.secrets))
     if not names and not (request.prune and tx.view.revisions(stack)):
         request, kept = kept_protection.complete(tx.view, factory, request)
-        response = _stage_previews(tx, factory, request, stacks.deploy(tx, factory, request))
+        response = _stage_previews(tx, factory, request, stack_changes.deploy(tx, factory, request))
         return _with_kept(response, request, kept)
     order.check(order.of_stack(tx.view, stack), release)
     order.refuse_during_pre_deploy(tx.view, stack)
@@ -175,7 +176,7 @@ def _try_keeping_all_scaling(
         return None
     if live.declared_replicas != contents.replica_counts(request.services):
         return None
-    response = stacks.deploy(tx, factory, replace(request, services=as_scaled))
+    response = stack_changes.deploy(tx, factory, replace(request, services=as_scaled))
     if _changes_nothing(before, response, contents.snapshot(tx.view, request.stack)):
         return response
     tx.undo(mark)
@@ -193,7 +194,7 @@ def _stage_keeping_later_scaling(
         for kept, requested in zip(services, request.services, strict=True)
         if kept != requested
     )
-    return _with_warnings(stacks.deploy(tx, factory, replace(request, services=services)), notes)
+    return _with_warnings(stack_changes.deploy(tx, factory, replace(request, services=services)), notes)
 
 
 def _note_repetition(

@@ -6,8 +6,8 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Literal
 
-from manager.mount_contents import find_contents
-from manager.state import View
+from manager.core.state import View
+from manager.mounts.mount_contents import find_contents
 from pyswarm.data.contents import place_of, server_contents
 from pyswarm.images.references import tagged
 from pyswarm.objects import MountContent, Service

@@ -8,8 +8,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 
-from manager.orchestrator.serving.trials import ERROR_PATIENCE
-from manager.state import View
+from manager.core.state import View
+from manager.tasks.serving.trials import ERROR_PATIENCE
 from pyswarm.data.mounts import is_worth_keeping, may_hold_data, written_sources
 from pyswarm.diagnosis import serving
 from pyswarm.diagnosis.convergence.progress import Progress, Verb, monitor, progress_deadline

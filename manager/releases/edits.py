@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import replace
 
-from manager.changes.factory import ObjectFactory
-from manager.planner import Transaction
+from manager.core.factory import ObjectFactory
+from manager.core.planner import Transaction
 from manager.releases import content as contents
 from manager.releases import history, order, scope
 from manager.releases.views import RevisionScope, updated

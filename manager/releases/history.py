@@ -8,15 +8,15 @@ from collections.abc import Iterable, Sequence
 from dataclasses import replace
 
 from manager.bundles.references import mounted_bundles
-from manager.changes.factory import ObjectFactory
-from manager.changes.sealed import Cipher, pack, unpack
-from manager.planner import Transaction
+from manager.core.factory import ObjectFactory
+from manager.core.planner import Transaction
+from manager.core.sealed import Cipher, pack, unpack
+from manager.core.state import View
 from manager.releases import content as contents
 from manager.releases import order, scope
 from manager.releases.outcome import health
 from manager.releases.scope import Baseline
 from manager.releases.views import RevisionScope
-from manager.state import View
 from pyswarm.api import RevisionContent
 from pyswarm.errors import NoSuchObject, NotFound
 from pyswarm.objects import Service, StackRevision

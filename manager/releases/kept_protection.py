@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from manager.changes.factory import ObjectFactory
-from manager.changes.previews import own_settings
+from manager.core.factory import ObjectFactory
+from manager.core.state import View
+from manager.domains.routing.previews import read_routed_specs
 from manager.releases import declared
-from manager.releases.volume_protection import keep_volume_protection
-from manager.routing.previews import read_routed_specs
-from manager.state import View
+from manager.stacks.previews import own_settings
+from manager.volumes.kept_protection import keep_volume_protection
 from pyswarm.api import DeployRequest
 from pyswarm.docker.labels import CONFIG_HASH_LABEL
 from pyswarm.objects import Reason, Volume

@@ -8,7 +8,7 @@ import zlib
 from collections.abc import Sequence
 from dataclasses import replace
 
-from manager.changes.factory import ObjectFactory
+from manager.core.factory import ObjectFactory
 from pyswarm.api import LogSection, ReleaseLog
 from pyswarm.logs.bounded import GAP, MAX_BYTES, shortened
 from pyswarm.objects import StackRevision

@@ -7,9 +7,9 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from manager.changes import notes
-from manager.planner import Transaction
-from manager.state import View
+from manager.core.planner import Transaction
+from manager.core.state import View
+from manager.stacks import notes
 from pyswarm.api import DeployRequest, Release
 from pyswarm.errors import Conflict, Invalid
 from pyswarm.objects import DeployStart, Service, ServiceCount, StackOrder, StackRevision

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 
+from manager.core.state import View
 from manager.releases.domains import DomainCheck, list_serving_tasks
 from manager.releases.scope import Health
 from manager.releases.views import RevisionProgress, RevisionScope, views
-from manager.state import View
 from pyswarm.diagnosis import serving
 from pyswarm.diagnosis.convergence.deadline import ProgressDeadline
 from pyswarm.diagnosis.convergence.progress import Progress, Verb, assess, batch_time, monitor

@@ -6,12 +6,12 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
 
-from manager import one_offs
-from manager.changes import leftovers
-from manager.changes.desired import new_service
-from manager.planner import Transaction
+from manager.core.planner import Transaction
+from manager.core.state import Changed
+from manager.mounts import one_offs
 from manager.releases.views import RevisionProgress, updated
-from manager.state import Changed
+from manager.services.desired import new_service
+from manager.stacks import leftovers
 from pyswarm.objects import Service, StackRevision
 from pyswarm.one_off import ONE_OFF_LABEL, one_off
 from pyswarm.specs import Dependency, ServiceSpec

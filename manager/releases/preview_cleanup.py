@@ -11,12 +11,13 @@ from contextlib import suppress
 from dataclasses import dataclass, replace
 from functools import partial
 
-from manager.changes import previews, stacks
-from manager.changes.volumes import forget_copies
-from manager.controller import Controller
-from manager.image_lookup import Images
-from manager.planner import Transaction
-from manager.state import Changed, View
+from manager.core.controller import Controller
+from manager.core.planner import Transaction
+from manager.core.state import Changed, View
+from manager.images.lookup import Images
+from manager.stacks import changes as stack_changes
+from manager.stacks import previews
+from manager.volumes.changes import forget_copies
 from pyswarm.api.node_commands import ForgetPreview
 from pyswarm.clock import Clock
 from pyswarm.concurrency import within
@@ -113,7 +114,7 @@ def _clear(tx: Transaction, preview: Preview) -> None:
     """Delete the objects of a preview whose services are gone. Its ACME certificates stay, as a stack's do."""
     view = tx.view
     with suppress(NotFound):  # secrets that a revision still needed, and uploads
-        stacks.remove_stack(tx, preview.stack)
+        stack_changes.remove_stack(tx, preview.stack)
     for record in filter(None, (view.get(kind, preview.stack) for kind in (StackVariables, StackOrder))):
         tx.delete(record)
     nodes, names = sorted(node.id for node in view.nodes()), _delete_volumes(tx, preview)

@@ -10,13 +10,13 @@ from dataclasses import replace
 
 from manager.auth.rbac import Access
 from manager.auth.redaction import without_auth
-from manager.changes.factory import ObjectFactory
-from manager.changes.sealed import unpack
-from manager.release_images.plan import needed_images
+from manager.core.factory import ObjectFactory
+from manager.core.sealed import unpack
+from manager.core.state import View
+from manager.images.plan import needed_images
 from manager.releases import content as contents
 from manager.releases import declared
 from manager.releases.history import find
-from manager.state import View
 from pyswarm.api import (
     KEPT_SECRET,
     GetRevisionRequest,

@@ -6,11 +6,11 @@ import hashlib
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import replace
 
-from manager.planner import Transaction
+from manager.core.planner import Transaction
+from manager.core.state import View
 from manager.releases.content import hash_settings, services_of
 from manager.releases.digests import image_of, tag_of
 from manager.releases.retries import is_outage
-from manager.state import View
 from pyswarm.api import DeployRequest
 from pyswarm.objects import ImageWatch, Service, StackRevision
 from pyswarm.rules.revisions import in_progress

@@ -6,9 +6,9 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import replace
 
-from manager.changes.factory import ObjectFactory
-from manager.changes.sealed import unpack
-from manager.state import View
+from manager.core.factory import ObjectFactory
+from manager.core.sealed import unpack
+from manager.core.state import View
 from pyswarm.objects import Reason, StackRevision
 from pyswarm.specs import ServiceSpec
 from pyswarm.status.codes import Code

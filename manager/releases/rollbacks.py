@@ -6,24 +6,24 @@ from collections.abc import Collection, Iterable, Mapping, Sequence, Set
 from dataclasses import dataclass, replace
 from itertools import pairwise
 
+from manager import risks
 from manager.auth.rbac import Access
-from manager.changes import notes as lasting_notes
-from manager.changes import stacks
-from manager.changes.desired import with_login
-from manager.changes.factory import ObjectFactory
-from manager.changes.handover import with_domains
-from manager.changes.risks import table as risks
-from manager.changes.risks.staged import Staged
-from manager.changes.sealed import unpack
-from manager.changes.stacks import remove_unused_networks
-from manager.mount_contents import find_contents
-from manager.planner import Transaction
+from manager.core.factory import ObjectFactory
+from manager.core.planner import Transaction
+from manager.core.sealed import unpack
+from manager.core.staged import Staged
+from manager.core.state import View
+from manager.domains.handover import with_domains
+from manager.domains.routing.previews import read_routed_specs
+from manager.mounts.mount_contents import find_contents
 from manager.releases import content as contents
 from manager.releases import history, order, rotated_secrets, scope, skipped_steps, stack_settings
 from manager.releases.scope import Baseline, Specs
 from manager.releases.views import RevisionOutcome, RevisionRequest, RevisionScope, updated
-from manager.routing.previews import read_routed_specs
-from manager.state import View
+from manager.services.desired import with_login
+from manager.stacks import changes as stack_changes
+from manager.stacks import notes as lasting_notes
+from manager.stacks.changes import remove_unused_networks
 from pyswarm.api import DeployAction, DeployRequest, DeployResponse, RevisionContent
 from pyswarm.errors import Invalid, NoSuchObject
 from pyswarm.objects import Reason, StackRevision, UpdateStatus, Volume
@@ -421,14 +421,16 @@ def apply_stored(
     """Deploy a revision's stored specs, and remove the `surplus` services."""
     removed: list[DeployAction] = []
     for service in filter(None, map(tx.view.service_named, sorted(surplus))):
-        if stacks.belongs_to_other(service, stack):  # it has taken the name since the revision was planned
+        if stack_changes.belongs_to_other(
+            service, stack
+        ):  # it has taken the name since the revision was planned
             continue
         tx.put(replace(service, pending_delete=True))
         removed.append(DeployAction(kind="service", name=service.spec.name, id=service.id, action="remove"))
     request = DeployRequest(
         stack=stack, services=content.services, networks=content.networks, volumes=content.volumes
     )
-    response = stacks.deploy(tx, factory, request)
+    response = stack_changes.deploy(tx, factory, request)
     removed += remove_unused_networks(tx, stack, {each.name for each in content.networks})
     stack_settings.apply_previews(tx, stack, content.previews)
     response = replace(response, actions=(*response.actions, *removed))

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
-from manager.state import base_name
+from manager.core.state import base_name
 from pyswarm.objects import Secret
 from pyswarm.specs import ServiceSpec, domain_secrets, with_container
 

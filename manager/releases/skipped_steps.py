@@ -7,8 +7,8 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Iterator
 from dataclasses import replace
 
-from manager.orchestrator.slots import ServiceContext, Slot, create, group
-from manager.planner import Transaction
+from manager.core.planner import Transaction
+from manager.tasks.slots import ServiceContext, Slot, create, group
 from pyswarm.api import DeployResponse
 from pyswarm.errors import Invalid
 from pyswarm.objects import Service, TaskState

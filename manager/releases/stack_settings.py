@@ -6,12 +6,12 @@ from dataclasses import replace
 
 from manager.auth import privileges
 from manager.auth.rbac import Access
-from manager.changes import previews
-from manager.changes.backup_secrets import backup_secret
-from manager.changes.risks.openings import as_specs
-from manager.planner import Transaction
-from manager.releases.volume_protection import keep_volume_protection
-from manager.state import View
+from manager.core.planner import Transaction
+from manager.core.state import View
+from manager.domains.openings import as_specs
+from manager.secrets.backup_secrets import backup_secret
+from manager.stacks import previews
+from manager.volumes.kept_protection import keep_volume_protection
 from pyswarm.api import RevisionContent
 from pyswarm.backups.retention import combine_keeps
 from pyswarm.docker.labels import BACKUP_LABEL

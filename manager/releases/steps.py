@@ -6,11 +6,11 @@ from collections.abc import Callable, Collection
 from dataclasses import replace
 
 from manager.auth.rbac import Access
-from manager.changes.factory import ObjectFactory
-from manager.changes.free_names import RemovalPending
-from manager.changes.sealed import unpack
-from manager.planner import Transaction
-from manager.release_images.plan import refuse_lost_images
+from manager.core.factory import ObjectFactory
+from manager.core.free_names import RemovalPending
+from manager.core.planner import Transaction
+from manager.core.sealed import unpack
+from manager.images.plan import refuse_lost_images
 from manager.releases import content as contents
 from manager.releases import domains, history, order, pre_deploy, retries, rollbacks
 from manager.releases.outcome import Outcome, rollback_blocker

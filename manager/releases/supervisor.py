@@ -15,16 +15,16 @@ from dataclasses import dataclass, replace
 from functools import partial
 
 from manager.auth.rbac import access_of
-from manager.changes.factory import ObjectFactory
-from manager.changes.free_names import RemovalPending
-from manager.controller import Controller, requested_by
+from manager.core.controller import Controller, requested_by
+from manager.core.factory import ObjectFactory
+from manager.core.free_names import RemovalPending
+from manager.core.planner import Transaction
+from manager.core.state import Changed, View
+from manager.images.inventory import Inventory
 from manager.notifications import protection
-from manager.planner import Transaction
-from manager.release_images.inventory import Inventory
 from manager.releases import logs as release_logs
 from manager.releases import steps
 from manager.releases.outcome import Outcome, decide, list_tasks_to_ask, size
-from manager.state import Changed, View
 from manager.store import Deposed
 from pyswarm.api import LogMessage, LogSection, LogsRequest
 from pyswarm.clock import Clock

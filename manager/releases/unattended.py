@@ -7,9 +7,9 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import replace
 
+from manager.core.planner import Transaction
 from manager.notifications import outbox
 from manager.notifications.deploys import mended_commit, warnings_notice
-from manager.planner import Transaction
 from manager.releases import history
 from pyswarm.api import DeployRequest, DeployResponse
 from pyswarm.objects import GitSource

@@ -12,10 +12,10 @@ from dataclasses import dataclass
 from functools import lru_cache
 from itertools import islice
 
+from manager.core.state import Changed, View
+from manager.mounts.volume_affinity import Homes, exclusive_volume
 from manager.scheduler.path_affinity import required_nodes
 from manager.scheduler.usage import HostPort, Load, Usage, host_ports, volumes_of
-from manager.scheduler.volume_affinity import Homes, exclusive_volume
-from manager.state import Changed, View
 from pyswarm.data_path import needs_tunnel
 from pyswarm.errors import Invalid
 from pyswarm.objects import Network, Node, NodeState, Reason, Service, Task, TaskState

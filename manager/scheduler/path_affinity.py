@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable
 from dataclasses import replace
 
-from manager.state import Changed, Key, Plan, View
+from manager.core.state import Changed, Key, Plan, View
 from pyswarm.objects import Service, Task, TaskState, Volume
 from pyswarm.one_off import ONE_OFF_LABEL
 from pyswarm.risks.data_loss import tying_paths

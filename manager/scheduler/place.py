@@ -21,9 +21,9 @@ from dataclasses import dataclass, field
 from itertools import islice
 from typing import Protocol
 
+from manager.core.state import View
 from manager.scheduler.filters import Request, dynamic_reason
 from manager.scheduler.usage import MAX_FAILURES, Usage
-from manager.state import View
 from pyswarm.grouping import group_by
 from pyswarm.objects import Node, NodeState, Reason, Service, Task, TaskState
 from pyswarm.rules.tasks import live

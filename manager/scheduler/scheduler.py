@@ -3,7 +3,7 @@
 Tasks are placed in groups of one service and spec version, so that the filters run once per group. If an update has
 stopped an old task to make room for its replacement, that replacement is placed first.
 
-The reconciler has three kinds of work key (`manager.state.Key`):
+The reconciler has three kinds of work key (`manager.core.state.Key`):
 
 - `("service", id)`: place the service's pending tasks.
 - `("node", id)`: the node has joined, changed or freed resources, so check whether a pending task now fits on it.
@@ -15,7 +15,9 @@ from collections import Counter
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import replace
 
-from manager import one_offs
+from manager.core.state import Changed, Key, Plan, View
+from manager.mounts import one_offs
+from manager.mounts.volume_affinity import Homes, waiting_for_volume
 from manager.scheduler.filters import (
     Request,
     Static,
@@ -27,9 +29,7 @@ from manager.scheduler.filters import (
 )
 from manager.scheduler.place import Placer, spread_descriptors
 from manager.scheduler.usage import Usage, is_waiting
-from manager.scheduler.volume_affinity import Homes, waiting_for_volume
 from manager.scheduler.volume_group import VolumeGroups
-from manager.state import Changed, Key, Plan, View
 from pyswarm.objects import Cluster, Node, Reason, Service, Task, TaskState, Volume
 from pyswarm.rules.generations import outdated_replicas
 from pyswarm.rules.node_paths import only_node, recorded_nodes

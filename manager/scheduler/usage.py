@@ -14,7 +14,7 @@ from collections import Counter, defaultdict
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 
-from manager.state import View
+from manager.core.state import View
 from pyswarm.objects import Task, TaskState, alive, volume_name
 from pyswarm.objects.anonymous_volumes import mounts_of
 from pyswarm.rules.tasks import wanted

@@ -10,10 +10,10 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 
+from manager.core.state import View
+from manager.mounts.volume_affinity import Homes, is_unbound, spread_out, writers
 from manager.scheduler.filters import Request, dynamic_reason, ports, request_of, resources, static_reason
 from manager.scheduler.usage import Usage
-from manager.scheduler.volume_affinity import Homes, is_unbound, spread_out, writers
-from manager.state import View
 from pyswarm.objects import Node, Service, Task
 from pyswarm.objects.anonymous_volumes import sharing_partners
 from pyswarm.rules.tasks import live

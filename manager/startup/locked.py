@@ -10,9 +10,9 @@ from pathlib import Path
 
 import grpc.aio
 
-from manager.engine_sockets import EngineSockets
 from manager.keys.lock import Vault
 from manager.keys.sealer import Sealer
+from manager.sockets.engine import EngineSockets
 from pyswarm.api import Empty, SealKeysResponse, UnlockRequest, methods
 from pyswarm.concurrency import first_result
 from pyswarm.errors import Conflict, Locked

@@ -11,8 +11,8 @@ from collections.abc import Generator
 from contextlib import contextmanager
 from pathlib import Path
 
-from manager import bootstrap
 from manager.raft import joining
+from manager.startup import bootstrap
 from manager.startup.voting import etcd_config
 from pyswarm.errors import Conflict
 from pyswarm.host import durable, supervisor

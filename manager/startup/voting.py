@@ -5,13 +5,13 @@ from __future__ import annotations
 import asyncio
 import logging
 
-from manager import bootstrap
 from manager.keys.identity import node_tls
 from manager.keys.sealer import Sealer
 from manager.raft import joining
 from manager.raft.etcd_config import EtcdConfig
 from manager.raft.etcd_errors import damaged
 from manager.raft.etcd_process import EtcdProcess
+from manager.startup import bootstrap
 from pyswarm.api import JoinRaftResponse
 from pyswarm.api.methods import RequestT, ResponseT, Unary
 from pyswarm.clock import RandomIds

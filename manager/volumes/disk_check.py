@@ -13,12 +13,12 @@ from contextlib import suppress
 from dataclasses import dataclass, replace
 from functools import partial
 
-from manager.backup_series import with_new_series
-from manager.changes.volumes import retry_if_data_was_missing
-from manager.planner import Transaction
-from manager.scheduler.volume_affinity import awaits_disk_check
-from manager.state import View
-from manager.volume_generations import with_generation
+from manager.core.planner import Transaction
+from manager.core.state import View
+from manager.mounts.backup_series import with_new_series
+from manager.mounts.volume_affinity import awaits_disk_check
+from manager.mounts.volume_generations import with_generation
+from manager.volumes.changes import retry_if_data_was_missing
 from manager.volumes.stored_data import read_disk
 from manager.volumes.work import ScheduledWork
 from pyswarm.errors import PyswarmError

@@ -1,7 +1,7 @@
 """Moves volumes between nodes: the leader tells the source and target agents to copy the data, and records their
 progress.
 
-`manager.orchestrator.volumes.migration` decides when a move enters its next phase. Progress is stored in the volume's
+`manager.volumes.moves` decides when a move enters its next phase. Progress is stored in the volume's
 record, so a newly elected leader resumes unfinished moves and repeats any interrupted transfer."""
 
 from __future__ import annotations
@@ -14,17 +14,17 @@ from collections.abc import AsyncGenerator, Sequence
 from contextlib import AbstractAsyncContextManager, AsyncExitStack
 from dataclasses import dataclass, field, replace
 
-from manager.backup_series import destination_of, series_of
-from manager.changes.restore_sources import source_of
-from manager.orchestrator.volumes import copies as volume_copies
-from manager.orchestrator.volumes.users import users
-from manager.planner import Transaction
-from manager.scheduler.volume_affinity import awaits_disk_check
-from manager.state import Changed, View
-from manager.volume_generations import arriving_generation, copy_on
-from manager.volumes.copy import Copy, ask_node, backup_of, copy_between, list_request
+from manager.core.planner import Transaction
+from manager.core.state import Changed, View
+from manager.mounts.backup_series import destination_of, series_of
+from manager.mounts.volume_affinity import awaits_disk_check
+from manager.mounts.volume_generations import arriving_generation, copy_on
+from manager.volumes import copies as volume_copies
 from manager.volumes.locks import Holder
+from manager.volumes.restore_sources import source_of
 from manager.volumes.stored_data import protect_replica, require_data
+from manager.volumes.transfer import Copy, ask_node, backup_of, copy_between, list_request
+from manager.volumes.users import users
 from manager.volumes.work import VolumeWork, record_kept
 from pyswarm.api.node_commands import ListBackups, SettleVolumes
 from pyswarm.backups.reference import LATEST, BackupReference

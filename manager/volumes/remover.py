@@ -12,11 +12,11 @@ from contextlib import suppress
 from dataclasses import dataclass, replace
 from functools import partial
 
-from manager.controller import Controller
-from manager.dispatcher.broker import LogBroker
-from manager.planner import Transaction
-from manager.state import Changed, View
-from manager.volumes.copy import ask_node
+from manager.core.broker import LogBroker
+from manager.core.controller import Controller
+from manager.core.planner import Transaction
+from manager.core.state import Changed, View
+from manager.volumes.transfer import ask_node
 from pyswarm.api.node_commands import TrashRemovedVolume
 from pyswarm.clock import Clock
 from pyswarm.errors import PyswarmError

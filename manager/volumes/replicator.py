@@ -1,6 +1,6 @@
 """Keeps each volume's replicas (its copies on other nodes) up to date. Runs on the leader.
 
-`manager.orchestrator.volumes.replication` decides which replicas are due for an update. The result of each update is
+`manager.volumes.replication` decides which replicas are due for an update. The result of each update is
 stored in the volume's record, so a new leader can continue where the old one stopped.
 """
 
@@ -11,9 +11,9 @@ import logging
 from dataclasses import dataclass, field
 from functools import partial
 
-from manager.orchestrator.volumes.replication import DueReplication, due, retry_delay, with_copy
-from manager.volumes.group_copy import GroupCopy
+from manager.volumes.group_transfer import GroupCopy
 from manager.volumes.locks import Holder
+from manager.volumes.replication import DueReplication, due, retry_delay, with_copy
 from manager.volumes.work import ScheduledWork
 from pyswarm.errors import NotFound, PyswarmError
 from pyswarm.status.codes import Code

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 
-from manager.dispatcher.broker import LogBroker
-from manager.volume_generations import copy_on
-from manager.volumes.copy import ask_node
+from manager.core.broker import LogBroker
+from manager.mounts.volume_generations import copy_on
+from manager.volumes.transfer import ask_node
 from pyswarm.api.node_commands import KeepReplica, VolumeCopies
 from pyswarm.docker.time_parsing import parse_rfc3339
 from pyswarm.errors import Invalid

@@ -8,12 +8,12 @@ from collections.abc import AsyncGenerator, Callable, Coroutine, Mapping, Sequen
 from contextlib import AbstractAsyncContextManager, AsyncExitStack, asynccontextmanager, suppress
 from dataclasses import dataclass, field, replace
 
-from manager.controller import Controller
-from manager.dispatcher.broker import LogBroker
-from manager.heartbeats import registration_time
-from manager.planner import Transaction
-from manager.state import Changed, View
-from manager.volume_generations import kept_volume, moment_of_data, with_kept_data
+from manager.core.broker import LogBroker
+from manager.core.controller import Controller
+from manager.core.heartbeats import registration_time
+from manager.core.planner import Transaction
+from manager.core.state import Changed, View
+from manager.mounts.volume_generations import kept_volume, moment_of_data, with_kept_data
 from manager.volumes.locks import Holder, Locks, Waiting
 from pyswarm.clock import Clock, IdSource
 from pyswarm.concurrency import within

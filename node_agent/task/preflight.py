@@ -2,7 +2,7 @@
 stopped.
 
 The managers request the check when the new task cannot be scheduled yet, because it needs the running task's host port,
-reserved resources or IP address (`manager.orchestrator.rollouts.preflight`). The check itself uses none of these.
+reserved resources or IP address (`manager.services.rollouts.preflight`). The check itself uses none of these.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Runs a task's route checks when the managers ask for them. See `manager.orchestrator.serving`."""
+"""Runs a task's route checks when the managers ask for them. See `manager.tasks.serving`."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Messages of the Control service for refilling a service's volumes. See `manager.orchestrator.volumes.refills`."""
+"""Messages of the Control service for refilling a service's volumes. See `manager.databases.refills`."""
 
 from __future__ import annotations
 

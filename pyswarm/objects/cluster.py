@@ -127,7 +127,7 @@ class User(Message):
     grants: tuple[Grant, ...] = ()
     """A guest has none, and can only visit the domains with `sign_in`."""
     password: bytes = b""
-    """The password hash (see `manager.auth.passwords`), encrypted at rest; empty if the user cannot sign in to
+    """The password hash (see `manager.users.passwords`), encrypted at rest; empty if the user cannot sign in to
     the web UI."""
     sessions: tuple[SignedIn, ...] = ()
     created_at: float = 0.0

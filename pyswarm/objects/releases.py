@@ -291,7 +291,7 @@ class InputAuthor(Message):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class GitSource(Message):
-    """A stack's connection to a git repository. Its id is the stack's name. See `manager.git`."""
+    """A stack's connection to a git repository. Its id is the stack's name. See `manager.releases.git`."""
 
     id: str
     meta: Meta = field(default_factory=Meta)

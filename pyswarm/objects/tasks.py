@@ -179,7 +179,7 @@ class TaskStatus(Message):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Trial(Message):
-    """The comparison of a new task with those that already serve. See `manager.orchestrator.serving.trials`."""
+    """The comparison of a new task with those that already serve. See `manager.tasks.serving.trials`."""
 
     failing_since: float = 0.0
     """Since when the task has failed a route check, or its visitors' requests; 0 while it does not."""
@@ -284,11 +284,11 @@ class Task(Message):
     only_replica: bool = False
     """Whether its service has one replica now. Set only where `workloads.OUTLIVES_SLOW_CHECKS` holds."""
     leaving_since: float = 0.0
-    """Since when the task has to leave its node. It serves until its turn: see `manager.orchestrator.nodes.drain`."""
+    """Since when the task has to leave its node. It serves until its turn: see `manager.services.rollouts.drain`."""
     dependencies: tuple[str, ...] = ()
     """The ids of the services that its service depends on (`depends_on`), directly or through others."""
     runs_pre_start: bool = False
-    """Whether the task runs the `pre_start` hooks for its whole service: see `manager.orchestrator.pre_start`."""
+    """Whether the task runs the `pre_start` hooks for its whole service: see `manager.tasks.pre_start`."""
     replica_container: str = ""
     """If the task is a run of a Compose project's container: that container's id. It serves like a standalone
     container's `layer`."""
@@ -305,11 +305,11 @@ class Task(Message):
     trial: Trial | None = None
     """Set until a task of a new version has shown that it serves. It gets no requests while it fails a route check."""
     request_failure: Reason | None = None
-    """The evidence that the running task fails its visitors. See `manager.orchestrator.serving.failures`."""
+    """The evidence that the running task fails its visitors. See `manager.tasks.serving.failures`."""
     stopped_by_refill: bool = False
     """Whether a refill has told it to stop. It is then replaced even with `restart: "no"`."""
     resumes_after: Interruption | None = None
-    """What interrupted its replica, which had served in this version. See `manager.orchestrator.resumption`."""
+    """What interrupted its replica, which had served in this version. See `manager.tasks.resumption`."""
     skipped: bool = False
     """Whether the task never ran, and is COMPLETE because a rollback has skipped its step."""
     raised_grace_period: float = 0.0
@@ -320,7 +320,7 @@ class Task(Message):
     previous_exit_code: int = 0
     """If the task is a restart of a project's container: the exit code of the run before it."""
     reserved_names: tuple[str, ...] = ()
-    """The DNS names that resolve only within the task's stack. See `manager.orchestrator.reserved_names`."""
+    """The DNS names that resolve only within the task's stack. See `manager.tasks.reserved_names`."""
 
     @property
     def kept_container(self) -> str:

@@ -37,7 +37,7 @@ class Generation(Message):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Refill(Message):
-    """The making of new data for a service's volumes by a client. See `manager.orchestrator.volumes.refills`."""
+    """The making of new data for a service's volumes by a client. See `manager.databases.refills`."""
 
     id: str
     service_id: str
@@ -50,7 +50,7 @@ class Refill(Message):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class VolumeMove(Message):
-    """A volume's move to another node. See `manager.orchestrator.volumes.migration`."""
+    """A volume's move to another node. See `manager.volumes.moves`."""
 
     to: str
     """The id of the node that will become the volume's home."""
@@ -209,7 +209,7 @@ class VolumeOwner(Message):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class VolumeUse(Message):
-    """A path at which a service has written to a volume. See `manager.orchestrator.volumes.left_data`."""
+    """A path at which a service has written to a volume. See `manager.volumes.left_data`."""
 
     stack: str
     service: str
@@ -308,7 +308,7 @@ class Volume(Message):
     settings_from: str = ""
     """The name of the volume from which `spec` has taken `copies`, `every` and `failover`, if they are not its own."""
     memberships: tuple[GroupMembership, ...] = ()
-    """What ties the volume to its consistency group. See `manager.orchestrator.volumes.groups`."""
+    """What ties the volume to its consistency group. See `manager.volumes.groups`."""
     kept_moment: float = 0.0
     """In a kept volume: when its data was snapshotted or began to be replaced, or 0 if unknown. The kept volumes of a
     consistency group belong together if this is equal."""

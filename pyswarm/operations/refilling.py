@@ -1,7 +1,7 @@
 """Replaces a service's data and its spec together, with data that the caller makes while the service is stopped.
 
 The leader holds the services stopped only while this client renews its lease.
-See `manager.orchestrator.volumes.refills`."""
+See `manager.databases.refills`."""
 
 from __future__ import annotations
 

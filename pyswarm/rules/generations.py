@@ -1,6 +1,6 @@
 """Compares the generations of a volume's data: what may be overwritten, served, or counted as a backup.
 
-Managers and agents apply the same rules. `manager.volume_generations` decides when a generation begins."""
+Managers and agents apply the same rules. `manager.mounts.volume_generations` decides when a generation begins."""
 
 from __future__ import annotations
 

@@ -1,6 +1,6 @@
 """Decides when a task without a health check is ready: once it listens where its predecessor did. Does no I/O.
 
-The managers choose `Task.awaited_ports` (`manager.orchestrator.serving.ports`), and the task's node waits for them."""
+The managers choose `Task.awaited_ports` (`manager.tasks.awaited_ports`), and the task's node waits for them."""
 
 from __future__ import annotations
 

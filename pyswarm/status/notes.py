@@ -1,7 +1,7 @@
 """Creates lasting notes, and decides which of them are new. Does no I/O.
 
 A lasting note describes how a stack is set up, so every deploy would repeat it. A deploy shows it only if it is new;
-`stack plan` and `why` always show it. The leader remembers each stack's notes: see `manager.changes.notes`.
+`stack plan` and `why` always show it. The leader remembers each stack's notes: see `manager.stacks.notes`.
 
 A warning about what one deploy does, or about a current failure, is not a lasting note."""
 

@@ -1,6 +1,6 @@
 """Names the risks of a change, and says for each whether it refuses the change or only warns. Does no I/O.
 
-The leader's table finds them (`manager.changes.risks.table`)."""
+The leader's table finds them (`manager.risks`)."""
 
 from __future__ import annotations
 

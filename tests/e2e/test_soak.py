@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from manager.release_images.keeper import COLLECT_DELAY
+from manager.images.keeper import COLLECT_DELAY
 from tests.chaos.soak import growth
 from tests.chaos.soak.rounds import soak
 

@@ -4,7 +4,7 @@ import re
 
 import pytest
 
-from manager.routing import members
+from manager.networks import members
 from pyswarm.errors import Invalid
 from pyswarm.objects import Node, Task
 from pyswarm.specs import ContainerSpec, TaskSpec

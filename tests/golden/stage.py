@@ -11,18 +11,18 @@ from collections.abc import Callable, Iterable, Mapping
 from dataclasses import replace
 from functools import partial
 
-from manager.allocator import Allocator
-from manager.changes.desired import create_service, promote_service, rollback_service, update_service
-from manager.changes.retry import retry_failed
-from manager.changes.schedules import set_paused
-from manager.changes.volumes import bind_volume, restore_volume
+from manager.core.planner import Planner, Transaction
+from manager.core.state import State, View
 from manager.dispatcher.records import register
-from manager.orchestrator import TaskUse, reconcilers
-from manager.orchestrator.tasks import preflight_successors
-from manager.orchestrator.volumes.replication import with_copy
-from manager.planner import Planner, Transaction
+from manager.leader.reconcilers import TaskUse, reconcilers
+from manager.networks.allocator import Allocator
 from manager.scheduler.scheduler import Scheduler
-from manager.state import State, View
+from manager.services.desired import create_service, promote_service, rollback_service, update_service
+from manager.services.schedules import set_paused
+from manager.tasks.records import preflight_successors
+from manager.tasks.retry import retry_failed
+from manager.volumes.changes import bind_volume, restore_volume
+from manager.volumes.replication import with_copy
 from pyswarm.api import SessionRequest
 from pyswarm.clock import SeededIds
 from pyswarm.diagnosis.convergence.progress import Progress, assess

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import time
 
-from manager.changes.ui_domain import new_link
+from manager.domains.ui_domain import new_link
 from pyswarm.objects import Gate
 from pyswarm.specs import Route
 from tests.integration.proxy_rig import service

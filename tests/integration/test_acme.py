@@ -21,12 +21,12 @@ from cryptography.hazmat.primitives import serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.verification import PolicyBuilder, Store
 
-from manager.certificates import pem, schedule, status
-from manager.certificates.acme_client import AcmeClient
-from manager.certificates.served import proxy_challenges
 from manager.dispatcher.proxy_table import ProxyTracker, unsealed
-from manager.dns_records import challenges as challenge_records
-from manager.dns_records import provider
+from manager.domains.certificates import pem, schedule, status
+from manager.domains.certificates.acme_client import AcmeClient
+from manager.domains.certificates.served import proxy_challenges
+from manager.domains.dns_records import challenges as challenge_records
+from manager.domains.dns_records import provider
 from node_agent.proxy.service import Proxy
 from pyswarm.clock import rfc3339
 from pyswarm.concurrency import run_concurrently

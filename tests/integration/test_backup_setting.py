@@ -14,7 +14,7 @@ from unittest.mock import AsyncMock
 
 import pytest
 
-from manager.volumes.copy import list_request
+from manager.volumes.transfer import list_request
 from node_agent.commands.volumes import VolumeCommands
 from node_agent.volumes.backup import VolumeBackups
 from pyswarm.api import AnswerMessage, NodeReply

@@ -8,15 +8,15 @@ from dataclasses import replace
 
 import pytest
 
-from manager.backups.volume_verifier import (
+from manager.core.broker import LogBroker
+from manager.core.controller import Controller
+from manager.core.state import State
+from manager.volumes.backup_verifier import (
     BackupVerifier,
     record_manual_verification,
     verification_time,
     with_outcome,
 )
-from manager.controller import Controller
-from manager.dispatcher.broker import LogBroker
-from manager.state import State
 from manager.volumes.locks import Locks
 from node_agent.volumes.backup import BackupJob, VolumeBackups
 from pyswarm import objects
@@ -98,8 +98,8 @@ async def test_the_schedule_finds_a_damaged_backup(tmp_path, monkeypatch):
         given = Repository(to=request.to, secret=request.secret, volume=request.name, series=request.series)
         return await backups.verify(given, request.snapshot)
 
-    monkeypatch.setattr("manager.backups.volume_verifier.ask_node", agent)
-    monkeypatch.setattr("manager.backups.volume_verifier.FIRST_DELAY", 0.0)
+    monkeypatch.setattr("manager.volumes.backup_verifier.ask_node", agent)
+    monkeypatch.setattr("manager.volumes.backup_verifier.FIRST_DELAY", 0.0)
     ids, clock = RandomIds(), SystemClock()
     controller = Controller(MemoryStore(), State(ids), (), clock)
     verifier = BackupVerifier(controller, LogBroker(ids), clock, ids, Locks(), bytes)

@@ -10,9 +10,9 @@ from unittest.mock import AsyncMock
 
 import pytest
 
-from manager.controller import Controller
-from manager.planner import Transaction
-from manager.state import State, View
+from manager.core.controller import Controller
+from manager.core.planner import Transaction
+from manager.core.state import State, View
 from manager.store import Deposed, Leadership, Put
 from manager.store.etcd import EtcdStore
 from manager.store.etcd_election import Election

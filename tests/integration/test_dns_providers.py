@@ -15,11 +15,11 @@ from pathlib import Path
 
 import pytest
 
-from manager.dns_records import access_check, provider
-from manager.dns_records.provider import Account, NoAnswer, Provider, ProviderError, connect
-from manager.dns_records.steps import Writer
-from manager.dns_records.sync import Sync
-from manager.dns_records.zone import Change, Record
+from manager.domains.dns_records import access_check, provider
+from manager.domains.dns_records.provider import Account, NoAnswer, Provider, ProviderError, connect
+from manager.domains.dns_records.steps import Writer
+from manager.domains.dns_records.sync import Sync
+from manager.domains.dns_records.zone import Change, Record
 from pyswarm.concurrency import run_concurrently
 from pyswarm.diagnosis.dns import record_type
 from pyswarm.errors import Invalid
@@ -317,7 +317,7 @@ async def test_a_hanging_provider_ends_the_session_and_its_process(server: Api, 
     async with connect(account(server, f"{server.secret}zone_id=z")) as session:
         process = Path(f"/proc/{session._process.pid}")
         visible = (process / "cmdline").read_text() + (process / "environ").read_text()
-        assert "manager.dns_records.process" in visible and server.token not in visible
+        assert "manager.domains.dns_records.process" in visible and server.token not in visible
         for message in ("no answer within 0.2 s", "an earlier call got no answer"):
             with pytest.raises(NoAnswer, match=message):
                 await session.list(ZONE)

@@ -15,7 +15,7 @@ import pytest
 
 from engine_api import main
 from engine_api.http.request import Backend
-from manager.engine_sockets import EngineSockets
+from manager.sockets.engine import EngineSockets
 from pyswarm.client import Client
 from pyswarm.clock import SystemClock
 from pyswarm.host import nodeconfig

@@ -16,7 +16,7 @@ import yaml
 
 from cli.output import terminal
 from manager.dispatcher.registration import sanitized
-from manager.dns_records.zone import Record
+from manager.domains.dns_records.zone import Record
 from manager.notifications import deploys, send
 from pyswarm import objects, specs
 from pyswarm.api import LogMessage

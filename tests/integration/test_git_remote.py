@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from manager.git import remote
+from manager.releases.git import remote
 from pyswarm.errors import Invalid
 from pyswarm.objects import GitSettings
 from pyswarm.transport import node_proxy

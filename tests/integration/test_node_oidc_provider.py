@@ -10,7 +10,7 @@ from urllib.parse import parse_qsl, urljoin, urlsplit
 import pytest
 import requests
 
-from manager.auth.oidc import OidcClient
+from manager.users.oidc import OidcClient
 from pyswarm.errors import Invalid, PermissionDenied
 from pyswarm.specs import SsoProvider
 

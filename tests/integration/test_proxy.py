@@ -21,7 +21,7 @@ import aiohttp
 import grpc
 import pytest
 
-from manager.certificates.served import proxy_certificates
+from manager.domains.certificates.served import proxy_certificates
 from node_agent.proxy import haproxy, layout
 from pyswarm.objects import ProxyChallenge, ProxyTarget, Secret
 from pyswarm.rules.exposure import narrow_route

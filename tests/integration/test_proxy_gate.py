@@ -19,7 +19,7 @@ import aiohttp
 import pytest
 from joserfc import jwk, jwt
 
-from manager.changes.ui_domain import new_link
+from manager.domains.ui_domain import new_link
 from node_agent.proxy.gate import COOKIE, STATE_COOKIE
 from pyswarm.objects import Visitor
 from pyswarm.rules.sign_in import TICKET_PATH, signing_key

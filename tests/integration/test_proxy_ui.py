@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 from aiohttp import web
 
-from manager.changes.ui_domain import new_link
+from manager.domains.ui_domain import new_link
 from pyswarm.objects import UiLink
 from tests.integration.proxy_rig import App, plain, running, service
 from web.main import link_context

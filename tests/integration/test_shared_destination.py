@@ -10,9 +10,15 @@ from pathlib import Path
 
 import pytest
 
-from manager.backup_series import after_restore, as_copy, request_state_backup, series_of, take_over_volume
 from manager.backups import destination
-from manager.orchestrator.volumes.replication import next_backup
+from manager.mounts.backup_series import (
+    after_restore,
+    as_copy,
+    request_state_backup,
+    series_of,
+    take_over_volume,
+)
+from manager.volumes.replication import next_backup
 from node_agent.volumes.backup import BackupJob, VolumeBackups
 from pyswarm.backups.restic import Repository, run_restic
 from pyswarm.backups.series import is_copy, own_ids

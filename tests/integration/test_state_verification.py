@@ -12,9 +12,9 @@ import pytest
 from manager.backups import destination, files
 from manager.backups.cluster_verifier import ClusterVerifier
 from manager.backups.keeper import BackupKeeper
-from manager.backups.volume_verifier import VERIFY_PERIOD
 from manager.keys.sealer import Sealer, new_key
 from manager.store import Put
+from manager.volumes.backup_verifier import VERIFY_PERIOD
 from manager.volumes.locks import Locks
 from pyswarm.api import Empty
 from pyswarm.backups import image_snapshots

@@ -9,7 +9,7 @@ from urllib.parse import urljoin
 
 from playwright.sync_api import expect
 
-from manager.dns_records.zone import Record
+from manager.domains.dns_records.zone import Record
 from tests.e2e.browser import accessibility_violations, open_web_ui
 from tests.unit import dns_cluster
 from tests.unit.certificate_leader import NODE

@@ -13,7 +13,7 @@ from pyswarm.objects import Channel
 from tests.e2e.browser import check, open_web_ui, visit
 from tests.integration.web_pages import MARKUP, check_on_phone, press
 from tests.unit.leader_parts import part
-from tests.unit.manager.git.git_stacks import compose, source
+from tests.unit.manager.releases.git.git_stacks import compose, source
 from tests.unit.stack_releases import history, service, specs, write
 
 pytestmark = pytest.mark.needs("git")

@@ -7,7 +7,7 @@ from dataclasses import replace
 
 from hypothesis import strategies as st
 
-from manager.allocator import Allocator
+from manager.networks.allocator import Allocator
 from manager.scheduler.scheduler import Scheduler
 from pyswarm.objects import (
     Cluster,

@@ -9,8 +9,8 @@ from typing import Any, TypeVar
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
+from manager.core.state import Changed, View
 from manager.dispatcher.assignments import Tracker, assignments_for
-from manager.state import Changed, View
 from node_agent.tables import Tables, changed_table
 from pyswarm.objects import (
     Assignments,

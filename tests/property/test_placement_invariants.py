@@ -6,11 +6,11 @@ from collections import Counter
 
 from hypothesis import HealthCheck, given, settings
 
-from manager.allocator import Allocator
-from manager.allocator.ledger import Ledger, holds_addresses
+from manager.core.state import View
+from manager.networks.allocator import Allocator
+from manager.networks.allocator.ledger import Ledger, holds_addresses
 from manager.scheduler.scheduler import Scheduler
 from manager.scheduler.usage import Usage
-from manager.state import View
 from pyswarm.objects import Network, Node, TaskState, alive
 from pyswarm.validation.constraints import node_matches
 from tests.property.histories import HISTORIES, History, Step

@@ -10,8 +10,8 @@ from itertools import product
 
 import pytest
 
-from manager.routing.members import ingress_network
-from manager.routing.targets import proxy_service
+from manager.domains.routing.targets import proxy_service
+from manager.networks.members import ingress_network
 from pyswarm.objects import TaskState
 from pyswarm.rules.exposure import match_routes
 from pyswarm.specs import Route

@@ -13,15 +13,15 @@ from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import fields, replace
 from typing import TypeVar
 
-from manager.controller import Controller, Mutation
+from manager.core.controller import Controller, Mutation
+from manager.core.planner import Planner
+from manager.core.state import Reconciler, State, View
 from manager.dispatcher.assignments import Tracker, assignments_for
 from manager.dispatcher.reports import LatestReports
 from manager.dispatcher.service import Dispatcher
 from manager.leader import parts
+from manager.leader.reconcilers import TaskUse
 from manager.migrations import migrate
-from manager.orchestrator import TaskUse
-from manager.planner import Planner
-from manager.state import Reconciler, State, View
 from manager.store import Change, Fence, Put
 from manager.volumes.mover import record_move, to_copy
 from node_agent.tables import Tables

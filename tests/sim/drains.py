@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 
-from manager.changes.desired import create_service
+from manager.services.desired import create_service
 from pyswarm.specs import ContainerSpec, ServiceMode, ServiceSpec, TaskSpec
 from tests.sim import faults
 from tests.sim.cluster import SimCluster

@@ -8,10 +8,10 @@ from collections.abc import Awaitable, Callable
 from dataclasses import replace
 from typing import Literal
 
-from manager.changes.desired import create_service, rollback_service, update_service
-from manager.changes.volumes import bind_volume
-from manager.planner import Transaction
+from manager.core.planner import Transaction
+from manager.services.desired import create_service, rollback_service, update_service
 from manager.store import StaleWrite
+from manager.volumes.changes import bind_volume
 from pyswarm.objects import Network, Node, Service, TaskState, Volume
 from pyswarm.specs import (
     ContainerSpec,

@@ -12,17 +12,19 @@ from collections.abc import Callable, Sequence
 from contextlib import ExitStack
 from unittest.mock import patch
 
-from manager import controller as controller_module
-from manager.allocator import allocator
+from manager.core import controller as controller_module
+from manager.core.state import Reconciler, State, View
 from manager.dispatcher import records
-from manager.orchestrator import jobs_state, reaper, services, slots
-from manager.orchestrator.modes import cron, global_, replicated
-from manager.orchestrator.nodes import drain, eviction
-from manager.orchestrator.rollouts import capacity, preflight, replacement, update
-from manager.orchestrator.volumes import migration as volume_migration
-from manager.scheduler import filters, scheduler, volume_affinity
-from manager.state import Reconciler, State, View
+from manager.mounts import volume_affinity
+from manager.networks.allocator import allocator
+from manager.nodes import eviction
+from manager.scheduler import filters, scheduler
+from manager.services import reconciler as service_reconciler
+from manager.services.modes import cron, global_, replicated
+from manager.services.rollouts import capacity, drain, preflight, replacement, update
 from manager.store import Fence, Store
+from manager.tasks import jobs_state, reaper, slots
+from manager.volumes import moves as volume_migration
 from pyswarm.clock import Clock
 from pyswarm.diagnosis.convergence import progress
 from pyswarm.objects import Node, NodeState, Reason, Service, Task, TaskState, TaskStatus
@@ -180,9 +182,11 @@ MUTANTS: dict[str, Bug] = {
     "a removed service's tasks are left": _set(reaper, "_remove_service", _always([])),
     "a job forgets the slots that wait for their delay": _set(jobs_state, "_delayed", _always(False)),
     "global services stay where they do not fit any more": _set(global_, "keeps_tasks", _always(True)),
-    "a returning node is not noticed": _set(services, "_keys_of_node", _always([])),
-    "a new leader reconciles no service": _set(services.ServiceOrchestrator, "everything", _always([])),
-    "the timers of slots are ignored": _set(services, "_reconcile_slot", _always(None)),
+    "a returning node is not noticed": _set(service_reconciler, "_keys_of_node", _always([])),
+    "a new leader reconciles no service": _set(
+        service_reconciler.ServiceOrchestrator, "everything", _always([])
+    ),
+    "the timers of slots are ignored": _set(service_reconciler, "_reconcile_slot", _always(None)),
     "an ended task keeps its slot": _set(restarts, "should_restart", _always(False)),
     "every version of a spec looks the same": _set(up_to_date, "same_work", _always(True)),
     "the scheduler ignores what nodes can hold": _both(

@@ -22,7 +22,7 @@ def fakes(
         "pyswarm.clock.SystemClock.now": lambda _: EPOCH + loop.time(),
         "pyswarm.clock.SystemClock.monotonic": lambda _: loop.time(),
         "asyncio.to_thread": _call_directly,
-        "manager.git.remote.opened": lambda *_: nullcontext(repository),
+        "manager.releases.git.remote.opened": lambda *_: nullcontext(repository),
         "deployer.git_job.sys": SimpleNamespace(stderr=io.TextIOWrapper(io.BytesIO())),
         "deployer.git_job.Client": lambda _: client(),
     }

@@ -7,8 +7,8 @@ import os
 
 import pytest
 
-from manager.changes.reboots import stage_reboots
-from manager.orchestrator.nodes.reboots import TIME_LIMIT
+from manager.nodes.reboot_requests import stage_reboots
+from manager.nodes.reboots import TIME_LIMIT
 from pyswarm.api import RebootNodesRequest
 from tests.sim import clock
 from tests.sim.agent import cancel_all

@@ -7,13 +7,13 @@ from collections.abc import AsyncGenerator, Callable, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, field, replace
 
-from manager.certificates.served import proxy_certificates, proxy_challenges
-from manager.certificates.worker import CertificateWorker
-from manager.controller import Controller
-from manager.orchestrator.domains.certificates import CertificateReconciler
-from manager.planner import Transaction
-from manager.routing.certificate_sources import routes
-from manager.state import State
+from manager.core.controller import Controller
+from manager.core.planner import Transaction
+from manager.core.state import State
+from manager.domains.certificates.reconciler import CertificateReconciler
+from manager.domains.certificates.served import proxy_certificates, proxy_challenges
+from manager.domains.certificates.worker import CertificateWorker
+from manager.domains.routing.certificate_sources import routes
 from pyswarm.clock import RandomIds, SystemClock
 from pyswarm.concurrency import run_concurrently
 from pyswarm.objects import (

@@ -18,18 +18,18 @@ from click.testing import CliRunner, Result
 
 from cli.app import App
 from cli.main import run
-from manager.allocator import check_network
-from manager.changes.factory import ObjectFactory
 from manager.control.authorization import Authorizer
-from manager.control.manager_info import ManagerInfo
 from manager.control.streams import AgentStreams
-from manager.controller import Controller
+from manager.core.controller import Controller
+from manager.core.factory import ObjectFactory
+from manager.core.manager_info import ManagerInfo
+from manager.core.planner import Transaction
+from manager.core.state import State, View
 from manager.dispatcher.reports import LatestReports
 from manager.leader.api import control_handlers
 from manager.leader.parts import LeaderParts, all_reconcilers
 from manager.leader.workers import workers
-from manager.planner import Transaction
-from manager.state import State, View
+from manager.networks.allocator import check_network
 from manager.store import Put
 from pyswarm.api import (
     ExecInputMessage,

@@ -11,11 +11,11 @@ from pathlib import Path
 
 import pytest
 
-from manager.dns_records import worker
-from manager.dns_records.provider import Account, ProviderError
-from manager.dns_records.zone import Change, Record, Zone
+from manager.domains.dns_records import worker
+from manager.domains.dns_records.provider import Account, ProviderError
+from manager.domains.dns_records.zone import Change, Record, Zone
+from manager.domains.routing.certificate_sources import routes
 from manager.leader import api
-from manager.routing.certificate_sources import routes
 from pyswarm.clock import SystemClock
 from pyswarm.objects import Cluster, DnsName, Network, NodeState, ProxyReport, RouteTraffic
 from pyswarm.specs import NetworkSpec
@@ -78,7 +78,7 @@ def running(run_dir: Path, cluster: Cluster | None = None) -> Iterator[CliManage
         patch.setattr(api, "DnsService", partial(api.DnsService, connect=provider.connect))
         patch.setattr(cli_manager, "all_reconcilers", lambda *_: reconcilers({}, reports, ()))
         patch.setattr(worker, "GATHER", 0.0)
-        patch.setattr("manager.orchestrator.domains.dns_names.PERIOD", 0.02)
+        patch.setattr("manager.domains.dns_records.reconciler.PERIOD", 0.02)
         patch.setattr("cli.commands.domain_dns._POLL", 0.02)
         patch.setattr("cli.commands.domain_dns.WAIT", 120.0)
         with stack_releases.running(run_dir, cluster or Cluster(id="c" * 25), INGRESS, *NODES) as manager:

@@ -7,16 +7,16 @@ from collections.abc import AsyncGenerator, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, replace
 
-from manager.changes.factory import ObjectFactory
-from manager.control.manager_info import ManagerInfo
-from manager.controller import Controller
-from manager.dispatcher.broker import LogBroker
+from manager.core.broker import LogBroker
+from manager.core.controller import Controller
+from manager.core.factory import ObjectFactory
+from manager.core.manager_info import ManagerInfo
+from manager.core.planner import Transaction
+from manager.core.state import Reconciler, State
 from manager.dispatcher.reports import LatestReports
 from manager.dispatcher.service import Dispatcher
 from manager.leader.api import control_handlers
 from manager.leader.parts import LeaderParts
-from manager.planner import Transaction
-from manager.state import Reconciler, State
 from pyswarm.api import SessionRequest
 from pyswarm.clock import SeededIds, SystemClock
 from pyswarm.objects import (

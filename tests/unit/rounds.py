@@ -6,7 +6,7 @@ from collections.abc import Callable, Collection, Iterable, Sequence
 from dataclasses import replace
 from typing import TypeVar
 
-from manager.state import Changed, Key, Plan, Reconciler, State, View
+from manager.core.state import Changed, Key, Plan, Reconciler, State, View
 from pyswarm.clock import SeededIds
 from pyswarm.objects import (
     Meta,

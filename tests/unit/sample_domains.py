@@ -5,7 +5,7 @@ from __future__ import annotations
 import time
 from dataclasses import replace
 
-from manager.certificates.schedule import DAY
+from manager.domains.certificates.schedule import DAY
 from pyswarm.objects import (
     AllocatedPool,
     Certificate,

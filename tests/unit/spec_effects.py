@@ -84,7 +84,7 @@ _TESTED_IN = {
         "ContainerSpec": "mac_address",
         "Mount": "tmpfs_size tmpfs_mode tmpfs_options",
     },
-    "tests/unit/manager/orchestrator/volumes/test_shared_volumes.py": {
+    "tests/unit/manager/volumes/test_shared_volumes.py": {
         "ContainerSpec": "volume_sources shared_with",
         "VolumeSource": "service read_only except_paths",
     },
@@ -94,10 +94,10 @@ _TESTED_IN = {
         "ContainerSpec": "labels",
         "TaskSpec": "log_driver",
     },
-    "tests/unit/manager/orchestrator/test_orchestrator_restart.py": {
+    "tests/unit/manager/tasks/test_orchestrator_restart.py": {
         "RestartPolicy": "condition delay max_attempts window"
     },
-    "tests/unit/manager/orchestrator/test_orchestrator_tasks.py": {"TaskSpec": "force_update"},
+    "tests/unit/manager/tasks/test_orchestrator_tasks.py": {"TaskSpec": "force_update"},
     "tests/unit/manager/scheduler/test_scheduler.py": {"SpreadPreference": "spread_descriptor"},
     "tests/unit/manager/scheduler/test_scheduler_filters.py": {
         "Placement": "constraints max_replicas image_platforms",

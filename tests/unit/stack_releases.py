@@ -10,7 +10,7 @@ from contextlib import contextmanager, suppress
 from dataclasses import replace
 from pathlib import Path
 
-from manager.mount_contents import record_contents
+from manager.mounts.mount_contents import record_contents
 from pyswarm.data.contents import declared_place
 from pyswarm.errors import Unavailable
 from pyswarm.objects import Cluster, DatabaseFiles, Node, PreflightResult, Task, TaskState, TaskStatus, alive

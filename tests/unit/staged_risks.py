@@ -1,9 +1,9 @@
 """Finds the risks of a change to a view's objects, and leaves the view as it is."""
 
-from manager.changes.risks import table
-from manager.changes.risks.staged import Staged
-from manager.planner import Transaction
-from manager.state import State
+from manager import risks
+from manager.core.planner import Transaction
+from manager.core.staged import Staged
+from manager.core.state import State
 from pyswarm.clock import RandomIds
 
 
@@ -12,4 +12,4 @@ def risks_of(objects, change, now=0.0):
     state.load(list(objects), 1)
     tx = Transaction(state, now)
     change(tx)
-    return table.find(Staged(tx, factory=None))
+    return risks.find(Staged(tx, factory=None))

@@ -9,9 +9,9 @@ from dataclasses import replace
 import grpc.aio
 import pytest
 
-from manager.changes.nodes import update_node
-from manager.data_path.claims import with_finding
 from manager.dispatcher.registration import release_finding
+from manager.networks.data_path.claims import with_finding
+from manager.nodes.changes import update_node
 from manager.raft.role_manager import RoleManager
 from pyswarm import __version__, protocol
 from pyswarm.api import (

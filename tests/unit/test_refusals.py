@@ -15,7 +15,7 @@ from deployer.deployment import Options, deploy
 from deployer.loading import load
 from engine_api import app as engine_api
 from engine_api.http.request import Backend
-from manager.changes.risks import table
+from manager import risks as manager_risks
 from manager.notifications.alarms.deploying import update_alarms
 from manager.releases import pre_deploy
 from manager.releases.auto_update import ImageUpdater
@@ -27,7 +27,7 @@ from pyswarm.objects import Argument, Reason, Service
 from pyswarm.specs import with_container
 from pyswarm.status.risks import RISK_NAMES, VERDICTS, RiskCode, Verdict, risk_name
 from tests.unit.leader_parts import call, eventually, part
-from tests.unit.manager.git.git_stacks import compose, connect, source
+from tests.unit.manager.releases.git.git_stacks import compose, connect, source
 from tests.unit.rest_client import Rest
 from tests.unit.stack_releases import history, pinned, service, specs, write
 from tests.unit.web_client import WebClient
@@ -53,7 +53,7 @@ def risks(monkeypatch):
                         code=code, arguments=(Argument(name="volume", value=code),), text=f"<{code}>"
                     )
 
-    monkeypatch.setattr(table, "ROWS", (*table.ROWS, find))
+    monkeypatch.setattr(manager_risks, "ROWS", (*manager_risks.ROWS, find))
     return codes
 
 

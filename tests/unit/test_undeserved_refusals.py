@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from manager.mount_contents import record_contents
-from manager.planner import Transaction
+from manager.core.planner import Transaction
+from manager.mounts.mount_contents import record_contents
 from pyswarm.data.contents import place_of
 from pyswarm.data.mounts import is_written
 from pyswarm.data.versions import list_data_directories, server_of

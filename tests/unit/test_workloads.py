@@ -8,7 +8,7 @@ from deployer import defaults
 from deployer.loading import load
 from deployer.projects import specs as local
 from engine_api.containers.host_config import service_spec
-from manager.orchestrator.tasks import blank_task
+from manager.tasks.records import blank_task
 from pyswarm.abridged import abridged
 from pyswarm.objects import Service
 from pyswarm.one_off import one_off

@@ -29,7 +29,7 @@ function servicesUsing(volume) {
   return services.filter((service) => mountsByName(service) || service === heir || (heir && shares(service, volume.owner)));
 }
 
-/** Returns whether the service's tasks get this owner's anonymous volume, like `of_service` in manager/replica_volumes.py. */
+/** Returns whether the service's tasks get this owner's anonymous volume, like `of_service` in manager/mounts/replica_volumes.py. */
 function inherits(service, owner) {
   const labels = containerOf(service).labels ?? {};
   const givenUp = DISCARD in labels || Number(labels[RENEWED] ?? 0) > (owner.renewed ?? 0);

@@ -5,8 +5,8 @@ from __future__ import annotations
 import hashlib
 from dataclasses import dataclass
 
+from manager.core.state import View
 from manager.notifications.quoting import body_of
-from manager.state import View
 from pyswarm.diagnosis.explanations import Answer
 from pyswarm.objects import Notice, StackRevision, Topic
 from pyswarm.stack_kinds import REPORTS_PROBLEMS

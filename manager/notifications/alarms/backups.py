@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 
+from manager.core.state import View
 from manager.notifications.alarms.alarm import MINOR_GRACE, Alarm, notice_of
 from manager.notifications.quoting import body_of
-from manager.state import View
 from pyswarm.api import StateBackup
 from pyswarm.backups.protection import Status, protection
 from pyswarm.backups.volume_state import failures, late

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import replace
 
+from manager.core.state import View
 from manager.notifications import attempts
 from manager.notifications.alarms.alarm import MINOR_GRACE, Alarm, incident_id, notice_of
-from manager.state import View
 from pyswarm.diagnosis import explanations
 from pyswarm.diagnosis.explanations import Snapshot
 from pyswarm.objects import Channel

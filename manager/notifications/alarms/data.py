@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import replace
 
+from manager.core.state import View
 from manager.notifications.alarms.alarm import Alarm
-from manager.state import View
 from pyswarm.diagnosis import domains, explanations, volume_groups
 from pyswarm.diagnosis.explanations import Snapshot
 from pyswarm.objects import Notice, Volume

@@ -7,10 +7,10 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from manager.core.state import View
 from manager.notifications.alarms.alarm import MINOR_GRACE, Alarm
 from manager.notifications.deploys import held_commit
 from manager.notifications.quoting import body_of
-from manager.state import View
 from pyswarm.contexts import context_expiry
 from pyswarm.diagnosis import explanations
 from pyswarm.objects import (

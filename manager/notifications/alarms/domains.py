@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import replace
 
+from manager.core.state import View
+from manager.domains.routing.reachability import UNREACHABLE
 from manager.notifications.alarms.alarm import MINOR_GRACE, Alarm, is_reported, notice_of
 from manager.notifications.alarms.services import is_switched_off, outage_of
 from manager.notifications.quoting import body_of
-from manager.routing.reachability import UNREACHABLE
-from manager.state import View
 from pyswarm.api import Domain
 from pyswarm.diagnosis import dns, domains, explanations
 from pyswarm.diagnosis.explanations import Answer, Snapshot

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 
+from manager.core.state import View
 from manager.notifications.alarms.alarm import MINOR_GRACE, Alarm, is_reported, notice_of
 from manager.notifications.quoting import body_of
-from manager.state import View
 from pyswarm.diagnosis import explanations
 from pyswarm.diagnosis.explanations import Answer, Snapshot
 from pyswarm.diagnosis.peer_paths import PathMap

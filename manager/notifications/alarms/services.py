@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
 
+from manager.core.state import View
 from manager.notifications.alarms.alarm import MINOR_GRACE, Alarm, notice_of
 from manager.notifications.quoting import body_of
-from manager.state import View
 from pyswarm.diagnosis.convergence.progress import start_is_overdue
 from pyswarm.diagnosis.explanations import Snapshot
 from pyswarm.diagnosis.lapses import CRASH_LOOP_THRESHOLD

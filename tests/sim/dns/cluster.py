@@ -11,14 +11,14 @@ from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import Any, Literal
 
-from manager.controller import Controller
-from manager.dns_records.probes import AddressProber
-from manager.dns_records.provider import Account
-from manager.dns_records.worker import DnsWorker
+from manager.core.controller import Controller
+from manager.core.planner import Transaction
+from manager.core.state import State
+from manager.domains.dns_records.probes import AddressProber
+from manager.domains.dns_records.provider import Account
+from manager.domains.dns_records.reconciler import DnsReconciler
+from manager.domains.dns_records.worker import DnsWorker
 from manager.migrations import migrate
-from manager.orchestrator.domains.dns_names import DnsReconciler
-from manager.planner import Transaction
-from manager.state import State
 from manager.store import Deposed, Fence, Put
 from pyswarm.clock import SeededIds
 from pyswarm.errors import Unavailable

@@ -10,7 +10,7 @@ from contextlib import ExitStack, contextmanager
 from itertools import count
 from unittest.mock import patch
 
-from manager.dns_records.zone import Record
+from manager.domains.dns_records.zone import Record
 from pyswarm.backups.series import copy_of, taken_over
 from tests.sim import clock
 from tests.sim.dns import invariants
@@ -22,10 +22,10 @@ from tests.sim.history import Outcome
 STEPS_PER_HISTORY = 24
 CHECK_PERIOD, MAX_STABLE = 100.0, 120.0
 TIMINGS = {
-    "manager.dns_records.pacing.CHECK_PERIOD": CHECK_PERIOD,
-    "manager.dns_records.pacing.MAX_RETRY": 40.0,
-    "manager.orchestrator.domains.dns_addresses.MAX_STABLE": MAX_STABLE,
-    "manager.orchestrator.domains.dns_names.PERIOD": 3.0,
+    "manager.domains.dns_records.pacing.CHECK_PERIOD": CHECK_PERIOD,
+    "manager.domains.dns_records.pacing.MAX_RETRY": 40.0,
+    "manager.domains.dns_records.dns_addresses.MAX_STABLE": MAX_STABLE,
+    "manager.domains.dns_records.reconciler.PERIOD": 3.0,
 }
 """Shorter waits and rarer polls than in production, where waiting would take most of a history's CPU time."""
 SETTLE = 260.0

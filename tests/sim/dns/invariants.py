@@ -6,7 +6,7 @@ from collections.abc import Collection
 from dataclasses import dataclass
 from typing import Literal
 
-from manager.dns_records.zone import Change, Record
+from manager.domains.dns_records.zone import Change, Record
 from pyswarm.status.codes import Code
 from tests.sim.dns.cluster import HOSTS, ZONE, SimCluster, Term, now
 

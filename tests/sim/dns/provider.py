@@ -10,8 +10,8 @@ from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
 from typing import Literal
 
-from manager.dns_records.provider import CALL_TIMEOUT, Account, NoAnswer, ProviderError
-from manager.dns_records.zone import Change, Record, Zone
+from manager.domains.dns_records.provider import CALL_TIMEOUT, Account, NoAnswer, ProviderError
+from manager.domains.dns_records.zone import Change, Record, Zone
 from tests.sim.dns import invariants
 from tests.sim.dns.cluster import TOKEN, ZONE, Term, now
 from tests.sim.dns.invariants import Entry, Records, require

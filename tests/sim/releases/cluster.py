@@ -10,16 +10,16 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any, TypeVar
 
-from manager.allocator import check_network
-from manager.changes.factory import ObjectFactory
 from manager.control.streams import AgentStreams
-from manager.controller import Controller, Mutation
+from manager.core.controller import Controller, Mutation
+from manager.core.factory import ObjectFactory
+from manager.core.state import State
 from manager.dispatcher.reports import LatestReports
 from manager.leader.api import control_handlers
 from manager.leader.parts import LeaderParts
 from manager.leader.workers import workers
 from manager.migrations import migrate
-from manager.state import State
+from manager.networks.allocator import check_network
 from manager.store import Change, Fence, Put
 from pyswarm.api import LogMessage, LogsRequest, Method, NodeCommand, NodeReply
 from pyswarm.client import Client

@@ -11,7 +11,7 @@ from pathlib import Path
 from unittest.mock import patch
 
 from deployer import git_job
-from manager.child_process import Finished
+from manager.core.child_process import Finished
 from pyswarm.api import GitJob
 from pyswarm.diagnosis import repositories
 from pyswarm.transport.wire import from_bytes, to_bytes
@@ -54,7 +54,7 @@ async def _history(outcome: Outcome, steps: int, directory: Path) -> None:
         async with asyncio.TaskGroup() as group:
             team = Team(outcome.seed, directory, group, outcome.log)
             fakes = process.fakes(asyncio.get_running_loop(), team.repository, team.cluster.client)
-            fakes["manager.child_process.run"] = partial(_run_git_job, team)
+            fakes["manager.core.child_process.run"] = partial(_run_git_job, team)
             for target, value in (TIMINGS | fakes).items():
                 patches.enter_context(patch(target, value))
             try:

@@ -9,9 +9,9 @@ from collections.abc import AsyncIterator, Awaitable, Callable
 from dataclasses import replace
 from pathlib import Path
 
-from manager.controller import Mutation
-from manager.git.remote import Head
-from manager.planner import Transaction
+from manager.core.controller import Mutation
+from manager.core.planner import Transaction
+from manager.releases.git.remote import Head
 from pyswarm.api import BuildEvent, NodeCommand, NodeReply
 from pyswarm.api.node_commands import CollectImages
 from pyswarm.errors import Invalid
@@ -22,7 +22,7 @@ from tests.sim.releases.project import Project, crashes, digest_of, image_name
 
 
 class Repository:
-    """One branch, with the methods of `manager.git.remote.Remote`."""
+    """One branch, with the methods of `manager.releases.git.remote.Remote`."""
 
     host_keys = ""
 

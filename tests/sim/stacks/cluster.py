@@ -9,19 +9,19 @@ from pathlib import Path
 from types import SimpleNamespace
 from typing import TypeVar
 
-from manager import bootstrap
-from manager.allocator import check_network
-from manager.changes.factory import ObjectFactory
 from manager.control.authorization import Authorizer
-from manager.controller import Mutation
+from manager.core.controller import Mutation
+from manager.core.factory import ObjectFactory
+from manager.core.state import State
 from manager.dispatcher.records import shift_down_times
 from manager.dispatcher.reports import LatestReports
 from manager.leader.api import control_handlers
+from manager.leader.leader_proxy import LeaderProxy
 from manager.leader.parts import LeaderParts, all_reconcilers
 from manager.leader.workers import workers
-from manager.leader_proxy import LeaderProxy
-from manager.orchestrator.autoscale import Meter
-from manager.state import State
+from manager.networks.allocator import check_network
+from manager.services.autoscale import Meter
+from manager.startup import bootstrap
 from manager.store import Delete, Fence, Put
 from pyswarm import __version__
 from pyswarm.client import Client

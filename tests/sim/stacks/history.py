@@ -14,7 +14,7 @@ from types import SimpleNamespace
 from unittest.mock import AsyncMock, patch
 
 from deployer import git_job
-from manager.child_process import Finished
+from manager.core.child_process import Finished
 from pyswarm.api import GitJob
 from pyswarm.transport.wire import from_bytes, to_bytes
 from tests.sim import process
@@ -289,16 +289,16 @@ def _fakes(team: Team) -> dict[str, object]:
     random = Random(0)
     return process.fakes(team.terminal.loop, team.repository, team.cluster.client) | {
         "manager.bundles.storage.COLLECT_PERIOD": 30.0,  # within the time that a step settles
-        "manager.git.remote.opened": team.repository.opened,
-        "manager.child_process.run": partial(_run_git_job, team),
-        "manager.control.backups.prepare_destination": AsyncMock(return_value=True),
+        "manager.releases.git.remote.opened": team.repository.opened,
+        "manager.core.child_process.run": partial(_run_git_job, team),
+        "manager.backups.handlers.prepare_destination": AsyncMock(return_value=True),
         "manager.notifications.delivery.identify": AsyncMock(return_value="JSON"),
-        "manager.control.variables.SystemRandom": lambda: random,
+        "manager.stacks.variables.SystemRandom": lambda: random,
         "cli.releases.run.has_input": lambda: False,
         "cli.releases.run.terminals": lambda: False,
         "cli.releases.run.RandomIds": lambda: team.cluster.ids,
         "cli.compose.run.time": SimpleNamespace(monotonic=team.terminal.loop.time),
-        "manager.auth.passwords.digest": str.encode,
+        "manager.users.passwords.digest": str.encode,
     }
 
 

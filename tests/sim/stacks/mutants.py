@@ -15,23 +15,26 @@ from unittest.mock import AsyncMock, patch
 from cli import interrupts
 from cli.backups import recovery
 from cli.compose.run import Foreground
-from manager import bootstrap, query, replica_volumes, volume_generations
-from manager.changes import desired, scaling
-from manager.changes import volumes as volume_changes
-from manager.changes.restore_members import members_to_restore
-from manager.changes.risks import passwords
-from manager.changes.risks import volumes as volume_risks
-from manager.control import permissions
+from manager import query
+from manager.auth import permissions
+from manager.databases import password_risks
 from manager.dispatcher.proxy_table import ProxyTracker
-from manager.git import sources as git_sources
-from manager.orchestrator import slots, stop_order, tasks
-from manager.orchestrator.rollouts import canary, update
-from manager.orchestrator.volumes import failover as volume_failover
-from manager.orchestrator.volumes import left_data
-from manager.orchestrator.volumes import previews as preview_volumes
+from manager.domains.routing import targets
+from manager.mounts import replica_volumes, volume_generations
 from manager.releases import auto_update, deploys, kept_protection, preview_cleanup, rollbacks, steps
-from manager.routing import targets
+from manager.releases.git import sources as git_sources
 from manager.scheduler.scheduler import Scheduler
+from manager.services import desired, scaling
+from manager.services.rollouts import canary, update
+from manager.startup import bootstrap
+from manager.tasks import records as task_records
+from manager.tasks import slots, stop_order
+from manager.volumes import changes as volume_changes
+from manager.volumes import failover as volume_failover
+from manager.volumes import left_data
+from manager.volumes import operation_risks as volume_risks
+from manager.volumes import previews as preview_volumes
+from manager.volumes.restore_members import members_to_restore
 from node_agent.task_storage.disks import rules as disk_rules
 from pyswarm.api import ALL_RISKS
 from pyswarm.backups import protection
@@ -214,7 +217,7 @@ DATA_MUTANTS = {
             ("cluster backups", "named volume", "failover", "rare copies"),
             (Step(restore, 3), Step(cut_power)),
         ),
-        {"manager.orchestrator.volumes.replication._has_current_generation": volume_generations.copy_on},
+        {"manager.volumes.replication._has_current_generation": volume_generations.copy_on},
     ),
     "a copied volume is protected by an empty backup": Mutant(
         protection,
@@ -222,7 +225,7 @@ DATA_MUTANTS = {
         _always(True),
         "protected:",
         History(("cluster backups",), (Step(rename), Step(copy_left_data))),
-        {"manager.orchestrator.volumes.replication.is_untried": _always(False)},
+        {"manager.volumes.replication.is_untried": _always(False)},
     ),
     "older state starts a moved volume empty": Mutant(
         bootstrap,
@@ -262,7 +265,7 @@ DATA_MUTANTS = {
         History(("cluster backups",), (Step(partition), Step(restore))),
     ),
     "restored data needs another password": Mutant(
-        passwords,
+        password_risks,
         "restore_warnings",
         _always(()),
         "password:",
@@ -283,7 +286,7 @@ DATA_MUTANTS = {
         History(("named volume",), (Step(run_command, 0, move_volume),)),
     ),
     "a restore undoes a migration in silence": Mutant(
-        passwords,
+        password_risks,
         "restore_warnings",
         _always(()),
         "schema:",
@@ -496,7 +499,9 @@ MUTANTS = DATA_MUTANTS | {
         Scheduler, "_may_leave_volumes", _always(False), "finds no node"
     ),
     "unwritten volumes are kept": Mutant(StackAgent, "keep_if_written", _always_written, "nobody wrote to"),
-    "each task has its own host name": Mutant(tasks, "_replica_hostname", _always(""), "new host name"),
+    "each task has its own host name": Mutant(
+        task_records, "_replica_hostname", _always(""), "new host name"
+    ),
     "a check ends a start with data": Mutant(
         startup, "has_unlimited_start", _always(False), "its check ended"
     ),

@@ -13,11 +13,11 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import TypeVar
 
-from manager.changes.factory import ObjectFactory
-from manager.changes.risks import table
-from manager.changes.risks.staged import Staged
-from manager.controller import Controller, Mutation
-from manager.planner import Transaction
+from manager import risks as manager_risks
+from manager.core.controller import Controller, Mutation
+from manager.core.factory import ObjectFactory
+from manager.core.planner import Transaction
+from manager.core.staged import Staged
 from pyswarm.objects import GitSource, Service, StackRevision, Task, Volume
 from pyswarm.status.risks import RISK_NAMES, name_refusing
 from tests.sim.invariants import Violated
@@ -89,7 +89,7 @@ class Judge:
             return  # the table takes each step of a move for its start, which has been judged
         writer, accepted, revision = _identify(staged, command)
         is_release = revision is not None and revision.applied_at and revision.trigger != "service"
-        risks = table.find(Staged(tx, self.factory, revision.stack if is_release else ""))
+        risks = manager_risks.find(Staged(tx, self.factory, revision.stack if is_release else ""))
         names = set(name_refusing(risks))
         if refused := sorted(names - accepted):
             yield f"{writer} goes ahead despite {refused}: {[risk.text for risk in risks]}"

@@ -7,7 +7,7 @@ from collections.abc import Generator
 from contextlib import contextmanager
 from copy import copy
 
-from manager.git.remote import GitFailed
+from manager.releases.git.remote import GitFailed
 from pyswarm.objects import GitSettings
 from tests.sim.releases.outside import Repository
 from tests.sim.stacks.project import Project
@@ -33,7 +33,7 @@ class BranchedRepository(Repository):
 
     @contextmanager
     def opened(self, settings: GitSettings, *_: object) -> Generator[Repository]:
-        """Stand in for `manager.git.remote.opened`."""
+        """Stand in for `manager.releases.git.remote.opened`."""
         name = settings.ref.removeprefix("refs/heads/")
         if name and name not in self.branches:
             raise GitFailed(f"{settings.url} has no branch {name}")

@@ -30,7 +30,7 @@ def sign_in(team: Team, rng: Random):
     async def work() -> None:
         team.sessions[(await team.cluster.client().sign_in(name, "a long password", "")).session] = name
 
-    with patch("manager.auth.passwords.matches", lambda _, stored: bool(stored)), suppress(Unavailable):
+    with patch("manager.users.passwords.matches", lambda _, stored: bool(stored)), suppress(Unavailable):
         team.terminal.loop.run_until_complete(work())
     check_gates(team, rng)
 

@@ -8,8 +8,8 @@ import asyncio
 import random
 from dataclasses import replace
 
-from manager.changes.desired import create_service, rollback_service, update_service
-from manager.planner import Transaction
+from manager.core.planner import Transaction
+from manager.services.desired import create_service, rollback_service, update_service
 from pyswarm.objects import Service
 from pyswarm.rules.restarts import IMPLICIT_LABEL
 from pyswarm.specs import (

@@ -17,14 +17,15 @@ from aiohttp.test_utils import RawTestServer
 
 import engine_api.main
 import web.main
-from manager import bootstrap, leadership
-from manager.auth import passwords
 from manager.auth.rbac import session_digest
 from manager.keys.ca import Authority
 from manager.keys.lock import Vault
+from manager.leader import leadership
 from manager.main import Manager
+from manager.startup import bootstrap
 from manager.startup.locked import inner_socket
 from manager.store import Put
+from manager.users import passwords
 from pyswarm import api, objects, specs
 from pyswarm.api import methods
 from pyswarm.clock import RandomIds, SystemClock

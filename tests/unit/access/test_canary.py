@@ -10,7 +10,7 @@ from dataclasses import replace
 import pytest
 import pytest_asyncio
 
-from manager.state import View
+from manager.core.state import View
 from pyswarm import api, specs
 from pyswarm.objects import INTERNAL_KINDS, KINDS
 from pyswarm.stack_names import stack_of

@@ -1,6 +1,6 @@
 """The pools from which networks get their subnets."""
 
-from manager.allocator import Allocator
+from manager.networks.allocator import Allocator
 from pyswarm.objects import Cluster
 from pyswarm.specs import ClusterSpec
 from pyswarm.validation.address_pools import new_cluster_pools

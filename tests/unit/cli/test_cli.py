@@ -23,7 +23,7 @@ from cli.output import rows
 from cli.parsing.service_flags import apply
 from deployer import credentials
 from engine_api import structs
-from manager.image_lookup import Images
+from manager.images.lookup import Images
 from pyswarm import __version__
 from pyswarm.api import EventMessage, LogMessage, ObjectBox
 from pyswarm.client import Client

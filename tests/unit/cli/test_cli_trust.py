@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from manager.control.manager_info import ManagerInfo
+from manager.core.manager_info import ManagerInfo
 from manager.keys.ca import Authority
 from manager.keys.sealer import Sealer, new_key
 from pyswarm.clock import SystemClock

@@ -6,7 +6,7 @@ import time
 
 import pytest
 
-from manager.auth import contexts
+from manager.users import contexts
 from pyswarm.contexts import context_store
 from pyswarm.contexts.endpoint import Endpoint
 from pyswarm.errors import Invalid, PermissionDenied, Unavailable

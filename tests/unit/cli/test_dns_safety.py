@@ -2,9 +2,9 @@
 
 import pytest
 
-from manager.dns_records import withdrawals
-from manager.dns_records.challenges import ChallengeRecords, NotPublished
-from manager.dns_records.zone import Record
+from manager.domains.dns_records import withdrawals
+from manager.domains.dns_records.challenges import ChallengeRecords, NotPublished
+from manager.domains.dns_records.zone import Record
 from manager.notifications import watcher
 from pyswarm.clock import SystemClock
 from pyswarm.objects import Channel, Cluster

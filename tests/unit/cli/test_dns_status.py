@@ -8,7 +8,7 @@ from dataclasses import replace
 import pytest
 
 from cli.output import domains, screen
-from manager.dns_records.zone import Record
+from manager.domains.dns_records.zone import Record
 from manager.notifications import watcher
 from pyswarm.api import PLAN_ATTEMPT, DeployRequest, Domain, Release
 from pyswarm.clock import SystemClock

@@ -6,8 +6,8 @@ from dataclasses import replace
 
 import pytest
 
-from manager.control.events import events_of_change
-from manager.dns_records.zone import Record
+from manager.domains.dns_records.zone import Record
+from manager.history.event_stream import events_of_change
 from pyswarm.api import (
     Empty,
     GetRequest,

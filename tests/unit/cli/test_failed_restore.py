@@ -6,7 +6,7 @@ from dataclasses import replace
 import pytest
 
 from cli.backups import recovery
-from manager.backups.volume_verifier import verification_time
+from manager.volumes.backup_verifier import verification_time
 from manager.volumes.mover import record_move
 from pyswarm.api.node_commands import ListBackups
 from pyswarm.client import Client

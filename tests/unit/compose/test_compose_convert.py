@@ -11,7 +11,7 @@ from compose.builds import in_order
 from compose.convert import StackSpecs, convert_stack
 from compose.errors import ComposeErrors
 from compose.load import load_project
-from manager.orchestrator.modes.cron import parse
+from manager.services.modes.cron import parse
 from pyswarm.specs import (
     Autoscale,
     BackupSpec,

@@ -188,7 +188,7 @@ def test_a_failed_pull_replaces_the_warning_about_its_digest(
     async def unknown(*_, **options):
         return Invalid("manifest unknown")
 
-    monkeypatch.setattr("manager.image_lookup.Images._resolve", unknown)
+    monkeypatch.setattr("manager.images.lookup.Images._resolve", unknown)
     if pull_fails:
         fail_first_attempts(monkeypatch, FAILURES["missing_image"])
     write(project, {"web": service(image="app:latest")})

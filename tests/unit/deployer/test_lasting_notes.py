@@ -5,7 +5,7 @@ from dataclasses import replace
 
 import pytest
 
-from manager.changes import notes
+from manager.stacks import notes
 from pyswarm.api.node_commands import PathStatus, ProbePaths
 from pyswarm.objects import NodeState, StackOrder
 from pyswarm.status.note_codes import NoteCode

@@ -6,8 +6,8 @@ from dataclasses import replace
 
 import pytest
 
-from manager.changes.desired import new_service
-from manager.orchestrator import reaper
+from manager.services.desired import new_service
+from manager.tasks import reaper
 from pyswarm.api import LogMessage
 from pyswarm.objects import StackRevision
 from pyswarm.one_off import ONE_OFF_LABEL, one_off

@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import pytest
 
-from manager.auth import passwords
+from manager.users import passwords
 from pyswarm.specs import STACK_LABEL
 from pyswarm.workloads import DEFAULTS_LABEL
 from tests.golden import stage as stages

@@ -7,7 +7,7 @@ from dataclasses import replace
 import pytest
 
 from manager import query
-from manager.state import State, View
+from manager.core.state import State, View
 from pyswarm.api import Filter
 from pyswarm.clock import SeededIds
 from pyswarm.errors import Conflict, Invalid, NotFound

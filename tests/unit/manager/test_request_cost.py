@@ -7,9 +7,9 @@ from dataclasses import replace
 
 import pytest
 
-from manager import controller
 from manager.auth import counts
-from manager.orchestrator.modes import replicated
+from manager.core import controller
+from manager.services.modes import replicated
 from pyswarm import api
 from pyswarm.api import methods
 from pyswarm.errors import Invalid

@@ -18,7 +18,7 @@ from manager.keys.ca import CAService
 from manager.keys.identity import follow_certificate, node_tls, served_certificate
 from manager.keys.trust import trust_of
 from manager.leader.api import ca_handlers
-from manager.leader_proxy import LeaderProxy
+from manager.leader.leader_proxy import LeaderProxy
 from manager.store import Put
 from node_agent import certificate_renewal as module
 from node_agent.certificate_renewal import Identity, reconnect_on_trust_change, wanted_role, with_trust

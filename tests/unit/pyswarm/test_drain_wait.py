@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from pyswarm.operations import draining
 from tests.unit.cli_manager import CliManager
-from tests.unit.manager.orchestrator.staged_volumes import staged
+from tests.unit.manager.volumes.staged_volumes import staged
 
 WEB = "create web image=a:1"
 PINNED = "create db image=a:1 constraint=node.id==n1"

@@ -1,6 +1,6 @@
 """The web UI shows the outcome of a drain on the node's page."""
 
-from tests.unit.manager.orchestrator.staged_volumes import staged
+from tests.unit.manager.volumes.staged_volumes import staged
 from tests.unit.web.state_stream import following_state
 from tests.unit.web_client import web_client_over
 

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from engine_api.containers.view import Container
-from manager.orchestrator.reaper import TaskReaper
+from manager.tasks.reaper import TaskReaper
 from pyswarm.objects import TaskState, TaskStatus
 from tests.unit.cli.compose.shop_project import container_spec, tasks, write_services
 from tests.unit.timing import DEADLINE

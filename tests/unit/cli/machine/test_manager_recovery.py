@@ -14,10 +14,10 @@ import pytest
 from cli.machine import initializing, restoring
 from cli.machine.init import init, recover
 from cli.machine.initializing import InitOptions, InitResult
-from manager.bootstrap import NEW_ROOT, is_first
 from manager.keys.lock import Vault, as_text
 from manager.keys.sealer import KEY_BYTES, Sealer
 from manager.startup import recovery
+from manager.startup.bootstrap import NEW_ROOT, is_first
 from pyswarm.errors import Conflict, Invalid, PermissionDenied, Unavailable
 from pyswarm.host import daemons, nodeconfig
 from pyswarm.host.nodeconfig import FORCE_NEW_CLUSTER, NodeConfig

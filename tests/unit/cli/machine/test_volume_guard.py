@@ -9,8 +9,8 @@ import pytest
 
 from cli.machine import volume_guard
 from cli.output.status_line import StatusLine
-from manager.changes.nodes import volumes_held_by
-from manager.changes.removal import remove
+from manager.nodes.changes import volumes_held_by
+from manager.stacks.removal import remove
 from pyswarm.clock import SystemClock
 from pyswarm.errors import Conflict, Unavailable
 from pyswarm.objects import Node, Volume, VolumeMove, VolumeOwner
@@ -19,7 +19,7 @@ from pyswarm.risks.data_loss import drain_notices
 from pyswarm.risks.held_volumes import move_progress
 from pyswarm.specs import VolumeSpec
 from tests.unit.cli_manager import CliManager
-from tests.unit.manager.orchestrator.staged_volumes import DATABASE, REPLICATED, home, staged
+from tests.unit.manager.volumes.staged_volumes import DATABASE, REPLICATED, home, staged
 
 MID_DRAIN = (*DATABASE, "freeze", "availability n1 drain")
 PINNED = ("node n1", "create db image=a:1 volume=data constraint=node.id==n1", "node n2")

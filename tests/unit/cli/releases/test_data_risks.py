@@ -9,8 +9,8 @@ from types import SimpleNamespace
 
 import pytest
 
+from manager.mounts.volume_generations import kept_volume
 from manager.releases.content import snapshot
-from manager.volume_generations import kept_volume
 from pyswarm.objects import DatabaseFiles, DatabaseUpgrade, TaskState, Volume
 from pyswarm.objects.anonymous_volumes import generated_name, mounts_of
 from pyswarm.rules.tasks import running

@@ -14,12 +14,12 @@ from compose.convert import StackSpecs
 from deployer.previews.conversion import _with_own_images
 from manager.auth.rbac import Access
 from manager.bundles.shares import OverShare, check_share
-from manager.changes.sealed import pack
+from manager.core.sealed import pack
+from manager.domains.routing import certificate_sources
+from manager.domains.routing.previews import apply_settings
+from manager.domains.routing.targets import proxy_service
 from manager.notifications.watcher import _report_deploys
 from manager.releases import content as contents
-from manager.routing import certificate_sources
-from manager.routing.previews import apply_settings
-from manager.routing.targets import proxy_service
 from pyswarm.errors import Conflict
 from pyswarm.objects import (
     Certificate,

@@ -4,7 +4,7 @@ import asyncio
 import re
 from dataclasses import replace
 
-from manager.orchestrator.services import ServiceOrchestrator
+from manager.services.reconciler import ServiceOrchestrator
 from node_agent.interfaces import Paths
 from node_agent.network.container_files import ContainerFiles
 from pyswarm.api.node_commands import StopLike

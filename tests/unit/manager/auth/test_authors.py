@@ -7,8 +7,8 @@ from dataclasses import replace
 
 import pytest
 
-from manager.changes.sealed import inputs_of
-from manager.git.builds import confined
+from manager.core.sealed import inputs_of
+from manager.releases.git.builds import confined
 from pyswarm.api import (
     ChangeGitRequest,
     ChangeVariablesRequest,
@@ -26,7 +26,7 @@ from pyswarm.specs import STACK_LABEL, SecretSpec
 from pyswarm.transport.rpc import Peer
 from pyswarm.transport.wire import to_bytes
 from tests.unit.leader_parts import call, eventually, part
-from tests.unit.manager.git.git_stacks import connect, source
+from tests.unit.manager.releases.git.git_stacks import connect, source
 from tests.unit.stack_releases import history, pinned, service, specs, write
 from tests.unit.web_client import web_client_over
 

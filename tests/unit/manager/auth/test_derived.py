@@ -9,9 +9,9 @@ import pytest
 
 from manager.auth.rbac import Access
 from manager.auth.visibility import filter_reply
-from manager.image_lookup import Images
-from manager.mounted_volumes import mounted_spec
-from manager.scheduler.volume_affinity import Homes
+from manager.images.lookup import Images
+from manager.mounts.mounted_volumes import mounted_spec
+from manager.mounts.volume_affinity import Homes
 from pyswarm.api import NodeReply, SpecBox, UpdateRequest
 from pyswarm.api.node_commands import ImageHistory, InspectImage, ListImages, ResolveImage
 from pyswarm.errors import Invalid, NotFound, PermissionDenied

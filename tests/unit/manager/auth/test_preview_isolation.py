@@ -7,7 +7,7 @@ from dataclasses import replace
 
 import pytest
 
-from manager.git.builds import confined
+from manager.releases.git.builds import confined
 from pyswarm.api import DeployRequest, PreviewRequest
 from pyswarm.api.node_commands import BuildImage, BuildInSandbox, read
 from pyswarm.client import Client

@@ -8,10 +8,11 @@ from dataclasses import replace
 import pytest
 
 from manager.auth import quotas
-from manager.control import authorization, events
+from manager.control import authorization
+from manager.core.planner import Transaction
+from manager.core.state import State
 from manager.dispatcher.registration import sanitized
-from manager.planner import Transaction
-from manager.state import State
+from manager.history import event_stream
 from pyswarm.api import ChangeVariablesRequest, EventsRequest, RemoveStackRequest
 from pyswarm.clock import SeededIds
 from pyswarm.errors import Conflict, Invalid, Unavailable
@@ -92,7 +93,7 @@ async def test_a_user_has_a_limited_number_of_streams(monkeypatch):
 
 
 async def test_a_stalled_subscriber_does_not_pin_large_objects(monkeypatch):
-    monkeypatch.setattr(events, "EVENT_HISTORY_BYTES", 250_000)
+    monkeypatch.setattr(event_stream, "EVENT_HISTORY_BYTES", 250_000)
     async with cluster() as leader:
         ann = await leader.user("ann", SHOP)
         async with aclosing(leader.api.events(EventsRequest(marked=True), ROOT)) as stream:

@@ -10,10 +10,11 @@ from dataclasses import replace
 
 import pytest
 
-from manager.auth import command_permissions, passwords, privileges, visibility
-from manager.auth.login_rate_limit import LoginRateLimiter
+from manager.auth import command_permissions, privileges, visibility
 from manager.auth.rbac import Access, access_of
-from manager.control import users
+from manager.users import handlers as user_handlers
+from manager.users import passwords
+from manager.users.login_rate_limit import LoginRateLimiter
 from pyswarm.api import (
     METHODS,
     Empty,
@@ -496,12 +497,12 @@ async def test_secret_data_is_shown_to_no_user():
 
 async def test_password_guessing_is_rate_limited(monkeypatch):
     monkeypatch.setattr(
-        users.passwords, "matches", lambda password, stored: password == "right" and bool(stored)
+        user_handlers.passwords, "matches", lambda password, stored: password == "right" and bool(stored)
     )
     async with cluster() as c:
         await c.user("ann", SHOP, password="correct horse battery")
         for name in ("ann", "nobody", "ann", "ann", "ann", "ann"):
-            with pytest.raises(PermissionDenied, match=users.BAD_CREDENTIALS):
+            with pytest.raises(PermissionDenied, match=user_handlers.BAD_CREDENTIALS):
                 await c.sign_in(name, "guess")
         with pytest.raises(PermissionDenied, match="too many wrong passwords"):
             await c.sign_in("ann", "right")
@@ -512,7 +513,7 @@ async def test_simultaneous_guesses_do_not_skip_the_wait():
     async with cluster() as c:
         await c.user("ann", SHOP, password="correct horse battery")
         errors = await asyncio.gather(*(c.sign_in("ann", "guess") for _ in range(20)), return_exceptions=True)
-        assert [str(error) for error in errors].count(users.BAD_CREDENTIALS) == 5
+        assert [str(error) for error in errors].count(user_handlers.BAD_CREDENTIALS) == 5
 
 
 async def test_cancelled_guesses_count_and_are_hashed_one_at_a_time(monkeypatch):
@@ -541,7 +542,7 @@ async def test_successful_and_unchecked_sign_ins_are_refunded(monkeypatch):
     async with cluster() as c:
         await c.user("ann", SHOP, password="correct horse battery")
         with monkeypatch.context() as patch:
-            patch.setattr(users, "MAX_QUEUED_CHECKS", 0)
+            patch.setattr(user_handlers, "MAX_QUEUED_CHECKS", 0)
             for _ in range(6):
                 with pytest.raises(Unavailable):
                     await c.sign_in("ann", "correct horse battery")
@@ -647,11 +648,11 @@ async def test_a_session_ends_when_idle_and_at_its_limit(monkeypatch):
         idle, active = [
             Peer("user", session=(await c.sign_in("ann", "correct horse battery")).session) for _ in range(2)
         ]
-        limit = now[0] + users.SESSION_LIFETIME
+        limit = now[0] + user_handlers.SESSION_LIFETIME
         async with aclosing(c.api.events(EventsRequest(snapshot=True), active)) as events:
             await anext(events)
-            while now[0] + users.IDLE_TIMEOUT - 60 < limit:
-                now[0] += users.IDLE_TIMEOUT - 60
+            while now[0] + user_handlers.IDLE_TIMEOUT - 60 < limit:
+                now[0] += user_handlers.IDLE_TIMEOUT - 60
                 await c.api.renew_session(Empty(), active)
             await c.create(active, service=service())
             while (await anext(events)).kind != "service":

@@ -11,8 +11,8 @@ from manager.auth import reserved_secrets
 from manager.auth.builds import sandboxed
 from manager.auth.command_permissions import may_enter
 from manager.auth.rbac import Access
-from manager.git import sources
-from manager.git.builds import confined
+from manager.releases.git import sources
+from manager.releases.git.builds import confined
 from pyswarm.api import Empty, RemoveRequest, SpecBox, UpdateRequest
 from pyswarm.api.node_commands import BuildImage, BuildInSandbox
 from pyswarm.errors import Conflict, InUse, PermissionDenied
@@ -36,8 +36,8 @@ from pyswarm.specs import (
 )
 from tests.unit.leader import task
 from tests.unit.manager.auth.rbac_cluster import ROOT, SHOP, cluster, of, service
+from tests.unit.manager.domains.routed_specs import routed
 from tests.unit.manager.releases.staged_shop import FACTORY
-from tests.unit.manager.routed_specs import routed
 
 pytestmark = pytest.mark.usefixtures("cheap_hashing")
 

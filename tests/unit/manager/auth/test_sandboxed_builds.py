@@ -13,7 +13,7 @@ import pytest
 
 from manager.auth import command_permissions
 from manager.auth.rbac import Access
-from manager.state import State
+from manager.core.state import State
 from node_agent.images.transfer import archive
 from node_agent.sandbox.result import copy_image
 from pyswarm.api import NodeCommand

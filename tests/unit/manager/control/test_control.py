@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from manager.control import events as module
+from manager.history import event_stream as module
 from pyswarm.api import (
     CreateRequest,
     DeployRequest,
@@ -157,7 +157,7 @@ async def test_creating_a_service_waits_until_its_removed_namesake_is_gone() -> 
 
 @pytest.mark.virtual_time
 async def test_waiting_for_a_name_times_out_with_a_conflict(monkeypatch) -> None:
-    monkeypatch.setattr("manager.control.writes.REMOVAL_WAIT", 0.05)
+    monkeypatch.setattr("manager.core.writes.REMOVAL_WAIT", 0.05)
     async with leading() as leader:
         await create(leader, service=web())
         await leader.control.remove(RemoveRequest(kind="service", ref="web"), ADMIN)

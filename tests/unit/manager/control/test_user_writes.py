@@ -8,7 +8,7 @@ from types import SimpleNamespace
 import pytest
 
 from manager.control.authorization import Authorizer
-from manager.control.events import Events
+from manager.history.event_stream import Events
 from pyswarm.api import (
     ChangeVariablesRequest,
     Empty,

@@ -7,8 +7,8 @@ from dataclasses import replace
 
 import pytest
 
+from manager.core.state import Changed
 from manager.dispatcher.connection_draining import ConnectionDraining
-from manager.state import Changed
 from pyswarm.objects import (
     Assignments,
     IngressChange,

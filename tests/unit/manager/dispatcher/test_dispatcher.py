@@ -10,9 +10,9 @@ from typing import Any, cast
 
 import pytest
 
+from manager.core.broker import LISTEN_TIMEOUT
 from manager.dispatcher import machines
 from manager.dispatcher import service as module
-from manager.dispatcher.broker import LISTEN_TIMEOUT
 from manager.dispatcher.records import merged
 from manager.dispatcher.service import SINGLE_NODE_PERIOD
 from pyswarm.api import (

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from manager.allocator import Allocator
 from manager.dispatcher.assignments import Tracker, assignments_for
+from manager.networks.allocator import Allocator
 from manager.scheduler.scheduler import Scheduler
 from node_agent.tables import Tables
 from pyswarm.objects import Assignments, Cluster, Config, Secret, Service, Task, TaskState, Volume

@@ -10,13 +10,13 @@ from dataclasses import dataclass, replace
 
 import pytest
 
-from manager.control.events import events_of_change
+from manager.core.state import Changed
 from manager.history.archive import Archive
+from manager.history.event_stream import events_of_change
 from manager.history.events import EventHistory
 from manager.history.index import BUDGETS, Record, Series
 from manager.history.usage import UsageRecorder
 from manager.keys.sealer import Sealer, new_key
-from manager.state import Changed
 from pyswarm.api import (
     HISTORY_SECONDS,
     CreateRequest,

@@ -4,10 +4,10 @@ from dataclasses import replace
 
 import pytest
 
-from manager import bootstrap
 from manager.keys import trust
 from manager.keys.ca import Authority
 from manager.keys.sealer import Sealer, new_key
+from manager.startup import bootstrap
 from manager.store.backup import Backup
 from pyswarm.api import RotateCARequest
 from pyswarm.clock import SystemClock

@@ -13,11 +13,11 @@ from pathlib import Path
 import pytest
 
 from cli.commands.trust import format_rotation, progress
+from manager.core.state import State
 from manager.keys.ca import Authority
+from manager.keys.ca_rotation import BATCH, RootRotation
 from manager.keys.sealer import Sealer, new_key
 from manager.keys.trust import signer_of, trust_of
-from manager.orchestrator.ca_rotation import BATCH, RootRotation
-from manager.state import State
 from pyswarm.api import RotateCARequest
 from pyswarm.clock import SeededIds
 from pyswarm.errors import Conflict, Invalid

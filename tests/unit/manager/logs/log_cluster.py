@@ -6,8 +6,8 @@ import time
 from contextlib import aclosing, asynccontextmanager
 from dataclasses import dataclass, replace
 
-from manager.orchestrator.log_nodes import LogRecorder
-from manager.orchestrator.removed_logs import RemovalRecorder
+from manager.logs.log_nodes import LogRecorder
+from manager.logs.removed_logs import RemovalRecorder
 from node_agent.interfaces import Paths
 from node_agent.logs.answers import LogAnswers
 from node_agent.logs.exact_times import with_time

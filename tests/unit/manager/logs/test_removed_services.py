@@ -4,10 +4,10 @@ from dataclasses import replace
 
 import pytest
 
-from manager.changes import stacks
 from manager.logs import selection
 from manager.logs.remover import _without_owner
 from manager.releases import order
+from manager.stacks import changes as stack_changes
 from pyswarm.api import LogsRequest
 from pyswarm.errors import NotFound
 from pyswarm.logs.retention import MAX_AGE
@@ -87,5 +87,5 @@ def test_nodes_keep_them_for_the_usual_time():
 def test_they_go_with_the_stack():
     shop, pruned = renamed_shop()
     ids = [pruned, shop.view.service_named("site").id]
-    shop.apply(lambda tx: (stacks.remove_stack(tx, "shop"), order.note_removal(tx, "shop")))
+    shop.apply(lambda tx: (stack_changes.remove_stack(tx, "shop"), order.note_removal(tx, "shop")))
     assert _without_owner(shop.view, ids) == ids

@@ -31,8 +31,8 @@ from pyswarm.stack_names import stack_of
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason, same
 from tests.unit.manager.auth.rbac_cluster import service
+from tests.unit.manager.domains.routed_specs import routed
 from tests.unit.manager.migrations.stores import migrated
-from tests.unit.manager.routed_specs import routed
 
 
 def codes(cause):

@@ -12,8 +12,8 @@ from pathlib import Path
 
 import pytest
 
-from manager.auth import contexts
 from manager.notifications import delivery, heartbeat, outbox, watcher
+from manager.users import contexts
 from pyswarm.api import Empty
 from pyswarm.clock import SystemClock
 from pyswarm.diagnosis.lapses import CRASH_LOOP_THRESHOLD

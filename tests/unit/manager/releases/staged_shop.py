@@ -3,10 +3,10 @@
 from dataclasses import replace
 
 from manager.auth.rbac import Access
-from manager.changes import desired
-from manager.changes.factory import ObjectFactory
+from manager.core.factory import ObjectFactory
 from manager.releases import deploys, edits, rollbacks, steps
 from manager.releases.outcome import Outcome
+from manager.services import desired
 from pyswarm.api import DeployRequest, Release
 from pyswarm.specs import (
     STACK_LABEL,

@@ -7,11 +7,11 @@ from dataclasses import replace
 import pytest
 
 from manager.auth.rbac import Access
-from manager.control.pinning import ImagePinning
 from manager.notifications.alarms.deploying import update_alarms
 from manager.notifications.deploys import unreported
 from manager.releases import auto_update, deploys, retries
 from manager.releases.auto_update import ImageUpdater
+from manager.releases.handlers.pinning import ImagePinning
 from manager.releases.rejected_images import find_fallbacks
 from pyswarm.api import DeployRequest, Release
 from pyswarm.objects import GitSource, ImageWatch, NodeState

@@ -11,8 +11,8 @@ from pyswarm.api import DeployRequest, Release
 from pyswarm.rules.revisions import good_services
 from pyswarm.specs import NO_CHECK, Mount, Route, ServiceSpec, with_container
 from pyswarm.status.codes import Code
-from tests.unit.manager.orchestrator.serving_stage import ANSWERS, ServingStage
 from tests.unit.manager.releases.staged_shop import FACTORY, SHOP
+from tests.unit.manager.tasks.serving_stage import ANSWERS, ServingStage
 
 ROUTE = Route(host="shop.test", port=80)
 

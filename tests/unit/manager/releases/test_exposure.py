@@ -9,8 +9,8 @@ from hypothesis import strategies as st
 from cli.parsing.domains import route
 from manager.auth.rbac import Access
 from manager.dispatcher.proxy_table import ProxyTracker
+from manager.domains.routing.previews import read_routed_specs
 from manager.releases import deploys
-from manager.routing.previews import read_routed_specs
 from pyswarm.api import DeployRequest, Release
 from pyswarm.errors import Invalid
 from pyswarm.objects import PreviewSettings, Service, StackPreviews

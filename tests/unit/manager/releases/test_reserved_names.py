@@ -5,10 +5,10 @@ from dataclasses import replace
 import pytest
 
 from manager.auth.rbac import Access
-from manager.changes import stacks
-from manager.changes.factory import ObjectFactory
+from manager.core.factory import ObjectFactory
 from manager.dispatcher.assignments import assignments_for
 from manager.releases import deploys, edits
+from manager.stacks import changes as stack_changes
 from node_agent.network.plan.service_names import by_priority, lookup, zone
 from pyswarm.api import DeployRequest, Release
 from pyswarm.objects import alive
@@ -108,7 +108,7 @@ def test_an_old_version_does_not_reach_another_stack_by_a_pruned_name():
 def test_a_stopping_stack_does_not_reach_another_stack():
     cluster = Stacks()
     cluster.deploy(with_container(APP, image="busy"), DB)
-    cluster.apply(lambda tx: stacks.remove_stack(tx, "staging"))
+    cluster.apply(lambda tx: stack_changes.remove_stack(tx, "staging"))
     assert cluster.view.service_named("staging_db") is None
     assert cluster.answers("db") == [[]]
 

@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from manager.changes.previews import record_of
+from manager.stacks.previews import record_of
 from pyswarm.objects import PreviewSettings, Volume
 from pyswarm.specs import (
     Route,

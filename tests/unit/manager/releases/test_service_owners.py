@@ -11,7 +11,7 @@ from compose.convert import convert_stack
 from compose.deployment import request_of
 from compose.load import load_project
 from deployer.projects.specs import localized
-from manager.changes.desired import new_service
+from manager.services.desired import new_service
 from pyswarm.client import Client
 from pyswarm.errors import Invalid
 from pyswarm.objects import Cluster

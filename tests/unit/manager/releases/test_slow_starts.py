@@ -6,9 +6,9 @@ from dataclasses import replace
 
 import pytest
 
+from manager.networks.members import member_of
 from manager.releases import steps
 from manager.releases.outcome import Outcome, decide, rollback_blocker
-from manager.routing.members import member_of
 from node_agent.network.plan.service_names import lookup, zone
 from pyswarm.diagnosis.convergence.deadline import ProgressDeadline
 from pyswarm.objects import NetworkTable, ServiceEntry, StackRevision, TaskState

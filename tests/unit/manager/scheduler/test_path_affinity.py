@@ -4,8 +4,8 @@ from dataclasses import replace
 
 import pytest
 
-from manager.changes.desired import create_service
-from manager.mount_contents import record_contents
+from manager.mounts.mount_contents import record_contents
+from manager.services.desired import create_service
 from pyswarm.data.contents import place_of
 from pyswarm.objects import DatabaseFiles, Volume
 from pyswarm.one_off import one_off
@@ -14,7 +14,7 @@ from pyswarm.specs import STACK_LABEL, Driver, Mount, with_container
 from pyswarm.status import wording
 from pyswarm.workloads import DEFAULTS_LABEL
 from tests.golden import stage as stages
-from tests.unit.manager.orchestrator.replica_steps import play, running
+from tests.unit.manager.tasks.replica_steps import play, running
 
 BIND = Mount(type="bind", source="/srv/db", target="/db")
 DEVICE = Mount(

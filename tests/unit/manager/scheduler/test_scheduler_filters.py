@@ -7,7 +7,7 @@ from dataclasses import dataclass, field, replace
 
 import pytest
 
-from manager.allocator import Allocator
+from manager.networks.allocator import Allocator
 from manager.scheduler.filters import (
     claim_generic,
     free_generic,

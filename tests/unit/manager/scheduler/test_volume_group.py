@@ -7,8 +7,8 @@ from itertools import permutations
 
 import pytest
 
-from manager.changes.data_warnings import data_warnings
 from manager.scheduler.scheduler import Scheduler
+from manager.volumes.data_warnings import data_warnings
 from pyswarm.objects import Service
 from pyswarm.rules.node_paths import NODES_LABEL
 from pyswarm.specs import Dependency, Driver, Mount, Placement, ServiceMode, with_container

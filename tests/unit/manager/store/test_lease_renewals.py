@@ -2,7 +2,7 @@
 
 import pytest
 
-from manager.leadership import LEASE, SINGLE_MANAGER_LEASE
+from manager.leader.leadership import LEASE, SINGLE_MANAGER_LEASE
 from manager.store.etcd_lease import renewal_interval
 
 

@@ -9,14 +9,14 @@ from dataclasses import replace
 
 import pytest
 
-from manager.backups.volume_scheduler import BackupScheduler
-from manager.controller import Controller
-from manager.dispatcher.broker import LogBroker
-from manager.state import Changed, State
-from manager.volumes.copy import Copy
+from manager.core.broker import LogBroker
+from manager.core.controller import Controller
+from manager.core.state import Changed, State
+from manager.volumes.backup_scheduler import BackupScheduler
 from manager.volumes.locks import Holder, Locks, Waiting
 from manager.volumes.mover import REPOSITORY_WAIT, VolumeMover
 from manager.volumes.replicator import VolumeReplicator
+from manager.volumes.transfer import Copy
 from manager.volumes.work import MAX_CONCURRENT, wait_for_reconnects
 from pyswarm.api import AnswerMessage, Demand, NodeReply
 from pyswarm.api.node_commands import BackUpVolume, MakeSpace, MeasureVolume, NodeRequest, read
@@ -39,7 +39,7 @@ from pyswarm.objects import (
 )
 from pyswarm.specs import STACK_LABEL, BackupSpec, ClusterSpec, DataBackupSpec, SecretSpec, VolumeSpec
 from tests.memory_store import MemoryStore
-from tests.unit.manager.orchestrator.staged_volumes import staged
+from tests.unit.manager.volumes.staged_volumes import staged
 
 pytestmark = pytest.mark.virtual_time
 
@@ -233,7 +233,7 @@ async def test_a_requested_backup_names_what_it_waits_for_and_is_marked(monkeypa
         sent.put_nowait(read(BackUpVolume, request.volumes[0]))
         await asyncio.Event().wait()
 
-    monkeypatch.setattr("manager.backups.volume_scheduler.ask_node", back_up)
+    monkeypatch.setattr("manager.volumes.backup_scheduler.ask_node", back_up)
     spec = VolumeSpec(name="data", backup=BackupSpec(to="/backups", secret="key", keep={"last": "1"}))
     objects = [
         Node(
@@ -285,7 +285,7 @@ async def test_backups_continue_after_a_move_interrupted_one(monkeypatch: pytest
         begun.release()
         await asyncio.Event().wait()
 
-    monkeypatch.setattr("manager.backups.volume_scheduler.ask_node", endless)
+    monkeypatch.setattr("manager.volumes.backup_scheduler.ask_node", endless)
     spec = VolumeSpec(name="data", backup=BackupSpec(to="/backups", secret="key", every=3600.0))
     volume = Volume(id="v", spec=spec, node_id="n1")
     home, key = (
@@ -339,9 +339,9 @@ async def test_a_hanging_backup_holds_up_no_replica_and_no_other_backup(
         replicas.release()
         raise Invalid("this is far enough")
 
-    monkeypatch.setattr("manager.backups.volume_scheduler.ask_node", hang)
-    monkeypatch.setattr("manager.backups.volume_scheduler.SLOT_TIMEOUT", 0.01)
-    monkeypatch.setattr("manager.volumes.group_copy.GroupCopy.run", replicate)
+    monkeypatch.setattr("manager.volumes.backup_scheduler.ask_node", hang)
+    monkeypatch.setattr("manager.volumes.backup_scheduler.SLOT_TIMEOUT", 0.01)
+    monkeypatch.setattr("manager.volumes.group_transfer.GroupCopy.run", replicate)
     home = Node(id="n1", status=NodeStatus(state=NodeState.READY))
     specs = [
         VolumeSpec(name=v, copies=2, backup=BackupSpec(to=f"/{v}", secret="key", every=3600.0)) for v in "abc"

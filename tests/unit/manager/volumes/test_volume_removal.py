@@ -2,7 +2,7 @@
 
 import pytest
 
-from manager.changes.removal import remove
+from manager.stacks.removal import remove
 from manager.volumes.remover import _record_done
 from node_agent.interfaces import Paths
 from node_agent.task_storage.storage import Storage
@@ -10,7 +10,7 @@ from node_agent.volumes.copies import RECEIVED, mark_generation
 from node_agent.volumes.store import LocalVolume
 from pyswarm.objects import Generation, Node, TaskState
 from pyswarm.status.codes import Code
-from tests.unit.manager.orchestrator.staged_volumes import staged
+from tests.unit.manager.volumes.staged_volumes import staged
 
 BEFORE, REMOVED_AT, AFTER = 100.0, 200.0, 300.0
 

@@ -10,9 +10,9 @@ from pathlib import Path
 
 import pytest
 
+from manager.core.state import State
 from manager.dispatcher.docker_socket import DockerSocket
 from manager.scheduler.filters import request_of, static_reason
-from manager.state import State
 from node_agent.docker_socket.docker_relay import DockerRelay
 from pyswarm.api import SocketPiece
 from pyswarm.clock import SeededIds

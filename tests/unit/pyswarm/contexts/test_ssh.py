@@ -17,7 +17,7 @@ from cli.app import App
 from cli.ssh import checks, firewall, payload, provisioning, server
 from cli.ssh.checks import Facts, Membership
 from deployer.file_watch import PolledTree
-from manager.engine_sockets import link_default_socket, unlink_default_socket
+from manager.sockets.engine import link_default_socket, unlink_default_socket
 from pyswarm import __version__
 from pyswarm.contexts import context_store, endpoint
 from pyswarm.contexts.known_nodes import KnownNodes

@@ -1,7 +1,7 @@
 """A crash loop is one problem while it lasts, and explains nothing afterwards."""
 
 from pyswarm.objects import TaskState
-from tests.unit.manager.orchestrator.serving_stage import ServingStage
+from tests.unit.manager.tasks.serving_stage import ServingStage
 
 
 def crashing():

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from manager.orchestrator import reconcilers
+from manager.leader.reconcilers import reconcilers
 from pyswarm.host.spans import timed
 
 

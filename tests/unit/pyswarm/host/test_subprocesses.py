@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from manager import child_process
+from manager.core import child_process
 from pyswarm.host import subprocesses
 from pyswarm.host.subprocesses import spawn
 from tests.unit.timing import DEADLINE

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from manager.changes.volumes import move_volume
 from manager.notifications import problems
+from manager.volumes.changes import move_volume
 from pyswarm.diagnosis import explanations, health, stacks
 from pyswarm.objects import Service
 from pyswarm.rules.tasks import iteration_of

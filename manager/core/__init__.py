@@ -1,0 +1,1 @@
+"""What every subject builds on: the state in memory, the control loop, its transactions, and the link to the agents."""

@@ -1,0 +1,48 @@
+"""Checks that the name of a new object is free. Does no I/O."""
+
+from __future__ import annotations
+
+from manager.core.names import display_name
+from manager.core.state import View
+from pyswarm.errors import AlreadyExists, Conflict
+from pyswarm.objects import Config, Network, Secret, Service, Volume
+from pyswarm.rules.tasks import holds_resources, lost
+
+
+class RemovalPending(Conflict):
+    """Raised when an object with the requested name is still being removed. The same request succeeds once the object
+    is gone."""
+
+    def __init__(self, message: str, removed: Service | Network) -> None:
+        super().__init__(message)
+        self._removed = removed
+
+    def is_gone(self, view: View) -> bool:
+        found = view.get(type(self._removed), self._removed.id)
+        return found is None or not found.pending_delete
+
+
+def check_free(view: View, cls: type[Service | Network | Volume | Secret | Config], name: str) -> None:
+    taken = view.by_name(cls, name)
+    if taken is None:
+        return
+    kind_name = cls.__name__.lower()
+    if isinstance(taken, (Service, Network)) and taken.pending_delete:
+        left = ", ".join(_not_stopped(view, taken))
+        raise RemovalPending(
+            f"{kind_name} {name} is still being removed{left and f': {left}'}: try again when it is gone",
+            taken,
+        )
+    raise AlreadyExists(f"{kind_name} {name} already exists")
+
+
+def _not_stopped(view: View, removed: Service | Network) -> list[str]:
+    """Describe the tasks that a removal is waiting for, each with its node."""
+    service = isinstance(removed, Service)
+    tasks = view.tasks_of_service(removed.id) if service else view.tasks_of_network(removed.id)
+    blocking = [(task, view.node(task.node_id)) for task in tasks if holds_resources(task)]
+    return sorted(
+        f"task {task.name} has not stopped on node {display_name(node)}"
+        for task, node in blocking
+        if node is not None and not lost(node)
+    )

@@ -1,0 +1,47 @@
+"""Handles what a stack's records hold in sealed form: its variables, and the content of its revisions."""
+
+from __future__ import annotations
+
+import zlib
+from collections.abc import Callable
+from dataclasses import replace
+from typing import Protocol
+
+from manager.core.factory import ObjectFactory
+from manager.core.state import View
+from pyswarm.api import GitInputs, RevisionContent, VariableValues
+from pyswarm.objects import GitSource, StackVariables
+from pyswarm.transport.wire import from_bytes, to_bytes
+
+
+class Cipher(Protocol):
+    @property
+    def seal(self) -> Callable[[bytes], bytes]: ...
+    @property
+    def unseal(self) -> Callable[[bytes], bytes]: ...
+
+
+def pack(cipher: Cipher, content: RevisionContent) -> bytes:
+    return cipher.seal(zlib.compress(to_bytes(content)))
+
+
+def unpack(cipher: Cipher, data: bytes) -> RevisionContent:
+    return from_bytes(RevisionContent, zlib.decompress(cipher.unseal(data)))
+
+
+def inputs_of(view: View, factory: ObjectFactory, stack: str) -> GitInputs:
+    """Return the stack's variables, with the other inputs of its git connection if it has one."""
+    return read_inputs(factory, view.stack(stack).repository, view.stack(stack).variables)
+
+
+def read_inputs(factory: ObjectFactory, source: GitSource | None, record: StackVariables | None) -> GitInputs:
+    inputs = from_bytes(GitInputs, factory.unseal(source.inputs)) if source and source.inputs else GitInputs()
+    if record is None or not record.values:
+        return inputs
+    stored = from_bytes(VariableValues, factory.unseal(record.values))
+    return replace(
+        inputs,
+        variables={**stored.values, **inputs.variables},
+        edited=tuple(sorted({*stored.values, *inputs.edited})),
+        generated=(*stored.generated, *inputs.generated),
+    )

@@ -1,0 +1,89 @@
+"""What the rows of the table of risks look at."""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+from dataclasses import dataclass, field
+from typing import TypeVar, cast
+
+from manager.core.factory import ObjectFactory
+from manager.core.planner import Transaction
+from manager.core.state import View
+from pyswarm.objects import Node, NodeReboot, Object, Service, Volume
+from pyswarm.specs import ServiceSpec
+
+ObjectT = TypeVar("ObjectT", bound=Object)
+
+
+@dataclass(frozen=True, slots=True)
+class Disks:
+    """What the nodes say about their disks. A missing entry is unknown."""
+
+    free_space: dict[str, int] = field(default_factory=dict[str, int])
+    """Bytes, by node id."""
+    volume_sizes: dict[str, int] = field(default_factory=dict[str, int])
+    """Bytes, by the id of each volume that a drain would move."""
+    only_images: dict[str, list[str]] = field(default_factory=dict[str, list[str]])
+    """The images that no other node and no registry has, by node id."""
+    removed_images: Collection[str] = ()
+    """The services' images of which an `image rm` would take the only copy."""
+
+
+@dataclass(frozen=True, slots=True)
+class Staged:
+    tx: Transaction
+    factory: ObjectFactory
+    """Opens revisions and variables."""
+    deployed: str = ""
+    """The stack that the transaction deploys or rolls back, if any."""
+    disks: Disks = field(default_factory=Disks)
+    """Only `CheckRisks` and the removal of a node or an image fill this: other writes do not wait for the nodes."""
+    unbuilt: Collection[str] = ()
+    """The images that a deploy will build after this dry run."""
+
+    def awaits_build(self, spec: ServiceSpec) -> bool:
+        """Return whether an earlier build stands in for the spec's image, which is then judged once it is built."""
+        return spec.task.container.image.partition("@")[0] in self.unbuilt
+
+    def is_refilled(self, service: Service) -> bool:
+        """Return whether the service gets new data with this change, which was made for its new spec."""
+        return any(
+            after.refill.service_id == service.id and after.refill.state == "committed"
+            for before, after in self.changed(Volume)
+            if before and after and after.refill and after.refill != before.refill
+        )
+
+    @property
+    def view(self) -> View:
+        """The cluster with the change."""
+        return self.tx.view
+
+    def changed(self, kind: type[ObjectT]) -> list[tuple[ObjectT | None, ObjectT | None]]:
+        """Return each written object of this kind once, as it was before the transaction and as it is now."""
+        written = {change.obj.id: change.obj for change in self.tx.changes if isinstance(change.obj, kind)}
+        return [
+            (cast("ObjectT | None", self.tx.original(obj)), self.view.get(kind, id))
+            for id, obj in written.items()
+        ]
+
+    def updated(self, kind: type[ObjectT]) -> list[tuple[ObjectT, ObjectT]]:
+        """Like `changed`, without the objects that are created or deleted."""
+        return [(before, after) for before, after in self.changed(kind) if before and after]
+
+
+def list_drained(staged: Staged) -> list[Node]:
+    """Return the nodes whose drain the change begins."""
+    return [
+        node
+        for before, node in staged.updated(Node)
+        if node.spec.availability == "drain" and before.spec.availability != "drain"
+    ]
+
+
+def list_queued(staged: Staged) -> list[tuple[Node, NodeReboot]]:
+    """Return the nodes whose reboot the change requests."""
+    return [
+        (node, node.reboot)
+        for before, node in staged.updated(Node)
+        if node.reboot and node.reboot.phase == "queued" and node.reboot != before.reboot
+    ]

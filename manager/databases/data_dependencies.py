@@ -1,0 +1,209 @@
+"""Finds the passwords and migrations on which a volume's data depends, from its stack's history. Does no I/O.
+
+The warnings contain no stored or secret value."""
+
+from __future__ import annotations
+
+import math
+import re
+import shlex
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass
+
+from manager.core.factory import ObjectFactory
+from manager.core.sealed import unpack
+from manager.core.state import View
+from pyswarm.api import ChangeVariablesRequest, GitInputs, StackSources
+from pyswarm.data.contents import server_contents
+from pyswarm.data.mounts import database_sources, is_written
+from pyswarm.data.versions import server_of
+from pyswarm.docker.labels import KEPT_OF
+from pyswarm.generated_values import hide_values
+from pyswarm.objects import Config, Reason, Secret, StackRevision, Volume
+from pyswarm.risks.volume_writers import mounts_volume
+from pyswarm.rules.revisions import current, files_revision
+from pyswarm.rules.tasks import running
+from pyswarm.specs import ServiceSpec
+from pyswarm.stack_names import member_key, stack_of
+from pyswarm.status.risks import RiskCode, new_risk
+from pyswarm.volume_owners import display_name
+
+_ENCRYPTION_KEY = re.compile(r"CRYPT|SALT|MASTER|^APP_KEY$", re.IGNORECASE)
+_SERVER_VARIABLE = re.compile(r"POSTGRES|PG|SQL|MARIA|MONGO|REDIS|VALKEY|DB|DATABASE", re.IGNORECASE)
+"""Finds the variables that a database's image, or its init scripts, may read."""
+_PASSWORD = re.compile(r"PASS|PWD|SECRET|SALT|(^|_)(KEY|PW)($|_)", re.IGNORECASE)
+
+
+@dataclass(frozen=True, slots=True)
+class Password:
+    value: str
+    is_generated: bool
+    volumes: Sequence[Volume]
+    """The stack's volumes whose services get the value."""
+    directories: Sequence[str]
+    """The node paths in which those services have a database."""
+    may_have_database: bool
+    """False if the nodes have seen all the volumes of those services, and have found no database server's files."""
+
+
+@dataclass(frozen=True, slots=True)
+class Dependencies:
+    """The parts of a release that leave a mark in its data."""
+
+    stack: str
+    revision: int
+    passwords: Mapping[str, Password]
+    migrations: Mapping[str, ServiceSpec]
+    """The services with a `pre_deploy` command, by their key in the Compose file."""
+
+
+def find_dependencies(
+    view: View, factory: ObjectFactory, stack: str, at: float = math.inf
+) -> Dependencies | None:
+    """Return the dependencies of the release that ran at a time, or None if the history does not have it."""
+    history = [revision for revision in view.revisions(stack) if revision.applied_at <= at]
+    if (live := current(history)) is None:
+        return None
+    files = files_revision(history) or live
+    services, sources = (
+        unpack(factory, live.content).services,
+        unpack(factory, files.content).sources or StackSources(),
+    )
+
+    def read_file(id: str) -> str:
+        file = view.get(Secret, id) or view.get(Config, id)
+        return factory.content(file).decode(errors="replace") if file else ""
+
+    def read_inputs(spec: ServiceSpec) -> str:
+        container = spec.task.container
+        texts = (read_file(file.source_id) for file in (*container.secrets, *container.configs))
+        env = container.env
+        if server_of(spec.task):  # a shared env file also gives it the app's keys, which it ignores
+            env = [entry for entry in env if _SERVER_VARIABLE.search(entry.partition("=")[0])]
+        return "\0".join((*env, *(container.command or ()), *(container.args or ()), *texts))
+
+    inputs, volumes = [(spec, read_inputs(spec)) for spec in services], view.stack(stack).members(Volume)
+    secrets = {name: read_file(id) for name, id in sources.secret_variables.items()}
+    passwords: dict[str, Password] = {}
+    for name, value in sorted({**sources.variables, **secrets}.items()):
+        is_generated = name in (*sources.recipe_variables, *sources.generated_variables)
+        if value and (is_generated or name in secrets or _PASSWORD.search(name)):
+            users = [spec for spec, text in inputs if value in text]
+            written = [volume for volume in volumes if any(mounts_volume(spec, volume) for spec in users)]
+            deployed = filter(None, (view.service_named(spec.name) for spec in users))
+            paths = {
+                path for service in deployed for path in database_sources(service) if path.startswith("/")
+            }
+            passwords[name] = Password(
+                value,
+                is_generated,
+                written,
+                sorted(paths),
+                any(_may_have_database(view, spec) for spec in users),
+            )
+    migrations = {member_key(stack, spec.name): spec for spec in services if spec.pre_deploy}
+    return Dependencies(stack, files.number, passwords, migrations)
+
+
+def _may_have_database(view: View, spec: ServiceSpec) -> bool:
+    service = view.service_named(spec.name)
+    tasks = filter(running, view.tasks_of_service(service.id) if service else ())
+    seen = [content for task in tasks for content in task.status.contents]
+    volumes = {
+        mount.source for mount in spec.task.container.mounts if mount.type == "volume" and is_written(mount)
+    }
+    has_unseen_volume = not volumes <= {content.source for content in seen}
+    return has_unseen_volume or bool(server_contents(seen)) or bool(service and database_sources(service))
+
+
+def find_writer(view: View, factory: ObjectFactory, source: Volume, at: float | None) -> Dependencies | None:
+    """Return the release that wrote what the volume held at the time `at`, or holds now. None if that is unknown."""
+    if original := view.by_name(Volume, source.spec.labels.get(KEPT_OF, "")):
+        source, at = original, source.meta.created_at
+    if at is None:  # no service writes to the source of a copy, so look for the last release that did
+        at = max(
+            (r.applied_at for r in view.revisions(stack_of(source)) if _mounts(factory, r, source)),
+            default=0.0,
+        )
+    release = current(
+        [revision for revision in view.revisions(stack_of(source)) if revision.applied_at <= at]
+    )
+    # Data that arrived while a release ran has not been through that release's migrations.
+    if release is None or any(release.applied_at < time <= at for time in source.replaced_at):
+        return None
+    return find_dependencies(view, factory, stack_of(source), at)
+
+
+def _mounts(factory: ObjectFactory, revision: StackRevision, volume: Volume) -> bool:
+    """Return whether a release mounted the named volume. Specs do not show which anonymous volume a service had."""
+    services = unpack(factory, revision.content).services if volume.owner is None else ()
+    return any(mounts_volume(spec, volume) for spec in services)
+
+
+def replacement_warnings(
+    view: View, change: ChangeVariablesRequest, stored: GitInputs, now: Dependencies | None
+) -> Iterator[Reason]:
+    """Yield a warning for each password that the change replaces or removes while a volume may need it."""
+    for name in sorted({*change.values, *change.unset}):
+        old, new, volumes, directories = stored.variables.get(name), change.values.get(name), (), ()
+        if now and (password := now.passwords.get(name)):
+            if not (password.may_have_database or password.is_generated or _ENCRYPTION_KEY.search(name)):
+                continue  # such as the mail password of an app with uploads
+            old, volumes, directories = password.value, password.volumes, password.directories
+        elif now is None and old and (name in stored.generated or _PASSWORD.search(name)):
+            # `stack rm` keeps the volumes and deletes the history, so the stored value is the last copy.
+            volumes = view.stack(change.stack).members(Volume)
+        is_ignored = new == "" and name in stored.generated
+        if (volumes or directories) and new != old and not is_ignored:
+            names = ", ".join([*sorted(map(display_name, volumes)), *directories])
+            text = (
+                f"the data in {'volume ' if volumes else ''}{names} may need the old value of {name}. "
+                "A database keeps its password until you change it there too, for example with `ALTER USER`"
+            )
+            yield new_risk(RiskCode.OLD_PASSWORD_NEEDED, text, variable=name, volumes=names)
+
+
+def restore_warnings(
+    volumes: Sequence[Volume], then: Dependencies | None, now: Dependencies, stored: Mapping[str, str]
+) -> Iterator[Reason]:
+    """Yield the differences between the running release and the one that wrote the volumes' new data.
+
+    `then` is None if that release is unknown, or hidden from the user. `stored` has the variables of its stack."""
+    names = ", ".join(map(display_name, volumes))
+    subject = f"the new data of {names}"
+    for name, password in now.passwords.items():
+        old = then.passwords.get(name) if then else None
+        # An application without a volume may encrypt its rows in any database with a generated key.
+        matters = any(v in volumes for v in password.volumes) if password.volumes else password.is_generated
+        if not matters or (old and old.value == password.value):
+            continue
+        text = (
+            f"{subject} {'was' if old else 'may have been'} written with another value of {name}. If it needs that "
+            f"value, store it with `pyswarm stack env set {now.stack} --stdin {name}`, and deploy"
+        )
+        if then and old and stored.get(name) == old.value:
+            text += f". `pyswarm stack env ls {then.stack} --reveal` shows it"
+        elif then and old:
+            export = f"pyswarm stack export {then.stack} {then.revision} --secrets -o DIR"
+            text += f". An administrator finds it in DIR/variables.sh after `{export}`"
+        yield new_risk(RiskCode.DATA_HAS_OTHER_PASSWORD, text, variable=name, volumes=names)
+    values = {name: password.value for name, password in now.passwords.items()}
+    for key, spec in now.migrations.items():
+        if then and _is_same_migration(then.migrations.get(key), spec):
+            continue
+        command = shlex.join(spec.pre_deploy)
+        command = command if hide_values(command, values) == command else "COMMAND"
+        text = (
+            f"{subject} may lack the `pre_deploy` migration of {spec.name}, which an unchanged deploy does not repeat. "
+            f"Once the data is in place, run `pyswarm stack run {now.stack} {key} -- {command}`"
+        )
+        yield new_risk(RiskCode.DATA_LACKS_MIGRATION, text, service=spec.name, volumes=names)
+
+
+def _is_same_migration(old: ServiceSpec | None, new: ServiceSpec) -> bool:
+    if old is None or old.pre_deploy != new.pre_deploy:
+        return False
+    if old.name == new.name:
+        return old.task.container == new.task.container
+    # Two stacks always differ in names and labels, so only the image's digest can be compared.
+    return old.task.container.image.rpartition("@")[2] == new.task.container.image.rpartition("@")[2]

@@ -1,0 +1,131 @@
+"""The state machine of refills, in which a client makes new data for a service's volumes while that service is stopped.
+
+A refill is a `volume copy` whose sources, the scratch volumes, have yet to be filled. Its volumes go through these
+states together:
+
+    pausing    the services that use the service stop, while it still answers them
+    stopping   waits until no container uses the volumes
+    open       the client's one-off jobs fill the scratch volumes; only they may mount the original ones
+    committed  the service has its new spec, and `volumes.migration` finishes the copy without the client
+    abandoned  waits until the jobs have ended; then the services start on their unchanged data
+
+The client holds a lease until it commits. So if it is killed or cut off, the refill is abandoned."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Sequence
+from dataclasses import replace
+
+from manager.core.state import Changed, Key, Plan, View
+from manager.mounts.volume_generations import without_move
+from manager.volumes.users import users
+from pyswarm.objects import MovePhase, Node, Refill, Service, Task, TaskState, Volume
+from pyswarm.rules.tasks import holds_resources, is_job, live
+from pyswarm.workloads import ONE_OFF, workload_of
+
+
+class Refills:
+    """The reconciler of refills until they are committed. Its keys are the ids of their scratch volumes."""
+
+    def keys(self, change: Changed, view: View) -> Iterable[Key]:
+        obj = change.obj
+        has_ended = isinstance(obj, Task) and not holds_resources(obj)
+        return self.everything(view) if has_ended or isinstance(obj, Volume | Service | Node) else ()
+
+    def everything(self, view: View) -> Iterable[Key]:
+        return [("volume", scratch.id) for scratch in view.scratch_volumes()]
+
+    def plan(self, view: View, keys: Collection[Key], now: float) -> Plan:
+        plan = Plan()
+        refills: dict[str, Refill] = {}
+        jobs: dict[str, Service] = {}
+        for key in keys:
+            if (scratch := view.get(Volume, key[1])) is None:
+                continue
+            refill = _refill_from(view, scratch)
+            if refill is None or refill.state in ("committed", "abandoned"):
+                jobs.update((job.id, job) for job in _jobs_of(view, scratch))
+            if refill is not None and refill.state != "committed":
+                refills[refill.id] = refill
+                if now < refill.expires_at:
+                    plan.wake_at(key, refill.expires_at)
+        for job in jobs.values():
+            plan.put(replace(job, pending_delete=True))
+        for refill in refills.values():
+            for changed in _advance(view, refill, now):
+                plan.put(changed)
+        return plan
+
+
+def volumes_of_refill(view: View, refill_id: str) -> list[Volume]:
+    volumes = (v for v in view.refilled_volumes() if v.refill and v.refill.id == refill_id)
+    return sorted(volumes, key=lambda volume: volume.spec.name)
+
+
+def with_refill(volumes: Iterable[Volume], refill: Refill) -> list[Volume]:
+    """Return the volumes with this state of their refill, and with the phase that keeps their tasks stopped."""
+    changed: list[Volume] = []
+    for volume in volumes:
+        assert volume.move is not None, "it is being refilled"
+        phase: MovePhase = "copied" if refill.state == "pausing" else "stopping"
+        if refill.state == "abandoned":
+            phase = volume.move.phase  # a service that still runs is not stopped for nothing
+        changed.append(replace(volume, move=replace(volume.move, phase=phase, refill=refill)))
+    return changed
+
+
+def stopped_tasks(view: View, refill: Refill) -> list[Task]:
+    """Return the live tasks of the refilled service, told to stop so that their successors wait for the data.
+
+    A delay from crashes on the old data ends here."""
+    return [
+        replace(task, desired_state=TaskState.SHUTDOWN, stopped_by_refill=True, not_before=0.0)
+        for task in view.tasks_of_service(refill.service_id)
+        if live(task)
+    ]
+
+
+def _refill_from(view: View, scratch: Volume) -> Refill | None:
+    targets = (v for v in view.refilled_volumes() if v.move and v.move.source == scratch.spec.name)
+    return next((target.refill for target in targets), None)
+
+
+def _jobs_of(view: View, scratch: Volume) -> list[Service]:
+    mounting = view.services_with_volume(scratch.spec.name)
+    return [job for job in mounting if workload_of(job.spec) is ONE_OFF and not job.pending_delete]
+
+
+def _advance(view: View, refill: Refill, now: float) -> Sequence[Volume | Task]:
+    """Return the refill's volumes in their next state and the tasks that it stops, or nothing if it has to wait."""
+    volumes = volumes_of_refill(view, refill.id)
+    is_in_use = any(users(view, volume.spec.name, volume.node_id) for volume in volumes)
+    if refill.state == "abandoned":
+        # A job may still run a server on the original data, which a second server would corrupt.
+        has_jobs = any(_has_jobs(view, volume) for volume in volumes)
+        return () if has_jobs else [without_move(volume) for volume in volumes]
+    if now >= refill.expires_at:
+        return with_refill(volumes, replace(refill, state="abandoned"))
+    if refill.state == "pausing" and not any(_runs(view, id) for id in refill.paused):
+        return [*with_refill(volumes, replace(refill, state="stopping")), *stopped_tasks(view, refill)]
+    if refill.state == "stopping" and not is_in_use:
+        return with_refill(volumes, replace(refill, state="open"))
+    return ()
+
+
+def _has_jobs(view: View, volume: Volume) -> bool:
+    """A removed job's task counts until its node has confirmed the end, also while that node is down."""
+    assert volume.move is not None, "it is being refilled"
+    scratch = volume.move.source
+    is_planned = any(workload_of(job.spec) is ONE_OFF for job in view.services_with_volume(scratch))
+    return is_planned or bool(users(view, scratch, volume.node_id))
+
+
+def _runs(view: View, service_id: str) -> bool:
+    """Return whether a paused service has a container left. A node that is down cannot confirm a stop."""
+    service = view.get(Service, service_id)
+    if service is None or is_job(service):
+        return False
+    return any(
+        holds_resources(task) and task.status.state > TaskState.READY and view.is_ready(task.node_id)
+        for task in view.tasks_of_service(service_id)
+    )

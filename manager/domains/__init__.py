@@ -1,0 +1,1 @@
+"""Domains: their routes, guards, certificates and DNS records."""

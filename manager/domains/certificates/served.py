@@ -1,0 +1,28 @@
+"""The certificates and challenges that the nodes' proxies serve. Does no I/O."""
+
+from __future__ import annotations
+
+from manager.core.state import View
+from pyswarm.objects import Certificate, ProxyCertificate, ProxyChallenge
+from pyswarm.validation.domains import wildcard_for
+
+
+def proxy_certificates(view: View) -> tuple[ProxyCertificate, ...]:
+    """Return the certificates that routes need, with their keys still encrypted."""
+    served = [record for record in view.all(Certificate) if record.chain and not record.unused]
+    names = {record.id: [record.id] for record in served}
+    for record in served:
+        # HAProxy prefers an ECDSA wildcard to a host's RSA certificate, unless the wildcard excludes the host.
+        may_be_rsa = record.issued_by is not None and record.issued_by.kind == "secret"
+        if may_be_rsa and (wildcard := wildcard_for(record.id)) in names and wildcard != record.id:
+            names[wildcard].append(f"!{record.id}")
+    return tuple(
+        ProxyCertificate(id=record.id, names=tuple(names[record.id]), chain=record.chain, key=record.key)
+        for record in served
+    )
+
+
+def proxy_challenges(view: View) -> tuple[ProxyChallenge, ...]:
+    """Return the HTTP-01 challenges of all open orders."""
+    orders = (each.order for each in view.all(Certificate) if each.order is not None)
+    return tuple(challenge for order in orders for challenge in order.challenges)

@@ -1,0 +1,45 @@
+"""Finds the domains and published ports that a change leads to a port which the service's program does not open."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from manager.core.staged import Staged
+from pyswarm.objects import Reason, Service
+from pyswarm.rules.readiness import OpenPorts, describe_ports, find_open_ports, list_retargeted_ports
+from pyswarm.rules.route_ports import image_port, resolve_routes
+from pyswarm.specs import ServiceSpec
+from pyswarm.status.risks import RiskCode, new_risk
+
+
+def find_closed_ports(staged: Staged) -> Iterator[Reason]:
+    for before, after in staged.updated(Service):
+        old, new = before.spec, after.spec
+        is_unchanged = (old.domains, old.endpoint) == (new.domains, new.endpoint)
+        if is_unchanged or after.pending_delete or staged.awaits_build(new):
+            continue
+        if (seen := find_open_ports(new, staged.view.tasks_of_service(after.id))) is None:
+            continue
+        for entrance, port, setting in _list_changed_entrances(old, new, seen):
+            if port in seen.ports:
+                continue
+            if seen.ports:
+                problem = f"listens on {describe_ports(seen.ports)}. Set {setting} accordingly"
+            else:
+                problem = f"listens on no port that the proxy can reach. Make it listen on 0.0.0.0:{port}"
+            text = f"{entrance} would fail, because it leads to port {port}, but service {new.name} {problem}"
+            yield new_risk(RiskCode.PORT_CLOSED, text, service=new.name, entrance=entrance, port=str(port))
+
+
+def _list_changed_entrances(
+    old: ServiceSpec, new: ServiceSpec, seen: OpenPorts
+) -> Iterator[tuple[str, int, str]]:
+    """Yield the name, the container port and the setting of each domain or published port that must be open."""
+    earlier = {(route.address, route.port) for route in resolve_routes(old)}
+    for route in resolve_routes(new):
+        if (route.address, route.port) not in earlier:
+            yield route.address, route.port or image_port(seen.task), "the domain's `port`"
+    for port in list_retargeted_ports(old.endpoint, new.endpoint):
+        # A published port that is new, or was closed already, takes nothing down.
+        if port.old_target in seen.ports:
+            yield f"published port {port.published}", port.new_target, "the container's port in `ports`"

@@ -1,0 +1,1 @@
+"""Images: their digests and credentials, their transfer between nodes, and which ones releases keep."""

@@ -1,0 +1,95 @@
+"""The reconcilers that decide which tasks run and when. Each is a pure function of a view of the cluster state.
+
+`reconcilers` lists them in the order in which they run in each iteration of the leader's control loop: clock
+correction; volumes; eviction from nodes; autoscaling; canaries; services; moving domains; route checks; cron;
+rebalancing; reboots; drains' outcomes; garbage collection; root CA rotation; and domains' certificates and DNS records.
+The allocator and the scheduler run after them."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+from manager.core.clock_skew import ClockSkewReconciler
+from manager.core.state import Reconciler
+from manager.databases.refills import Refills
+from manager.domains.certificates.reconciler import CertificateReconciler
+from manager.domains.dns_records.reconciler import DnsReconciler
+from manager.domains.handover_reconciler import HandoverReconciler
+from manager.domains.task_routes import TaskRoutesReconciler
+from manager.keys.ca_rotation import RootRotation
+from manager.logs.log_nodes import LogRecorder
+from manager.logs.removed_logs import RemovalRecorder
+from manager.nodes.drain_outcome import DrainRecorder
+from manager.nodes.eviction import ConstraintEnforcer
+from manager.nodes.rebalance import Rebalancer
+from manager.nodes.reboots import RebootSequencer
+from manager.scheduler.path_affinity import PathRecorder
+from manager.secrets.collector import VersionCollector
+from manager.services.autoscale import Autoscaler, Meter, TaskUse
+from manager.services.modes.cron import CronOrchestrator
+from manager.services.reconciler import ServiceOrchestrator
+from manager.services.rollouts.canary import CanaryReconciler
+from manager.tasks.reaper import TaskReaper
+from manager.tasks.reserved_names import NameReserver
+from manager.tasks.serving.reconciler import ServingReconciler
+from manager.volumes.discovery import HomeFinder
+from manager.volumes.drain import IdleVolumeDrain
+from manager.volumes.failover import VolumeFailover
+from manager.volumes.group_settings import GroupSettings
+from manager.volumes.groups import GroupRecorder
+from manager.volumes.left_data import LeftData
+from manager.volumes.moves import VolumeMoves
+from manager.volumes.owners import VolumeOwners
+from manager.volumes.previews import PreviewVolumes
+from manager.volumes.rejoin import RejoinedNodes
+from pyswarm.objects import ProxyReport
+
+__all__ = ["Meter", "TaskUse", "reconcilers"]
+
+
+def reconcilers(
+    use: Mapping[str, TaskUse] | None = None,
+    proxies: Mapping[str, ProxyReport] | None = None,
+    answers: Mapping[str, bool] | None = None,
+) -> tuple[Reconciler, ...]:
+    """Return the orchestrator's reconcilers, in the order in which they run.
+
+    `use` maps task ids to their resource usage. The autoscaler keeps reading this mapping, so the caller must keep it
+    up to date. Without `use`, nothing is autoscaled. `proxies` maps each node id to the traffic report of that node's
+    reverse proxy; canaries and route checks use these reports. `answers` says whether a proxy answers at each probed
+    address.
+    """
+    return (
+        ClockSkewReconciler(),
+        VolumeOwners(),
+        RejoinedNodes(),
+        HomeFinder(),
+        PreviewVolumes(),
+        LeftData(),
+        PathRecorder(),
+        GroupRecorder(),
+        Refills(),
+        VolumeMoves(),
+        GroupSettings(),
+        VolumeFailover(),
+        ConstraintEnforcer(),
+        IdleVolumeDrain(),
+        Autoscaler(use if use is not None else {}),
+        CanaryReconciler(proxies if proxies is not None else {}),
+        ServiceOrchestrator(),
+        HandoverReconciler(proxies if proxies is not None else {}),
+        TaskRoutesReconciler(),
+        ServingReconciler(proxies if proxies is not None else {}),
+        CronOrchestrator(),
+        Rebalancer(),
+        RebootSequencer(),
+        DrainRecorder(),
+        NameReserver(),
+        RemovalRecorder(),
+        TaskReaper(),
+        LogRecorder(),
+        VersionCollector(),
+        RootRotation(),
+        CertificateReconciler(),
+        DnsReconciler(proxies if proxies is not None else {}, answers if answers is not None else {}),
+    )

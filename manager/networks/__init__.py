@@ -1,0 +1,1 @@
+"""Networks: addresses and ports, each network's members, and the paths between nodes."""

@@ -1,0 +1,1 @@
+"""Nodes: their removal, evictions, drains, reboots and rebalancing."""

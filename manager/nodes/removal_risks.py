@@ -1,0 +1,40 @@
+"""Finds what a node's removal costs. Only administrators change nodes, so nothing is hidden here."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from manager.core.staged import Staged
+from pyswarm.objects import Node, Reason, Task
+from pyswarm.risks.data_loss import removal_warnings
+from pyswarm.risks.held_images import name_images
+from pyswarm.rules.jobs import overlap_warnings
+from pyswarm.rules.tasks import lost
+from pyswarm.status.risks import RiskCode, new_risk
+
+
+def find_removed_data(staged: Staged) -> Iterator[Reason]:
+    for node in list_removed(staged):
+        nodes, services = list(staged.view.nodes()), list(staged.view.services())
+        for volume in staged.view.volumes():
+            for text in removal_warnings(node, nodes, [volume], services):
+                yield new_risk(RiskCode.NODE_HAS_DATA, text, node=node.id, volume=volume.spec.name)
+
+
+def find_removed_images(staged: Staged) -> Iterator[Reason]:
+    for node in list_removed(staged):
+        if images := staged.disks.only_images.get(node.id):
+            text = f"{node.hostname_or_id} {'may have' if lost(node) else 'has'} the only copy of {name_images(images)}"
+            yield new_risk(RiskCode.NODE_HAS_IMAGES, text, node=node.id)
+
+
+def find_overlapping_runs(staged: Staged) -> Iterator[Reason]:
+    for node in list_removed(staged):
+        for task in map(staged.tx.original, staged.view.tasks_of_node(node.id)):  # the removal orphans them
+            if isinstance(task, Task):
+                for text in overlap_warnings([task], [node]):
+                    yield new_risk(RiskCode.RUN_MAY_OVERLAP, text, node=node.id, service=task.service_name)
+
+
+def list_removed(staged: Staged) -> list[Node]:
+    return [before for before, after in staged.changed(Node) if before and after is None]

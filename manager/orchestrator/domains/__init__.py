@@ -1,1 +1,0 @@
-"""Keeps the domains' routes, certificates and DNS records in step with the services."""

@@ -1,1 +1,0 @@
-"""Moves tasks off and onto nodes: evictions, drains, shutdowns, reboots and rebalancing."""

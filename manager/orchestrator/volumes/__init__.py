@@ -1,1 +1,0 @@
-"""Decides where the volumes' data lives: moves, replication, failover and groups. `manager.volumes` copies it."""

@@ -1,0 +1,209 @@
+"""The rules for a stack's connection to a git repository (the `GitSource` record): when the repository is polled, with
+which permissions its commits are deployed, and how deploys and rollbacks update the record."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import replace
+
+from manager.auth import counts
+from manager.auth.authors import InputDenied
+from manager.auth.rbac import Access, access_of
+from manager.core.factory import ObjectFactory
+from manager.core.planner import Transaction
+from manager.core.state import View
+from manager.images.lookup import OUTAGE
+from manager.releases import deploys, retries
+from manager.releases.rejected_images import record_settings
+from pyswarm.api import PLAN_ATTEMPT, PRIVILEGED_PLAN_ATTEMPT, DeployRequest, DeployResponse
+from pyswarm.backups.rehearsal import is_rehearsal
+from pyswarm.errors import Conflict, NotFound, PermissionDenied
+from pyswarm.objects import GitSource, Grant, Reason, Secret, StackRevision
+from pyswarm.rules.revisions import in_progress
+from pyswarm.transport.rpc import author_peer
+
+MAX_NOTES, MAX_NOTE_LENGTH = 100, 500
+
+
+def following(source: GitSource) -> bool:
+    return source.settings.follow and not source.paused
+
+
+def may_start(view: View, source: GitSource) -> bool:
+    """Return whether the stack's git repository may be polled for a new commit now.
+
+    An automatic poll waits while any deploy or rollback of the stack is in progress, and in a rehearsal. A poll that a
+    user has requested waits only while an earlier deploy is running its `pre_deploy` commands.
+    """
+    revisions = view.revisions(source.id)
+    if source.requested:
+        return not any(each.state == "pre_deploy" for each in revisions)
+    return following(source) and not is_rehearsal(view.cluster) and not any(map(in_progress, revisions))
+
+
+def retry_time(source: GitSource, view: View) -> float | None:
+    """Return when the last commit is tried again, if an outage or a missing image kept it from running. A user's later
+    change to the stack ends the retries, since they would undo it."""
+    revisions = view.revisions(source.id)
+    if source.failure and source.broken:
+        return _next_lookup(revisions, source.broken[-1].missed_attempts, source.broken[-1].at)
+    for revision in reversed(revisions):
+        if revision.number == source.revision and revision.state == "failed":
+            return retries.retry_time(revision)
+        if _is_by_user(revision):
+            break
+    return _next_lookup(revisions, source.missed_lookups, source.missed_lookup_at)
+
+
+def _next_lookup(revisions: Sequence[StackRevision], attempts: int, last_at: float) -> float | None:
+    later = (revision for revision in revisions if revision.started_at > last_at)
+    return None if any(map(_is_by_user, later)) else retries.missing_image_retry_time(attempts, last_at)
+
+
+def count_missed_lookup(tx: Transaction, before: GitSource | None, image_warnings: Sequence[Reason]) -> None:
+    """Note whether a deploy went ahead without a registry's answer. `before` is the record from before the deploy."""
+    if before is None or before.preview_of:
+        return
+    source = tx.view.stack(before.id).repository
+    assert source is not None
+    if any(warning.argument("cause") == OUTAGE for warning in image_warnings):
+        earlier = before.missed_lookups if before.commit == source.commit else 0
+        tx.put(replace(source, missed_lookups=earlier + 1, missed_lookup_at=tx.now))
+    else:
+        tx.put(replace(source, missed_lookups=0))
+
+
+def _is_by_user(revision: StackRevision) -> bool:
+    return not revision.automatic and revision.trigger != "image"
+
+
+def needs_deploy(source: GitSource, commit: str, now: float, view: View) -> bool:
+    """Return whether the repository's newest commit is requested, new, or due for a retry."""
+    retry_at = retry_time(source, view)
+    return source.requested or commit != source.commit or (retry_at is not None and retry_at <= now)
+
+
+def idle(source: GitSource) -> GitSource:
+    """Cancel any requested or running deploy from git, and return the updated `GitSource` record.
+
+    A running deploy is a child process, which may go on building images. If that process later submits the stack, the
+    leader rejects the request.
+    """
+    return replace(
+        source,
+        requested=False,
+        requested_by="",
+        keep_changes=False,
+        accepted_risks=(),
+        attempt="",
+        preparing="",
+    )
+
+
+def without_content(source: GitSource) -> GitSource:
+    """Return the record without its encrypted fields."""
+    broken = tuple(replace(commit, log=b"") for commit in source.broken)
+    return replace(source, inputs=b"", webhook_key=b"", broken=broken)
+
+
+def credentials(view: View, factory: ObjectFactory, source: GitSource, now: float) -> bytes:
+    """Return the token or SSH key for a stack's git repository, read from the secret configured for that repository.
+
+    The permissions of the user who connected the repository apply. Raises PermissionDenied if that user may no longer
+    deploy the stack. Raises NotFound if the secret is missing or the user may not use it.
+    """
+    stack, name = source.id, source.settings.secret
+    try:
+        access = access_of(view, author_peer(source.author, source.author_id), now)
+        access.authorize_stack(view, DeployRequest(stack=stack))
+    except PermissionDenied:
+        raise PermissionDenied(
+            f"{source.author}, who connected the repository, may no longer deploy stack {stack}: as a user who may "
+            "deploy the stack, reconnect the repository with `pyswarm stack deploy --git`"
+        ) from None
+    if not name:
+        return b""
+    secret = view.by_name(Secret, name)
+    if secret is None or not access.may_use(secret, stack):
+        raise NotFound(
+            f"stack {stack} has no secret {name} for its repository: create it, or share it with the stack"
+        )
+    access.authorize_secrets(view, [name])
+    return factory.content(secret)
+
+
+def deploy(tx: Transaction, factory: ObjectFactory, request: DeployRequest, access: Access) -> DeployResponse:
+    """Deploy a stack from a git commit, and mark the commit as deployed in the stack's `GitSource` record.
+
+    The commit is the one in the record's `preparing` field. Both changes are in one store transaction, so a commit is
+    deployed only once, even if the leader fails.
+    """
+    attempt = request.release.git_attempt
+    if request.dry_run and attempt in (PLAN_ATTEMPT, PRIVILEGED_PLAN_ATTEMPT):
+        return _deploy(tx, factory, request, access, privileged=attempt == PRIVILEGED_PLAN_ATTEMPT)
+    source = tx.view.stack(request.stack).repository
+    if source is None or source.attempt != attempt:
+        raise Conflict(f"stack {request.stack}: the deploy of this commit was cancelled")
+    tx.by = source.requested_by or access.name
+    request = replace(request, release=replace(request.release, keep_changes=source.keep_changes))
+    response = _deploy(tx, factory, request, access, privileged=source.settings.privileged)
+    notes = tuple(line[:MAX_NOTE_LENGTH] for line in request.release.git_notes[:MAX_NOTES])
+    number = response.stack_revision.number if response.stack_revision is not None else 0
+    record_settings(tx, request, number)
+    tx.put(
+        replace(
+            idle(source),
+            commit=source.preparing,
+            revision=number,
+            failure="",
+            refused_risks=(),
+            notes=notes,
+            has_new_variables=False,
+            trouble="",
+        )
+    )
+    return response
+
+
+def _deploy(
+    tx: Transaction, factory: ObjectFactory, request: DeployRequest, access: Access, *, privileged: bool
+) -> DeployResponse:
+    """Deploy with the user's permissions, or with at most an operator's unless the repository is `privileged`."""
+    limited = access.everything and not privileged
+    if limited:
+        access = replace(access, grants=(Grant(role="operator"),))
+    try:
+        if not access.everything:
+            counts.check_request(tx.view, request, access.sees)
+        response = deploys.deploy(tx, factory, request, access, author=tx.by)
+        access.authorize(tx.view, tx.changes)
+    except PermissionDenied as error:
+        if not limited or isinstance(error, InputDenied) or tx.view.stack(request.stack).preview:
+            raise  # --privileged would not help
+        raise PermissionDenied(
+            f"{error}. To allow this, connect the repository with `pyswarm stack deploy --git URL --privileged`"
+        ) from None
+    return response
+
+
+def with_note(view: View, stack: str, response: DeployResponse) -> DeployResponse:
+    """Add a warning to the response of a manual deploy if the stack is deployed automatically from git, because the
+    next commit will overwrite the manual deploy."""
+    source = view.stack(stack).repository
+    if source is None or not following(source):
+        return response
+    note = (
+        f"stack {stack} follows {source.settings.url}, so its next commit replaces this deploy; "
+        f"`pyswarm stack git pause {stack}` prevents that"
+    )
+    return replace(response, warnings=(*response.warnings, note))
+
+
+def pause_after_rollback(tx: Transaction, stack: str, response: DeployResponse) -> DeployResponse:
+    """Pause deploys from git after a manual rollback, because the next commit would bring the bad change back."""
+    source = tx.view.stack(stack).repository
+    if source is None:
+        return response
+    tx.put(replace(idle(source), paused=source.settings.follow))
+    note = f"a rollback pauses deploys from {source.settings.url}; `pyswarm stack git resume {stack}` resumes them"
+    return replace(response, warnings=(*response.warnings, note)) if following(source) else response

@@ -1,0 +1,168 @@
+"""The Control methods that deploy and remove a stack."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from contextlib import suppress
+from dataclasses import dataclass, replace
+from functools import partial
+from typing import TypeVar
+
+from manager import risks
+from manager.auth import authors
+from manager.auth.permissions import Permissions
+from manager.bundles.references import claim_bundles
+from manager.core.broker import LogBroker
+from manager.core.controller import Controller
+from manager.core.factory import ObjectFactory
+from manager.core.planner import Transaction
+from manager.core.sealed import inputs_of
+from manager.core.staged import Staged
+from manager.core.writes import acceptances, dry_run, when_free, with_all_warnings
+from manager.notifications import protection
+from manager.releases import deploys, order, unattended
+from manager.releases.git import sources as git_sources
+from manager.releases.handlers import previews as preview_deploys
+from manager.releases.handlers.pinning import ImagePinning
+from manager.releases.supervisor import RevisionSupervisor
+from manager.stacks import changes as stack_changes
+from manager.stacks import previews, variables
+from manager.volumes.backup_scheduler import notes_on_existing_backups
+from pyswarm.api import (
+    AbandonDeployRequest,
+    DeployAction,
+    DeployRequest,
+    DeployResponse,
+    Empty,
+    RemoveStackRequest,
+)
+from pyswarm.backups import rehearsal
+from pyswarm.clock import Clock
+from pyswarm.errors import NotFound, PermissionDenied
+from pyswarm.transport.rpc import Peer
+
+T = TypeVar("T")
+
+
+@dataclass(frozen=True)
+class DeployService:
+    controller: Controller
+    clock: Clock
+    permissions: Permissions
+    factory: ObjectFactory
+    pinning: ImagePinning
+    supervisor: RevisionSupervisor
+    broker: LogBroker
+    node_id: str
+
+    async def deploy(self, request: DeployRequest, peer: Peer) -> DeployResponse:
+        as_written = request
+        services, warnings = await self.pinning.pinned_for_deploy(peer, request)
+        request = replace(request, services=tuple(services))
+        await self.supervisor.advance(request.stack)
+
+        def deploy(tx: Transaction) -> DeployResponse:
+            preview, access = tx.view.stack(request.stack).preview, self.permissions.access(tx.view, peer)
+            may_reopen = preview and preview.state == "active" and access.may("operator", preview.of)
+            # This comes first, because the caller's roles extend to the preview.
+            if request.preview and (request.dry_run or may_reopen):
+                preview_deploys.reopen_preview(tx, access, request.preview)
+            source_before = tx.view.stack(request.stack).repository
+            stage = partial(self.stage_deploy, request=request, peer=peer)
+            response = self.permissions.authorized(peer, stage, acceptances(request))(tx)
+            order.note_pinned_services(tx, as_written)
+            response = replace(response, image_warnings=tuple(warnings))
+            if request.release.git_attempt and not request.dry_run:
+                unattended.record_commit(tx, request, response)
+                unattended.report_recovery(tx, source_before)
+                git_sources.count_missed_lookup(tx, source_before, warnings)
+            if response.kept_protection and request.release.trigger == "git":  # no terminal shows it
+                title = "protection stays, although the commit lacks it"
+                protection.report(tx, request.stack, title, response.kept_protection)
+            return response
+
+        response = await when_free(
+            self.controller, self.clock, partial(dry_run if request.dry_run else _with_bundles, deploy)
+        )
+        created = (each.id for each in response.actions if (each.kind, each.action) == ("volume", "create"))
+        existing = await notes_on_existing_backups(
+            self.controller,
+            self.broker,
+            self.factory.unseal,
+            () if request.dry_run else created,
+            self.node_id,
+        )
+        response = replace(
+            response,
+            warnings=(*response.warnings, *existing),
+            keeps_revisions=True,
+            revision=self.controller.state.revision,
+        )
+        return with_all_warnings(response)
+
+    def stage_deploy(self, tx: Transaction, request: DeployRequest, peer: Peer) -> DeployResponse:
+        access = preview_deploys.access_for(tx.view, self.permissions.access(tx.view, peer), request)
+        access.authorize_stack(tx.view, request)
+        inputs = inputs_of(tx.view, self.factory, request.stack)
+        request = variables.mark_generated(request, inputs)
+        access = authors.limited(tx.view, access, request, inputs)
+        deploy = git_sources.deploy if request.release.git_attempt else self._deploy_files
+        response = deploy(tx, self.factory, request, access)
+        preview_deploys.record_deploy(tx, access, request)
+        return response
+
+    @staticmethod
+    def _deploy_files(
+        tx: Transaction, factory: ObjectFactory, request: DeployRequest, access: authors.LimitedAccess
+    ) -> DeployResponse:
+        response = deploys.deploy(tx, factory, request, access)
+        if access.authors or request.preview:
+            access.authorize(tx.view, tx.changes)
+        if rehearsal.is_rehearsal(tx.view.cluster) and any(
+            s.auto_update or s.domains for s in request.services
+        ):
+            response = replace(response, warnings=(*response.warnings, rehearsal.WARNING))
+        return git_sources.with_note(tx.view, request.stack, response)
+
+    async def abandon_deploy(self, request: AbandonDeployRequest, peer: Peer) -> Empty:
+        def abandon(tx: Transaction) -> None:
+            self.permissions.access(tx.view, peer).authorize_stack(
+                tx.view, DeployRequest(stack=request.stack)
+            )
+            order.note_abandoned(tx, request.stack)
+
+        await self.controller.submit(abandon)
+        return Empty()
+
+    async def remove_stack(self, request: RemoveStackRequest, peer: Peer) -> DeployResponse:
+        def remove(tx: Transaction) -> DeployResponse:
+            response = self.stage_removal(tx, request, peer)
+            return risks.add_to_response(Staged(tx, self.factory), response)
+
+        mutation = self.permissions.authorized(peer, remove, request.accepted_risks)
+        return with_all_warnings(await self.controller.submit(mutation))
+
+    def stage_removal(self, tx: Transaction, request: RemoveStackRequest, peer: Peer) -> DeployResponse:
+        preview, access = tx.view.stack(request.stack).preview, self.permissions.access(tx.view, peer)
+        if request.only_preview and preview is None and preview_deploys.may_miss(access, request.stack):
+            raise NotFound(f"stack {request.stack} is not a preview")
+        if not access.may("operator", request.stack):
+            raise PermissionDenied(
+                f"{access.name} may not remove stack {request.stack}: this requires the operator role for it"
+            )
+        if preview:
+            return previews.remove(tx, preview)
+        variables.detach(tx, self.factory, request.stack)
+        removed, response = previews.remove_all(tx, request.stack), DeployResponse()
+        with suppress(*([NotFound] if removed else [])):
+            response = stack_changes.remove_stack(tx, request.stack)
+        order.note_removal(tx, request.stack)
+        actions = (DeployAction(kind="preview", name=each.name, action="remove") for each in removed)
+        return replace(response, actions=(*response.actions, *actions))
+
+
+def _with_bundles(mutation: Callable[[Transaction], T], tx: Transaction) -> T:
+    """Make a change whose bundles must have been uploaded. A dry run comes before the upload."""
+    result = mutation(tx)
+    claim_bundles(tx)
+    return result

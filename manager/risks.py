@@ -1,0 +1,98 @@
+"""The table of risks, which every change by a user passes.
+
+A row yields reasons, and must return quickly for a change that does not concern it. It may name any object: see
+`manager.core.names`."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Sequence
+from dataclasses import replace
+
+from manager.core.names import Names
+from manager.core.staged import Staged
+from manager.databases import arrival_risks, password_risks, project_risks, sort_order_risks, version_risks
+from manager.domains import openings, port_risks, sign_in_risks
+from manager.images import risks as image_risks
+from manager.nodes import drain_risks, reboot_risks, removal_risks
+from manager.users import risks as user_risks
+from manager.volumes import data_risks, mount_risks, operation_risks, protection_risks, storage_risks
+from pyswarm.api import DeployResponse
+from pyswarm.objects import Reason
+from pyswarm.status.risks import (
+    ADDED_WRITERS,
+    LEFT_DATA,
+    OPENINGS,
+    RiskCode,
+)
+
+ROWS: Sequence[Callable[[Staged], Iterable[Reason]]] = (
+    version_risks.find_unreadable_databases,
+    arrival_risks.find_unreadable_arrivals,
+    sort_order_risks.find_changed_c_libraries,
+    data_risks.find_discarded_data,
+    data_risks.find_foreign_volumes,
+    mount_risks.find_left_data,
+    project_risks.find_left_databases,
+    storage_risks.find_hidden_data,
+    mount_risks.find_added_writers,
+    openings.find_shown,
+    openings.find_kept_guards,
+    openings.find_database_ports,
+    openings.find_ignored_traefik_guards,
+    port_risks.find_closed_ports,
+    sign_in_risks.find_broken_sign_ins,
+    operation_risks.find_stopped_runs,
+    operation_risks.find_empty_starts,
+    operation_risks.find_needless_failovers,
+    operation_risks.find_members_without_replica,
+    operation_risks.find_cut_off_writers,
+    operation_risks.find_other_services_data,
+    operation_risks.find_unrestored_members,
+    operation_risks.find_split_groups,
+    password_risks.find_replaced_passwords,
+    password_risks.find_outdated_data,
+    protection_risks.find_ended_replicas,
+    protection_risks.find_reduced_volume_backups,
+    protection_risks.find_reduced_cluster_backups,
+    drain_risks.find_last_drain,
+    drain_risks.find_stranded_services,
+    drain_risks.find_full_targets,
+    drain_risks.find_fragile_quorum,
+    image_risks.find_last_copies,
+    removal_risks.find_removed_images,
+    removal_risks.find_removed_data,
+    removal_risks.find_overlapping_runs,
+    reboot_risks.find_repeated_reboots,
+    reboot_risks.find_paused_services,
+    reboot_risks.find_stopped_runs,
+    reboot_risks.find_fenced_volumes,
+    user_risks.find_ended_credentials,
+    user_risks.find_ended_deploys,
+    user_risks.find_continued_deploys,
+    user_risks.find_known_secrets,
+)
+
+
+def find(staged: Staged) -> tuple[Reason, ...]:
+    """Return the risks as the transaction's user reads them, since she accepts each by the id of that form."""
+    names = Names(staged.view, staged.tx.sees)
+    risks = [risk for row in ROWS for risk in row(staged)]
+    # The warning about a second writer calls sharing fine for uploads, which is wrong between two stacks.
+    foreign = {risk.argument("volume") for risk in risks if risk.code == RiskCode.FOREIGN_VOLUME_WRITTEN}
+    kept = (risk for risk in risks if not (risk.code in ADDED_WRITERS and risk.argument("volume") in foreign))
+    return tuple(dict.fromkeys(map(names.in_reason, kept)))
+
+
+def add_to_response(
+    staged: Staged, response: DeployResponse, reported: Iterable[Reason] = ()
+) -> DeployResponse:
+    """Add the risks to a stack's response, with those that its client has `reported`. Call this while the whole change
+    is staged."""
+    risks = (*reported, *find(staged))
+    return replace(
+        response,
+        left_data=tuple(risk for risk in risks if risk.code in LEFT_DATA),
+        added_writers=tuple(risk for risk in risks if risk.code in ADDED_WRITERS),
+        openings=tuple(risk for risk in risks if risk.code in OPENINGS),
+        other_risks=tuple(risk for risk in risks if risk.code not in LEFT_DATA | ADDED_WRITERS | OPENINGS),
+    )

@@ -1,0 +1,1 @@
+"""Secrets and configs: their labels, their removal, and those that settings and backups name."""

@@ -1,0 +1,1 @@
+"""Users: their passwords, sessions, contexts and single sign-on. `manager.auth` decides what they may do."""

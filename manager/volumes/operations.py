@@ -1,0 +1,72 @@
+"""Lets one operation run on a consistency group at a time, and cancels it for all of its volumes."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from dataclasses import replace
+from enum import Enum
+
+from manager.core.planner import Transaction
+from manager.mounts.volume_generations import is_swapping, without_move
+from pyswarm.errors import Conflict
+from pyswarm.objects import Volume, VolumeMove
+from pyswarm.rules.tasks import lost
+from pyswarm.status.codes import Code
+from pyswarm.status.reasons import reason, with_move_failure
+
+
+class Operation(Enum):
+    """What a `VolumeMove` does. The value describes a volume meanwhile."""
+
+    MOVE = "moving to another node"
+    RESTORE = "being restored"
+    COPY = "being replaced by a copy"
+    REFILL = "getting new data from a database's upgrade"
+
+
+def operation_of(move: VolumeMove) -> Operation:
+    if move.snapshot:
+        return Operation.RESTORE
+    if move.refill:
+        return Operation.REFILL
+    return Operation.COPY if move.source else Operation.MOVE
+
+
+def admit_operation(tx: Transaction, group: Iterable[Volume], wanted: Operation) -> None:
+    """Raise Conflict if another kind of operation runs on the group.
+
+    One of the same kind amends the running one, as when a move gets another target."""
+    for member in group:
+        if member.move is None or (running := operation_of(member.move)) is wanted:
+            continue
+        if running is not Operation.RESTORE and lost(tx.view.node(member.node_id)):
+            continue  # it cannot finish without that node
+        raise Conflict(f"volume {member.spec.name} is {running.value}: wait for that to finish")
+
+
+def cancel_operations(tx: Transaction, group: Iterable[Volume]) -> None:
+    """Cancel what runs on these volumes, for every volume that takes part. Raises Conflict if it is too late."""
+    operation_ids = {member.move.group for member in group if member.move}
+    cancelled = [(v, v.move) for v in tx.view.volumes() if v.move and v.move.group in operation_ids]
+    for volume, move in cancelled:
+        if move.refill and tx.view.is_ready(move.to):  # its jobs may have the volume open
+            raise Conflict(
+                f"volume {volume.spec.name} is {Operation.REFILL.value}: wait for that to finish, or "
+                "interrupt its command"
+            )
+        if len(cancelled) > 1 and is_swapping(volume) and tx.view.is_ready(move.to):
+            raise Conflict(
+                f"volume {volume.spec.name} is {operation_of(move).value}, and a part of its group may have the "
+                "new data already: wait for that to finish"
+            )
+        stopped = without_move(volume)
+        if move.snapshot:
+            stopped = with_move_failure(
+                replace(stopped, stranded=False), reason(Code.RESTORE_CANCELLED), tx.now
+            )
+        elif move.source:
+            failure = reason(
+                Code.MOVE_FAILED, volume=volume.spec.name, detail="`volume update` cancelled the copy"
+            )
+            stopped = with_move_failure(replace(stopped, stranded=False), failure, tx.now)
+        tx.put(stopped)

@@ -1,0 +1,98 @@
+"""A commit that nobody has asked for never harms data. A user who asks for it is asked in turn."""
+
+from __future__ import annotations
+
+import json
+import re
+from types import SimpleNamespace
+
+import pytest
+
+from pyswarm.objects import Channel, DatabaseFiles
+from tests.unit.leader_parts import eventually, part
+from tests.unit.manager.releases.git.git_stacks import connect, source
+from tests.unit.service_data import DATA, POSTGRES_16, image, postgres, report_content
+from tests.unit.stack_releases import CRASH, history, service, specs, write
+
+pytestmark = pytest.mark.needs("git")
+
+
+@pytest.fixture
+def swarm(git_manager):
+    git_manager._call(lambda tx: tx.put(Channel(id="ops")))
+    with part(git_manager, git_manager.parts.follower.run):
+        yield git_manager
+
+
+def files(db, volume=None, **others):
+    return {"compose.yml": json.dumps({"services": {"db": db, **others}, "volumes": {"data": volume or {}}})}
+
+
+def push(swarm, repository, content) -> None:
+    commit = repository.push("Change", content)
+    swarm.objects(lambda view: swarm.parts.follower.check_soon("shop"))
+    eventually(lambda: source(swarm).commit == commit and not swarm.parts.follower.preparations)
+    eventually(lambda: all(revision.finished_at for revision in history(swarm)))
+
+
+@pytest.mark.parametrize(
+    ("before", "after", "warning", "risk"),
+    [
+        (
+            files(postgres(16)),
+            files(postgres(17)),
+            "`pyswarm database upgrade shop_db`",
+            "database-version-mismatch",
+        ),
+        (
+            files(service(1, volumes=[DATA])),
+            files(service(2, volumes=[DATA])),
+            "loses the data",
+            "data-discarded",
+        ),
+        (
+            files(postgres(16)),
+            files(postgres(16), {"name": "blog_data"}),
+            "has the data of stack blog",
+            "foreign-volume-written",
+        ),
+    ],
+)
+def test_a_commit_waits_for_a_user(swarm, repository, project, monkeypatch, before, after, warning, risk):
+    write(project, {"db": postgres(16)}, volumes={"data": {}})
+    swarm("stack", "deploy", "-p", "blog")
+    repository.push("First", before)
+    connect(swarm, repository)
+    report_content(swarm, "shop_db", DATA, POSTGRES_16)
+    running = specs(swarm)
+    push(swarm, repository, after)
+    assert specs(swarm) == running
+    [notice] = swarm.objects(lambda view: view.get(Channel, "ops")).outbox
+    assert "is held back" in notice.title
+    for text in (notice.body, swarm("why", "shop", code=None).stdout, swarm("status", "shop").stdout):
+        text = " ".join(text.split())
+        [command] = re.findall("`pyswarm (stack git deploy shop.*?)`", text)
+        assert warning in text and f"--accept {risk}" in command
+
+    terminal = SimpleNamespace(isatty=lambda: True)
+    monkeypatch.setattr("cli.consent.sys", SimpleNamespace(stdin=terminal, stderr=terminal))
+    assert warning in swarm("stack", "git", "deploy", "shop", code=130).stderr
+    assert specs(swarm) == running
+    terminal.isatty = lambda: False
+    swarm(*command.split())
+    assert specs(swarm) != running
+
+
+def test_an_automatic_rollback_keeps_the_version_that_has_converted_the_files(swarm, repository):
+    def mysql(version):
+        return service(image=image(f"mysql:{version}"), volumes=["data:/db"])
+
+    repository.push("First", files(mysql("8.0"), web=service(1)))
+    connect(swarm, repository)
+    report_content(swarm, "shop_db", "/db", DatabaseFiles(engine="mysql", version="8.4.1"))
+    push(swarm, repository, files(mysql("8.4"), web=service(2, **CRASH)))
+    assert specs(swarm)["shop_db"].task.container.image == image("mysql:8.4")
+    assert specs(swarm)["shop_web"].task.container.image == service(1)["image"]
+    report_content(swarm, "shop_db", "/db", DatabaseFiles(engine="mysql", version="9.7.1"))
+    push(swarm, repository, files(mysql("9.7") | CRASH, web=service(1)))
+    assert "MySQL 8.4 cannot open" in history(swarm)[-1].rollback_refusal.text
