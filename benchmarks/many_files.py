@@ -21,7 +21,7 @@ sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
 
 from node_agent.volumes.backup import BackupJob, VolumeBackups
 from node_agent.volumes.copy import VolumeReceiver, VolumeSender, digest
-from pyswarm.backups.restic import Repository
+from pyswarm.restic.repository import Repository
 
 
 def fill(data: Path, files: int) -> None:

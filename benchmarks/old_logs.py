@@ -22,9 +22,9 @@ from node_agent.logs.exact_times import with_time
 from node_agent.logs.kept_logs import KeptLogs
 from node_agent.logs.log_files import Logs
 from pyswarm.api import LogsRequest
-from pyswarm.clock import SystemClock
 from pyswarm.logs.time_options import with_times
 from pyswarm.objects import Task
+from pyswarm.plumbing.clock import SystemClock
 
 MEGABYTES = (100, 1000)
 KEPT_LOG_MEGABYTES = 5

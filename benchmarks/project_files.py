@@ -19,9 +19,9 @@ from pathlib import Path
 from deployer.binds import bundles
 from deployer.builds.context_sync import MIN_FILE_AGE_NS
 from pyswarm.api import DeployRequest
-from pyswarm.bundles import CONTENT
 from pyswarm.client import Client
 from pyswarm.remote import releases
+from pyswarm.rules.bundles.names import CONTENT
 from pyswarm.specs import STACK_LABEL, ContainerSpec, Mount, ServiceSpec, TaskSpec, UpdateConfig
 from tests.e2e.cluster import Cluster, busybox_context
 

@@ -24,7 +24,7 @@ sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
 
 from benchmarks.many_files import fill
 from node_agent.volumes.copy import Freeze, PassRequest, Piece, VolumeReceiver, VolumeSender, snapshot
-from pyswarm.concurrency import run_concurrently
+from pyswarm.plumbing.concurrency import run_concurrently
 
 PAGE = 4096
 PERIODS = 3

@@ -31,7 +31,6 @@ from playwright.sync_api import Page
 sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
 
 from benchmarks.task import cpu_seconds, resident
-from pyswarm.clock import SeededIds
 from pyswarm.objects import (
     Meta,
     Node,
@@ -44,6 +43,7 @@ from pyswarm.objects import (
     TaskState,
     TaskStatus,
 )
+from pyswarm.plumbing.clock import SeededIds
 from pyswarm.specs import ContainerSpec, NodeSpec, ServiceMode, ServiceSpec, TaskSpec
 from tests.e2e.browser import open_web_ui
 from tests.unit.cli_manager import CliManager

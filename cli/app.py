@@ -21,9 +21,9 @@ from pyswarm.transport.started_work import StartedWork
 
 if TYPE_CHECKING:
     from pyswarm.client import Client
-    from pyswarm.clock import Clock
     from pyswarm.contexts.endpoint import Endpoint
     from pyswarm.host.nodeconfig import NodeConfig
+    from pyswarm.plumbing.clock import Clock
 
 P = ParamSpec("P")
 T = TypeVar("T")
@@ -35,7 +35,7 @@ SOCKET_NAME = "pyswarm.sock"
 
 
 def _clock() -> Clock:
-    from pyswarm.clock import SystemClock
+    from pyswarm.plumbing.clock import SystemClock
 
     return SystemClock()
 
@@ -140,7 +140,7 @@ class App:
 
     def learning_managers(self, client: Client) -> contextlib.AbstractAsyncContextManager[object]:
         """Update the context's managers during the block, not after the command, which must not change them."""
-        from pyswarm.concurrency import run_concurrently
+        from pyswarm.plumbing.concurrency import run_concurrently
 
         return run_concurrently(self.endpoint.learn(client)) if self.endpoint else contextlib.nullcontext()
 

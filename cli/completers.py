@@ -38,7 +38,7 @@ def complete_stacks() -> Complete:
     """Return a completer for stack names."""
 
     async def names(client: Client) -> list[str]:
-        from pyswarm.stack_names import IN_ANY_STACK, stack_of
+        from pyswarm.identity.stack_names import IN_ANY_STACK, stack_of
 
         return sorted({stack_of(service) for service in await client.services([IN_ANY_STACK])})
 

@@ -69,7 +69,7 @@ def with_consent(client: Client) -> Client:
 
     Only a command with `--yes` asks about a risk that merely warns, so that a user can always skip that question."""
     from pyswarm.api import ALL_RISKS
-    from pyswarm.consent import Consent
+    from pyswarm.transport.consent import Consent
 
     context = click.get_current_context(silent=True)
     meta = context.meta if context else {}

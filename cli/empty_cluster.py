@@ -13,9 +13,9 @@ from manager.networks.allocator import check_network
 from manager.stacks import changes as stack_changes
 from pyswarm.api import DeployRequest, DeployResponse, ListRequest, ListResponse, methods
 from pyswarm.client import Client
-from pyswarm.clock import Clock, RandomIds
 from pyswarm.errors import Unavailable
 from pyswarm.objects import Network
+from pyswarm.plumbing.clock import Clock, RandomIds
 
 if TYPE_CHECKING:
     from pyswarm.transport.rpc import Stub

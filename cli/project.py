@@ -45,7 +45,7 @@ _TASK_SUFFIX = r"(\.([0-9]+|[0-9a-z]{25})(\.[0-9a-z]+)?)?"
 
 def _remember(ctx: click.Context, param: click.Parameter | None, name: str | None) -> None:
     if name is not None:
-        from pyswarm.validation.stacks import check_name
+        from pyswarm.rules.stacks.names import check_name
 
         check_name(name)
         ctx.meta[_GIVEN] = name
@@ -84,7 +84,7 @@ def _directory_project() -> str:
 
     Only the name has to be valid: raises Invalid if it is not."""
     from compose.start import locate_project
-    from pyswarm.validation.stacks import check_name
+    from pyswarm.rules.stacks.names import check_name
 
     name = os.environ.get("COMPOSE_PROJECT_NAME")
     if not name:
@@ -287,7 +287,7 @@ async def full_name(client: Client, name: str, meanings: Sequence[Meaning], *, d
 async def _find_by_container_name(client: Client, name: str) -> str | None:
     """Return the full name of the service with this `container_name`: the project's, or without `-p` any stack's."""
     from pyswarm.docker.labels import CONTAINER_NAME_LABEL
-    from pyswarm.stack_names import stack_of
+    from pyswarm.identity.stack_names import stack_of
 
     services = await client.services([("label", f"{CONTAINER_NAME_LABEL}={name}")])
     if not services or await _is_id(
@@ -308,7 +308,7 @@ async def _find_by_numbered_name(client: Client, name: str) -> str | None:
     if not re.fullmatch(r".+-\d+", name):
         return None
     from engine_api.containers import replicas
-    from pyswarm.stack_names import stack_of
+    from pyswarm.identity.stack_names import stack_of
 
     task = await replicas.named(client, name)
     if task is None or (given_project() and given_project() != stack_of(task)):
@@ -318,7 +318,7 @@ async def _find_by_numbered_name(client: Client, name: str) -> str | None:
 
 async def _is_id(client: Client, name: str) -> bool:
     """Return whether `name` finds a task or service, and is too long to begin its id by chance."""
-    from pyswarm.container_ids import SHORT_ID_LENGTH
+    from pyswarm.identity.container_ids import SHORT_ID_LENGTH
     from pyswarm.objects import Service, Task
 
     if len(name) < SHORT_ID_LENGTH:
@@ -350,7 +350,7 @@ def _member(name: str, members: Sequence[str], meanings: Sequence[Meaning]) -> s
 
 async def short_names(client: Client, project: str, meanings: Sequence[Meaning]) -> dict[str, str]:
     """Map the short names of the project's services and volumes to their full names. Services take precedence."""
-    from pyswarm.stack_names import member_key, stack_filter
+    from pyswarm.identity.stack_names import member_key, stack_filter
 
     label = [stack_filter(project)]
     volumes = await client.volumes(label) if "volume" in meanings else ()
@@ -367,8 +367,8 @@ async def _is_taken(client: Client, meanings: Sequence[Meaning], name: str) -> b
 
 async def _is_named(client: Client, meaning: Meaning, name: str) -> bool:
     """Return whether an object has exactly this name. An id that starts with it does not count."""
+    from pyswarm.identity.stack_names import stack_filter
     from pyswarm.objects import Node, Service, Task, Volume
-    from pyswarm.stack_names import stack_filter
 
     with suppress(NotFound, Conflict, PermissionDenied):
         match meaning:
@@ -416,7 +416,7 @@ async def _resembles_other_stack(
 ) -> bool:
     """Return whether the suggestion for `name` would be a service or volume of another stack."""
     from pyswarm.docker.names import similar_names
-    from pyswarm.stack_names import stack_of
+    from pyswarm.identity.stack_names import stack_of
 
     volumes = await client.volumes() if "volume" in meanings else ()
     services = await client.services() if "service" in meanings else ()

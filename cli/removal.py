@@ -7,13 +7,13 @@ from contextlib import asynccontextmanager, suppress
 from typing import TYPE_CHECKING
 
 from cli.app import current_app, warn
-from pyswarm.concurrency import run_concurrently
 from pyswarm.errors import PyswarmError
+from pyswarm.identity.stack_names import stack_filter, stack_of
 from pyswarm.objects.anonymous_volumes import ANONYMOUS
-from pyswarm.rules.stopping import describe_kill, kill_warning
-from pyswarm.rules.tasks import ended_at
-from pyswarm.stack_names import stack_filter, stack_of
-from pyswarm.volume_owners import display_name
+from pyswarm.plumbing.concurrency import run_concurrently
+from pyswarm.rules.tasks.states import ended_at
+from pyswarm.rules.tasks.stopping import describe_kill, kill_warning
+from pyswarm.rules.volumes.volume_owners import display_name
 
 if TYPE_CHECKING:
     from pyswarm.client import Client

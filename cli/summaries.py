@@ -7,9 +7,9 @@ from typing import TYPE_CHECKING
 
 from cli.app import current_app
 from pyswarm.diagnosis import stacks
-from pyswarm.diagnosis.addresses import Entrance
-from pyswarm.diagnosis.overview import summarize_stacks
+from pyswarm.remote.overview import summarize_stacks
 from pyswarm.remote.status import Gather, fetch_cluster, in_turn
+from pyswarm.rules.domains.addresses import Entrance
 
 if TYPE_CHECKING:
     from pyswarm.api import InfoResponse

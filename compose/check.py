@@ -6,7 +6,7 @@ from collections.abc import Collection, Mapping
 
 from compose.errors import Position, Report, near_miss
 from compose.tree import Node, below, child_path, mapping, sequence
-from pyswarm.hostport import parse_ip
+from pyswarm.plumbing.hostport import parse_ip
 from pyswarm.status.note_codes import NoteCode
 
 

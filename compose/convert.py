@@ -22,9 +22,15 @@ from compose.value_advice import advise_on_values
 from compose.volumes_from import can_share
 from pyswarm import sops
 from pyswarm.errors import Invalid
+from pyswarm.identity.stack_names import member_name, stack_labels
 from pyswarm.objects import PreviewSettings
 from pyswarm.objects.anonymous_volumes import DISCARD_LABEL
-from pyswarm.rules.node_paths import SHARED_LABEL
+from pyswarm.rules.containers import capabilities, docker_socket
+from pyswarm.rules.containers.log_drivers import problem
+from pyswarm.rules.containers.mount_options import tmpfs
+from pyswarm.rules.networks import lan_networks
+from pyswarm.rules.tasks.node_paths import SHARED_LABEL
+from pyswarm.rules.validate import IMAGE, JOINING, MAX_CONFIG, MAX_SECRET
 from pyswarm.specs import (
     BIND_READ_ONLY,
     IMAGE_LABEL,
@@ -51,12 +57,7 @@ from pyswarm.specs import (
     overlapping_updates,
     with_container,
 )
-from pyswarm.stack_names import member_name, stack_labels
 from pyswarm.status.note_codes import NoteCode
-from pyswarm.validation import capabilities, docker_socket, lan_networks
-from pyswarm.validation.log_drivers import problem
-from pyswarm.validation.mount_options import tmpfs
-from pyswarm.validation.validate import IMAGE, JOINING, MAX_CONFIG, MAX_SECRET
 
 _CONDITIONS = {"no": "none", "always": "any", "unless-stopped": "any"}
 """Values of `restart` that Docker Compose also accepts as a restart policy's condition."""

@@ -7,9 +7,9 @@ from dataclasses import fields
 from typing import Literal, cast
 
 from compose import model
-from pyswarm.rules.route_ports import first_http
+from pyswarm.rules.domains.syntax import open_path, redirect_url, split_address
+from pyswarm.rules.tasks.route_ports import first_http
 from pyswarm.specs import EVERYONE, NO_CHECK, Route, TlsMode
-from pyswarm.validation.domains import open_path, redirect_url, split_address
 
 
 def secrets_of(service: model.Service) -> Iterator[tuple[int, str, str]]:

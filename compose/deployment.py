@@ -10,10 +10,10 @@ from compose.convert import StackSpecs, convert_stack
 from compose.project import Project
 from pyswarm.api import DeployRequest, DeployResponse
 from pyswarm.errors import Invalid, PyswarmError
+from pyswarm.identity.stack_names import stack_filter
 from pyswarm.images.references import tagged
 from pyswarm.objects import Config, Network, Secret, Service, Volume
 from pyswarm.specs import ServiceSpec, with_container
-from pyswarm.stack_names import stack_filter
 from pyswarm.status.risks import name_refusing, select_questions
 
 if TYPE_CHECKING:

@@ -10,9 +10,9 @@ from typing import Literal
 from compose import model
 from compose.errors import Report
 from compose.project import Content, Project
+from pyswarm.rules.validate import MAX_CONFIG, MAX_SECRET
 from pyswarm.specs import ContainerSpec, Mount
 from pyswarm.status.note_codes import NoteCode
-from pyswarm.validation.validate import MAX_CONFIG, MAX_SECRET
 
 FileKind = Literal["secret", "config"]
 

@@ -14,11 +14,11 @@ from compose.importing.writing import write
 from compose.read import decode_yaml
 from pyswarm.api import StackSources
 from pyswarm.errors import Invalid
-from pyswarm.rules.outside_changes import tag
-from pyswarm.rules.spec_diff import FieldChange
+from pyswarm.identity.stack_names import member_key
+from pyswarm.rules.domains.syntax import split_address
+from pyswarm.rules.services.spec_diff import FieldChange
+from pyswarm.rules.stacks.outside_changes import tag
 from pyswarm.specs import IMAGE_LABEL, Route, ServiceSpec
-from pyswarm.stack_names import member_key
-from pyswarm.validation.domains import split_address
 
 
 class Editor:

@@ -10,7 +10,13 @@ from typing import NamedTuple
 from compose import model
 from compose.errors import ComposeErrors, Problem, Report
 from compose.tree import Node, below, mapping, sequence
-from pyswarm.generated_values import ALPHABETS, DEFAULT_LENGTH, MAX_VARIABLES, hide_values, is_value
+from pyswarm.rules.stacks.generated_values import (
+    ALPHABETS,
+    DEFAULT_LENGTH,
+    MAX_VARIABLES,
+    hide_values,
+    is_value,
+)
 
 _PATH = "x-pyswarm.generate"
 

@@ -36,7 +36,7 @@ from compose.tree import Node, below, child_path, mapping, plain, sequence
 from compose.typed import Typed
 from pyswarm import sops
 from pyswarm.docker.ports import parse_port_range
-from pyswarm.generated_values import is_value, placeholder
+from pyswarm.rules.stacks.generated_values import is_value, placeholder
 from pyswarm.status.note_codes import NoteCode
 
 MAX_FILES = 200

@@ -68,7 +68,7 @@ from compose.shapes import (
 )
 from compose.short_syntax import PROTOCOLS
 from pyswarm.choices import AUTOSCALE_METRICS, KEEP
-from pyswarm.generated_values import ALPHABETS, MAX_LENGTH, MIN_LENGTH
+from pyswarm.rules.stacks.generated_values import ALPHABETS, MAX_LENGTH, MIN_LENGTH
 
 SPAN = maybe(Duration())
 

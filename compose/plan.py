@@ -14,12 +14,15 @@ from typing import TYPE_CHECKING, Literal
 
 from compose.convert import StackSpecs
 from pyswarm.api import DeployRequest, DeployResponse, PlannedRecords
-from pyswarm.diagnosis.dns import by_type
 from pyswarm.errors import Invalid
+from pyswarm.identity.stack_names import stack_of
+from pyswarm.identity.workloads import ONE_OFF, workload_of
 from pyswarm.objects import Config, Network, Secret, Service, Volume
-from pyswarm.printable import escaped
-from pyswarm.rules.change_sentences import sentences
-from pyswarm.rules.spec_diff import FieldChange, diff, size_and_digest
+from pyswarm.plumbing.printable import escaped
+from pyswarm.rules.domains.dns_status import by_type
+from pyswarm.rules.services.change_sentences import sentences
+from pyswarm.rules.services.spec_diff import FieldChange, diff, size_and_digest
+from pyswarm.rules.volumes.group_settings import own_spec
 from pyswarm.specs import (
     VERSION_OF_LABEL,
     ConfigSpec,
@@ -32,9 +35,6 @@ from pyswarm.specs import (
     with_container,
     with_replicas,
 )
-from pyswarm.stack_names import stack_of
-from pyswarm.validation.group_settings import own_spec
-from pyswarm.workloads import ONE_OFF, workload_of
 
 if TYPE_CHECKING:
     import networkx as nx

@@ -12,8 +12,8 @@ from compose.project import Project
 from compose.tree import Node, below, mapping, place
 from compose.typed import Typed
 from pyswarm.objects import PreviewSettings
-from pyswarm.validation.domains import canonical_host
-from pyswarm.validation.previews import settings_problems
+from pyswarm.rules.domains.syntax import canonical_host
+from pyswarm.rules.stacks.preview_settings import settings_problems
 
 _PATH = ("x-pyswarm", "previews")
 

@@ -14,7 +14,7 @@ from compose.errors import MissingVariable, Position, Problem
 from compose.generate import Recipe
 from compose.interpolate import Variable
 from compose.tree import Node, below, mapping, place, plain, sequence
-from pyswarm.generated_values import is_value
+from pyswarm.rules.stacks.generated_values import is_value
 
 if TYPE_CHECKING:
     from compose.model import FileObject, LanguageModel, Network, Service, Volume

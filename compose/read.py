@@ -17,8 +17,8 @@ from yaml.reader import Reader, ReaderError
 from compose.budget import Budget, byte_size
 from compose.errors import ComposeErrors, Position, Problem, Source, refusal
 from compose.tree import Node, Scalar
-from pyswarm import user_text
 from pyswarm.errors import Invalid
+from pyswarm.plumbing import user_text
 
 MAX_BYTES = 4 * 1024 * 1024
 MAX_DEPTH = 64

@@ -12,7 +12,9 @@ from typing import TypeVar
 from compose.convert import StackSpecs
 from compose.plan import Key, StackState, Version, Versions
 from pyswarm.api import RevisionContent
+from pyswarm.identity.stack_names import stack_of
 from pyswarm.objects import Config, Network, Secret, Service, Volume
+from pyswarm.plumbing.url_passwords import mask_passwords
 from pyswarm.specs import (
     VERSION_OF_LABEL,
     ConfigSpec,
@@ -21,8 +23,6 @@ from pyswarm.specs import (
     ServiceSpec,
     with_container,
 )
-from pyswarm.stack_names import stack_of
-from pyswarm.url_passwords import mask_passwords
 
 MAX_DIFF_LINES = 5_000
 """Longer files are not compared line by line, because that can take quadratic time."""

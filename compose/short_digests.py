@@ -9,7 +9,7 @@ from dataclasses import replace
 
 from compose.plan import FieldChange, StackPlan
 from pyswarm.objects import StackRevision
-from pyswarm.rules.revisions import short_commit
+from pyswarm.rules.stacks.revisions import short_commit
 
 _DIGEST = re.compile(r"(?:sha256:)?\b([0-9a-f]{12})[0-9a-f]{52}\b")
 _IMAGE = "task.container.image"

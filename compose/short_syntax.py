@@ -11,7 +11,7 @@ from compose.shapes import in_quotes, shown, wrong_type, wrong_value
 from compose.tree import Node
 from compose.units import parse_integer
 from pyswarm.docker.ports import parse_port_range, split_port_mapping
-from pyswarm.hostport import parse_ip
+from pyswarm.plumbing.hostport import parse_ip
 
 MAX_PORTS = 16_384
 PROTOCOLS = ("tcp", "udp", "sctp")

@@ -14,11 +14,12 @@ from compose.model import PyswarmVolume
 from compose.project import Project
 from compose.tree import Node, below, sequence
 from pyswarm.errors import FieldPath, Invalid, InvalidFields
-from pyswarm.rules.node_paths import bound_device
+from pyswarm.rules import validate
+from pyswarm.rules.domains.syntax import basic_auth_users
+from pyswarm.rules.networks.address_pools import checked_pools
+from pyswarm.rules.tasks.node_paths import bound_device
+from pyswarm.rules.volumes import volume_groups
 from pyswarm.specs import NetworkSpec, ServiceSpec, VolumeSpec
-from pyswarm.validation import validate, volume_groups
-from pyswarm.validation.address_pools import checked_pools
-from pyswarm.validation.domains import basic_auth_users
 
 _PREVIEWS = ("x-pyswarm", "previews")
 _SAME_NAME = (

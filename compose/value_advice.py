@@ -1,4 +1,4 @@
-"""Reports unlikely `x-pyswarm` values at the lines of a Compose file. `pyswarm.risks.unlikely_values` has the rules."""
+"""Reports unlikely `x-pyswarm` values at the lines of a Compose file. `pyswarm.rules.stacks.unlikely_values` has the rules."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from collections.abc import Iterator, Mapping
 from compose.errors import Problem
 from compose.project import Project
 from pyswarm.objects import PreviewSettings
-from pyswarm.risks.unlikely_values import (
+from pyswarm.rules.stacks.unlikely_values import (
     COPY_INTERVAL_RULES,
     DOMAIN_RULES,
     PREVIEW_RULES,

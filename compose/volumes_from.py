@@ -6,9 +6,9 @@ from collections.abc import Mapping
 from dataclasses import replace
 
 from compose import model
+from pyswarm.identity.stack_names import member_name
 from pyswarm.objects.anonymous_volumes import clean_path
 from pyswarm.specs import VolumeSource
-from pyswarm.stack_names import member_name
 
 
 def can_share(owner: model.Service, sharer: model.Service) -> bool:

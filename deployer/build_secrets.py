@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from pyswarm.identity.stack_names import stack_filter
 from pyswarm.specs import VERSION_OF_LABEL
-from pyswarm.stack_names import stack_filter
 
 if TYPE_CHECKING:
     from compose.convert import StackSpecs

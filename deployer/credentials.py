@@ -14,13 +14,13 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any, cast
 
-from pyswarm import user_text
-from pyswarm.clock import SystemClock
 from pyswarm.errors import Invalid, NotFound
 from pyswarm.host import durable
 from pyswarm.images import registries
 from pyswarm.images.references import registry_of
 from pyswarm.images.registries import key
+from pyswarm.plumbing import user_text
+from pyswarm.plumbing.clock import SystemClock
 from pyswarm.specs import ServiceSpec
 
 HELPER_TIMEOUT = 30.0

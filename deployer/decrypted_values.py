@@ -12,7 +12,7 @@ from compose.builds import in_order
 from compose.convert import StackSpecs
 from compose.errors import ComposeErrors, Problem
 from deployer.events import Notice
-from pyswarm.url_passwords import mask_passwords
+from pyswarm.plumbing.url_passwords import mask_passwords
 
 if TYPE_CHECKING:
     from compose.plan import FieldChange, StackPlan

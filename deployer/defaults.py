@@ -14,10 +14,10 @@ from compose.convert import StackSpecs
 from compose.volumes_from import volume_sources
 from deployer.loading import Stack
 from pyswarm.docker.labels import CONTAINER_NAME_LABEL
-from pyswarm.rules.restarts import IMPLICIT_LABEL, STEP
+from pyswarm.identity.stack_names import member_key, member_name
+from pyswarm.identity.workloads import DEFAULTS_LABEL, STACK, is_project_service, workload_of
+from pyswarm.rules.tasks.restarts import IMPLICIT_LABEL, STEP
 from pyswarm.specs import IMAGE_LABEL, PROJECT_LABEL, ServiceSpec, VolumeSource, with_container
-from pyswarm.stack_names import member_key, member_name
-from pyswarm.workloads import DEFAULTS_LABEL, STACK, is_project_service, workload_of
 
 _MAX_DNS_LABEL = 63
 

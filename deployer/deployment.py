@@ -39,32 +39,32 @@ from deployer.notes import NoteFilter, loader_notices
 from deployer.previews import conversion as previews
 from deployer.rollout import Rollout, continues
 from pyswarm.api import DeployRequest, DeployResponse, PreviewRequest, Release
-from pyswarm.concurrency import run_concurrently
-from pyswarm.consent import Consent
 from pyswarm.errors import Conflict, Disconnected, Invalid, PyswarmError, Unconfirmed
-from pyswarm.generated_values import refuse_placeholders
-from pyswarm.logs.bounded import BoundedLog
-from pyswarm.objects import DeployStart, Reason
-from pyswarm.remote import releases
-from pyswarm.remote.resuming import outlast_outages
-from pyswarm.remote.volume_warnings import (
-    anonymous_volume_warnings,
-    reporting_left_data,
-)
-from pyswarm.rules.revisions import in_progress
-from pyswarm.specs import ServiceSpec
-from pyswarm.stack_kinds import (
+from pyswarm.identity.stack_kinds import (
     BUILDS_GET_LOGINS,
     BUILDS_IN_SANDBOX,
     IS_ALWAYS_PRUNED,
     StackKind,
     classify_stack,
 )
-from pyswarm.stack_names import stack_filter
+from pyswarm.identity.stack_names import stack_filter
+from pyswarm.identity.workloads import ONE_OFF, workload_of
+from pyswarm.logs.bounded import BoundedLog
+from pyswarm.objects import DeployStart, Reason
+from pyswarm.operations.volumes.warnings import (
+    anonymous_volume_warnings,
+    reporting_left_data,
+)
+from pyswarm.plumbing.concurrency import run_concurrently
+from pyswarm.remote import releases
+from pyswarm.remote.resuming import outlast_outages
+from pyswarm.rules.stacks.generated_values import refuse_placeholders
+from pyswarm.rules.stacks.revisions import in_progress
+from pyswarm.specs import ServiceSpec
 from pyswarm.status.codes import Code
 from pyswarm.status.notes import select_new
 from pyswarm.status.risks import LEFT_DATA
-from pyswarm.workloads import ONE_OFF, workload_of
+from pyswarm.transport.consent import Consent
 
 if TYPE_CHECKING:
     from pyswarm.client import Client

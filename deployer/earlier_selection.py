@@ -17,7 +17,7 @@ from deployer import variables
 from deployer.selection import Part, Selection
 from pyswarm.api import StackSources
 from pyswarm.objects import Reason
-from pyswarm.printable import escaped
+from pyswarm.plumbing.printable import escaped
 from pyswarm.status.risks import RiskCode, new_risk
 
 if TYPE_CHECKING:

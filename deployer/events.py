@@ -10,8 +10,8 @@ from typing import TYPE_CHECKING, Literal
 
 if TYPE_CHECKING:
     from pyswarm.api import BuildEvent, DeployAction, PlannedRecords
-    from pyswarm.diagnosis.convergence.progress import Progress
     from pyswarm.objects import Reason
+    from pyswarm.rules.services.convergence.progress import Progress
 
 
 @dataclass(frozen=True, slots=True)

@@ -14,10 +14,10 @@ from deployer import variables
 from deployer.inputs import StackInputs
 from deployer.loading import Loader, Stack
 from deployer.previews import inputs as previews
-from pyswarm.concurrency import run_concurrently
 from pyswarm.errors import Invalid, PermissionDenied
+from pyswarm.identity.stack_names import owner_of, stack_filter
+from pyswarm.plumbing.concurrency import run_concurrently
 from pyswarm.sops.keyring import Keyring
-from pyswarm.stack_names import owner_of, stack_filter
 
 if TYPE_CHECKING:
     from pyswarm.client import Client

@@ -12,7 +12,7 @@ from functools import partial
 from pathlib import Path
 from stat import S_ISDIR
 
-from pyswarm.concurrency import within
+from pyswarm.plumbing.concurrency import within
 
 QUIET_PERIOD = 0.3
 """Seconds without a change before pending changes are reported."""

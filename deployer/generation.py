@@ -14,16 +14,16 @@ from deployer.events import Notice
 from deployer.loading import Stack
 from pyswarm.api import VariableRecipe
 from pyswarm.errors import Invalid, PermissionDenied
-from pyswarm.generated_values import (
+from pyswarm.identity.stack_names import stack_filter
+from pyswarm.rules.stacks.generated_values import (
     ALPHABETS,
     DEFAULT_LENGTH,
     PLACEHOLDER,
     hide_values,
     is_value,
 )
-from pyswarm.risks.volume_writers import mounts_volume
+from pyswarm.rules.volumes.volume_writers import mounts_volume
 from pyswarm.specs import ServiceSpec
-from pyswarm.stack_names import stack_filter
 
 if TYPE_CHECKING:
     from compose.plan import FieldChange, StackPlan

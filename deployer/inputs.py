@@ -7,8 +7,8 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field, replace
 
 from compose.project import Project
-from pyswarm.generated_values import is_value, placeholder
 from pyswarm.objects import Preview
+from pyswarm.rules.stacks.generated_values import is_value, placeholder
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -39,11 +39,11 @@ from deployer.notes import lasting_notice
 from deployer.selection import Part, Selection
 from pyswarm import sops
 from pyswarm.api import KEPT_SECRET, StackSources
-from pyswarm.generated_values import find_placeholders, is_value
 from pyswarm.objects import Preview
+from pyswarm.rules.stacks.generated_values import find_placeholders, is_value
+from pyswarm.rules.stacks.names import check_name
 from pyswarm.sops.keyring import Keyring
 from pyswarm.status.note_codes import NoteCode
-from pyswarm.validation.stacks import check_name
 
 T = TypeVar("T")
 

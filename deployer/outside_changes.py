@@ -14,13 +14,13 @@ from compose.files import MemoryDisk
 from compose.load import Passes, load_project
 from pyswarm.api import RevisionContent, StackSources
 from pyswarm.errors import Invalid
+from pyswarm.identity.stack_names import member_key
+from pyswarm.identity.workloads import recorded_stack
 from pyswarm.objects import Service
-from pyswarm.rules.change_sentences import STOP, is_implied, sentences
-from pyswarm.rules.outside_changes import changes
-from pyswarm.rules.revisions import files_revision
+from pyswarm.rules.services.change_sentences import STOP, is_implied, sentences
+from pyswarm.rules.stacks.outside_changes import changes
+from pyswarm.rules.stacks.revisions import files_revision
 from pyswarm.specs import Route, ServiceSpec, UpdateConfig, overlapping_updates, update_config
-from pyswarm.stack_names import member_key
-from pyswarm.workloads import recorded_stack
 
 if TYPE_CHECKING:
     from pyswarm.client import Client

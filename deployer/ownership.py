@@ -13,9 +13,9 @@ from deployer.events import Listener, Notice
 from deployer.loading import Stack
 from pyswarm.api import StackSources
 from pyswarm.errors import Invalid
+from pyswarm.identity.stack_names import member_name
 from pyswarm.objects import StackRevision
 from pyswarm.specs import ServiceSpec
-from pyswarm.stack_names import member_name
 
 if TYPE_CHECKING:
     from pyswarm.client import Client

@@ -7,7 +7,7 @@ from compose.short_digests import with_short_digests
 from deployer.deployment import Deployment
 from pyswarm.api import PlanReport
 from pyswarm.errors import accept_flags
-from pyswarm.risks import domain_choices
+from pyswarm.rules.domains import domain_choices
 
 
 async def plan_report(

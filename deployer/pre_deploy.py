@@ -7,9 +7,9 @@ from typing import TYPE_CHECKING
 
 from deployer.events import Listener, PreDeployOutput, PreDeployStarted
 from pyswarm.api import LogsRequest
-from pyswarm.concurrency import run_concurrently
 from pyswarm.errors import PyswarmError
 from pyswarm.objects import StackRevision
+from pyswarm.plumbing.concurrency import run_concurrently
 from pyswarm.remote import releases, resuming
 
 if TYPE_CHECKING:

@@ -13,13 +13,11 @@ from typing import TYPE_CHECKING
 from deployer import events
 from deployer.pre_deploy import follow_commands
 from pyswarm.api import DeployResponse
-from pyswarm.clock import SystemClock
-from pyswarm.concurrency import run_concurrently
-from pyswarm.diagnosis.convergence.causes import Cause, recorded_cause, reported_as
-from pyswarm.diagnosis.convergence.progress import Progress, assess
-from pyswarm.diagnosis.failed_releases import advice_for, rollback_hint, skip_hint, summarize_failure
 from pyswarm.errors import PyswarmError
+from pyswarm.identity.stack_names import stack_filter, stack_of
 from pyswarm.objects import StackRevision
+from pyswarm.plumbing.clock import SystemClock
+from pyswarm.plumbing.concurrency import run_concurrently
 from pyswarm.remote import releases
 from pyswarm.remote.wait import (
     NotConverged,
@@ -29,9 +27,11 @@ from pyswarm.remote.wait import (
     report_progress,
     warnings,
 )
-from pyswarm.rules.revisions import in_progress
-from pyswarm.rules.up_to_date import Known
-from pyswarm.stack_names import stack_filter, stack_of
+from pyswarm.rules.services.convergence.causes import Cause, recorded_cause, reported_as
+from pyswarm.rules.services.convergence.progress import Progress, assess
+from pyswarm.rules.stacks.failed_releases import advice_for, rollback_hint, skip_hint, summarize_failure
+from pyswarm.rules.stacks.revisions import in_progress
+from pyswarm.rules.tasks.up_to_date import Known
 
 if TYPE_CHECKING:
     from pyswarm.client import Client

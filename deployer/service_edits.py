@@ -8,10 +8,10 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 from deployer.rollout import assess_stack
-from pyswarm.diagnosis.convergence.progress import Progress
+from pyswarm.identity.stack_names import stack_filter
+from pyswarm.identity.workloads import recorded_stack
 from pyswarm.objects import Service, StackRevision
-from pyswarm.stack_names import stack_filter
-from pyswarm.workloads import recorded_stack
+from pyswarm.rules.services.convergence.progress import Progress
 
 if TYPE_CHECKING:
     from pyswarm.client import Client

@@ -19,8 +19,8 @@ from deployer.loading import Stack
 from pyswarm import sops
 from pyswarm.api import GitInputs, SourceFile, StackSources
 from pyswarm.errors import PermissionDenied
+from pyswarm.identity.stack_names import shared_name
 from pyswarm.images.build_network import BuildNetwork
-from pyswarm.stack_names import shared_name
 
 if TYPE_CHECKING:
     from pyswarm.client import Client

@@ -7,7 +7,7 @@ from collections.abc import Iterator, Sequence
 from prometheus_client.core import GaugeMetricFamily, Metric
 
 from pyswarm.api import Domain
-from pyswarm.diagnosis.domains import is_unhealthy
+from pyswarm.rules.domains.descriptions import is_unhealthy
 from pyswarm.status.codes import Code
 
 

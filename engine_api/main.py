@@ -29,12 +29,12 @@ from engine_api.http.tls import accept_tls
 from engine_api.metrics import exporting
 from engine_api.response_cache import CachingStub
 from pyswarm.client import Client
-from pyswarm.clock import SystemClock
-from pyswarm.concurrency import Background, until_terminated
 from pyswarm.errors import Locked, PyswarmError
 from pyswarm.host import nodeconfig, telemetry
 from pyswarm.host.limits import raise_file_limit
 from pyswarm.host.nodeconfig import SOCKET_GROUP, NodeConfig
+from pyswarm.plumbing.clock import SystemClock
+from pyswarm.plumbing.concurrency import Background, until_terminated
 from pyswarm.transport.local_socket import gid_of, lets_in
 from pyswarm.transport.revision import SharedRevision
 

@@ -21,20 +21,20 @@ from engine_api.http.request import Backend, Call, Route
 from engine_api.structs import http_status
 from engine_api.traffic_metrics import traffic_families
 from pyswarm.api import Domain, InfoResponse
-from pyswarm.backups.volume_state import copied_at, failing, last_freeze, late, with_settings
-from pyswarm.container_ids import container_id, container_name
 from pyswarm.diagnosis import health
-from pyswarm.diagnosis.domains import has_domains
-from pyswarm.diagnosis.lapses import find_lapse
-from pyswarm.diagnosis.peer_paths import PathMap
 from pyswarm.docker.container_state import is_lost, is_up
 from pyswarm.errors import PyswarmError
-from pyswarm.grouping import group_by
+from pyswarm.identity.container_ids import container_id, container_name
+from pyswarm.identity.stack_names import stack_of
 from pyswarm.objects import ContainerStats, Node, NodeState, Service, Task, TaskState, UsageCounters, Volume
+from pyswarm.plumbing.grouping import group_by
 from pyswarm.remote.peer_paths import fetch_paths
-from pyswarm.rules.replica_counts import ServiceCounts, counts_of
-from pyswarm.rules.up_to_date import Known
-from pyswarm.stack_names import stack_of
+from pyswarm.rules.domains.descriptions import has_domains
+from pyswarm.rules.networks.peer_paths import PathMap
+from pyswarm.rules.services.lapses import find_lapse
+from pyswarm.rules.services.replica_counts import ServiceCounts, counts_of
+from pyswarm.rules.tasks.up_to_date import Known
+from pyswarm.rules.volumes.volume_state import copied_at, failing, last_freeze, late, with_settings
 
 _SWARM = "container_label_com_docker_swarm_"
 _COMPOSE = ("project", "service", "container-number", "oneoff")

@@ -52,17 +52,18 @@ from manager.store.etcd import EtcdStore
 from manager.store.layout import in_parts
 from manager.store.quarantine import Quarantine
 from manager.store.schema import refuse_newer
-from pyswarm import __version__, hostport
+from pyswarm import __version__
 from pyswarm.api import RotateRequest
-from pyswarm.clock import RandomIds, SystemClock
-from pyswarm.concurrency import run_isolated, within
 from pyswarm.errors import Fatal, Unavailable
 from pyswarm.host import clones, full_disk, heap, manager_findings, nodeconfig, supervisor, telemetry, tmpfs
 from pyswarm.host.limits import keep_threads_at_fork, raise_file_limit, restart_after_thread_exhaustion
 from pyswarm.host.nodeconfig import DAMAGED_RECORDS, FORCE_NEW_CLUSTER, SOCKET_GROUP, NodeConfig
 from pyswarm.host.spans import timed, watch_stalls, write_on_signal
 from pyswarm.objects import Cluster, Object
-from pyswarm.retrying import retry
+from pyswarm.plumbing import hostport
+from pyswarm.plumbing.clock import RandomIds, SystemClock
+from pyswarm.plumbing.concurrency import run_isolated, within
+from pyswarm.plumbing.retrying import retry
 from pyswarm.transport import node_proxy
 from pyswarm.transport.congestion import BULK_SOCKETS
 from pyswarm.transport.local_socket import LocalSocket

@@ -13,10 +13,10 @@ from manager.core.names import display_name
 from manager.core.state import View
 from manager.mounts import replica_volumes, shared_volumes
 from pyswarm.api import Filter, StackSize, TaskCounts
-from pyswarm.backups.volume_state import move_outcome
 from pyswarm.docker.labels import KEPT_OF, carries
 from pyswarm.docker.names import did_you_mean, part_of
 from pyswarm.errors import Conflict, Invalid, NoSuchObject, NotFound
+from pyswarm.identity.stack_names import labels_of, stack_of
 from pyswarm.objects import (
     INTERNAL_KINDS,
     KINDS,
@@ -36,9 +36,9 @@ from pyswarm.objects import (
     volume_name,
 )
 from pyswarm.objects.anonymous_volumes import mounts_of
-from pyswarm.rules.replica_counts import count_tasks
-from pyswarm.rules.tasks import last_runs
-from pyswarm.stack_names import labels_of, stack_of
+from pyswarm.rules.services.replica_counts import count_tasks
+from pyswarm.rules.tasks.states import last_runs
+from pyswarm.rules.volumes.volume_state import move_outcome
 
 Matcher = Callable[[Object, str, View], bool]
 

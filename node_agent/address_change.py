@@ -24,10 +24,10 @@ from typing import Any
 from node_agent.network import netlink
 from node_agent.node_settings import NodeSettings
 from node_agent.threads import in_thread
-from pyswarm import hostport
-from pyswarm.clock import in_step
 from pyswarm.host import addresses, clones, supervisor
 from pyswarm.host.nodeconfig import NodeConfig
+from pyswarm.plumbing import hostport
+from pyswarm.plumbing.clock import in_step
 
 log = logging.getLogger(__name__)
 

@@ -21,14 +21,14 @@ from dataclasses import replace
 from node_agent.description_reports import DescriptionReports
 from node_agent.manager_connection import ManagerConnection
 from node_agent.threads import in_thread
-from pyswarm import node_addresses
 from pyswarm.api import IssueResponse
-from pyswarm.clock import Clock, in_step
-from pyswarm.concurrency import within
 from pyswarm.errors import PyswarmError, Unavailable
 from pyswarm.host import daemons
 from pyswarm.host.nodeconfig import NodeConfig, keep_node_key, write_private
 from pyswarm.objects import Node, NodeDescription
+from pyswarm.plumbing.clock import Clock, in_step
+from pyswarm.plumbing.concurrency import within
+from pyswarm.rules.networks import node_addresses
 from pyswarm.transport import pki
 
 log = logging.getLogger(__name__)

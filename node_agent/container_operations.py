@@ -24,10 +24,10 @@ from node_agent.storage import confined
 from node_agent.task.replaced_binds import replaced_sources
 from node_agent.worker import Worker
 from pyswarm.api import node_commands
-from pyswarm.clock import rfc3339
 from pyswarm.errors import Conflict, Invalid, NotFound
 from pyswarm.host.subprocesses import require_program, spawn
-from pyswarm.message import Message, own_fields
+from pyswarm.plumbing.clock import rfc3339
+from pyswarm.plumbing.message import Message, own_fields
 
 MODIFIED, ADDED, DELETED = 0, 1, 2
 """Docker's kinds of file system changes."""

@@ -17,9 +17,9 @@ from pyswarm import __version__
 from pyswarm.errors import Invalid
 from pyswarm.host.nodeconfig import RUN_DIR, NodeConfig
 from pyswarm.objects import NodeDescription
+from pyswarm.rules.containers import docker_socket
+from pyswarm.rules.containers.log_drivers import FORWARDING
 from pyswarm.specs import GenericResource, Platform, Resources
-from pyswarm.validation import docker_socket
-from pyswarm.validation.log_drivers import FORWARDING
 
 _TEST_NETWORKS = ipaddress.ip_network("198.18.0.0/15")
 PLUGINS = (

@@ -23,10 +23,10 @@ from node_agent.runtime.oci import Conmon
 from node_agent.task_storage.storage import Storage
 from node_agent.threads import LastRead
 from node_agent.volumes import disk
-from pyswarm.clock import Clock, in_step
 from pyswarm.errors import PyswarmError
 from pyswarm.host.nodeconfig import NodeConfig
 from pyswarm.objects import Finding, NodeDescription
+from pyswarm.plumbing.clock import Clock, in_step
 from pyswarm.transport.rpc import TLS
 
 WIREGUARD_PERIOD = 60.0

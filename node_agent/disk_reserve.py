@@ -21,10 +21,10 @@ from node_agent.command_exchange import Exchange, Handler, Handlers
 from node_agent.interfaces import Paths
 from node_agent.worker import Worker
 from pyswarm.api import node_commands as ask
-from pyswarm.clock import in_step
-from pyswarm.concurrency import unbroken
 from pyswarm.errors import PyswarmError
 from pyswarm.host import durable, full_disk
+from pyswarm.plumbing.clock import in_step
+from pyswarm.plumbing.concurrency import unbroken
 
 log = logging.getLogger(__name__)
 

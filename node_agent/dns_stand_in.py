@@ -17,8 +17,8 @@ from node_agent.network.container_files import ContainerFiles
 from node_agent.network.dns_handover import Handover
 from node_agent.network.plan import service_names
 from node_agent.task.records import Records
-from pyswarm.concurrency import readable, within
 from pyswarm.host import json_records
+from pyswarm.plumbing.concurrency import readable, within
 
 _POLL = 0.1
 """Seconds between checks of `_is_needed`."""

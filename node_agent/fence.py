@@ -22,13 +22,13 @@ from pathlib import Path
 
 from node_agent import fence_watchdog
 from node_agent.fence_watchdog import FENCED, LAST_CONTACT, LOCK, Fenced, uptime
-from pyswarm.clock import in_step
-from pyswarm.concurrency import within
 from pyswarm.errors import PyswarmError
 from pyswarm.host import durable, supervisor
 from pyswarm.host.daemons import wait_for
 from pyswarm.objects import Task, TaskState, Volume, volume_name
 from pyswarm.objects.anonymous_volumes import mounts_of
+from pyswarm.plumbing.clock import in_step
+from pyswarm.plumbing.concurrency import within
 
 CHECK_PERIOD = 5.0
 STOP_AFTER, GRACE, KILL_AFTER = 0.5, 0.25, 0.9

@@ -19,9 +19,9 @@ from node_agent.logs.rotation import limits
 from node_agent.task_storage.storage import Storage
 from node_agent.threads import in_thread
 from node_agent.worker import Worker
-from pyswarm.clock import in_step
 from pyswarm.errors import Invalid, PyswarmError
 from pyswarm.objects import Task
+from pyswarm.plumbing.clock import in_step
 
 log = logging.getLogger(__name__)
 

@@ -69,8 +69,6 @@ from node_agent.volumes.peer_transfer import PeerTransfers
 from node_agent.volumes.readers import VolumeReaders
 from node_agent.volumes.store import remove_tree
 from node_agent.worker import Worker
-from pyswarm.clock import SystemClock
-from pyswarm.concurrency import run_isolated
 from pyswarm.errors import Fatal
 from pyswarm.host import clones, heap, nodeconfig, supervisor, telemetry, tmpfs
 from pyswarm.host.limits import (
@@ -84,6 +82,8 @@ from pyswarm.host.nodeconfig import NodeConfig
 from pyswarm.host.spans import timed, watch_stalls, write_on_signal
 from pyswarm.images.access import RegistryAccess
 from pyswarm.objects import Node, TaskStatusUpdate, alive
+from pyswarm.plumbing.clock import SystemClock
+from pyswarm.plumbing.concurrency import run_isolated
 from pyswarm.specs import NodeSpec
 from pyswarm.transport import node_proxy
 from pyswarm.transport.congestion import BULK_SOCKETS

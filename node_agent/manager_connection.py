@@ -20,8 +20,8 @@ from pyswarm.api import (
     SocketPiece,
     methods,
 )
-from pyswarm.clock import Clock
 from pyswarm.errors import PyswarmError, Unavailable
+from pyswarm.plumbing.clock import Clock
 from pyswarm.transport.compression import unpack
 from pyswarm.transport.rpc import Stub
 

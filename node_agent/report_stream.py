@@ -7,7 +7,7 @@ from contextlib import aclosing
 
 from pyswarm.api import SessionMessage, UpdateStatusRequest, methods
 from pyswarm.errors import Unavailable
-from pyswarm.retrying import retry
+from pyswarm.plumbing.retrying import retry
 from pyswarm.transport.rpc import Stub
 
 REPORT_RETRY_DELAY = 0.5

@@ -16,7 +16,7 @@ from contextlib import suppress
 from node_agent.proxy.service import Proxy
 from node_agent.session.lifecycle import Session
 from node_agent.worker import Worker
-from pyswarm.concurrency import run_concurrently
+from pyswarm.plumbing.concurrency import run_concurrently
 
 _TIMEOUT_EXTENSION = 60
 """Seconds by which each of the repeated requests extends systemd's stop timeout."""

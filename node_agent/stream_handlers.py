@@ -20,8 +20,8 @@ from pyswarm.api import (
     NodeCommand,
     NodeReply,
 )
-from pyswarm.concurrency import within
 from pyswarm.errors import NotFound, PyswarmError
+from pyswarm.plumbing.concurrency import within
 
 log = logging.getLogger(__name__)
 

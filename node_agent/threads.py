@@ -13,8 +13,8 @@ from contextlib import AbstractContextManager, ExitStack, asynccontextmanager, s
 from functools import partial
 from typing import Generic, ParamSpec, TypeVar
 
-from pyswarm.concurrency import SingleFlight, run_concurrently, within
 from pyswarm.host.limits import lacking
+from pyswarm.plumbing.concurrency import SingleFlight, run_concurrently, within
 
 P = ParamSpec("P")
 T = TypeVar("T")

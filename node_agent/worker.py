@@ -31,7 +31,6 @@ from node_agent.task.network_sync import NetworkSync
 from node_agent.task.records import Records
 from node_agent.task.supervisor import Supervisor
 from node_agent.threads import in_thread
-from pyswarm.concurrency import until_first
 from pyswarm.errors import PyswarmError
 from pyswarm.objects import (
     Assignments,
@@ -41,7 +40,8 @@ from pyswarm.objects import (
     Volume,
     terminal,
 )
-from pyswarm.rules.stopping import grace_period, stops_before
+from pyswarm.plumbing.concurrency import until_first
+from pyswarm.rules.tasks.stopping import grace_period, stops_before
 
 _log = logging.getLogger(__name__)
 REMOVAL_TIMEOUT = 10.0

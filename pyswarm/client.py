@@ -20,8 +20,9 @@ from pyswarm.api import (
     methods,
 )
 from pyswarm.api.control import unbox
-from pyswarm.container_ids import task_reference
 from pyswarm.errors import Conflict, Invalid, PermissionDenied, PyswarmError, Unavailable, Unconfirmed
+from pyswarm.identity.container_ids import task_reference
+from pyswarm.identity.stack_names import IN_ANY_STACK
 from pyswarm.objects import (
     Channel,
     Cluster,
@@ -55,12 +56,11 @@ from pyswarm.specs import (
     VolumeSpec,
     with_replicas,
 )
-from pyswarm.stack_names import IN_ANY_STACK
 
 if TYPE_CHECKING:
-    from pyswarm.consent import AnswerT, Consent, WriteT
-    from pyswarm.rules.replica_counts import ServiceCounts
+    from pyswarm.rules.services.replica_counts import ServiceCounts
     from pyswarm.transport.change_notifier import ChangeNotifier
+    from pyswarm.transport.consent import AnswerT, Consent, WriteT
     from pyswarm.transport.rpc import TLS, Peer, Stub
     from pyswarm.transport.shared_reads import SharedReads
     from pyswarm.transport.started_work import StartedWork
@@ -205,7 +205,7 @@ class Client:
         """Yield a client that sends equal reads once, so that they can be started early and together.
 
         It becomes an ordinary client after the block, or at its first call that may write. Until then, do not poll."""
-        from pyswarm.concurrency import end
+        from pyswarm.plumbing.concurrency import end
         from pyswarm.transport.shared_reads import SharedReads
 
         other, shared = copy(self), SharedReads(self._stub)
@@ -228,7 +228,7 @@ class Client:
         """Return a client on the same connection, whose writes go ahead despite the risks with these names.
 
         Without this, a write that would lose data or lower a protection raises Unconfirmed, which names them."""
-        from pyswarm.consent import Consent
+        from pyswarm.transport.consent import Consent
 
         consent = self.consent or Consent(warn=lambda _: None)
         return self.with_consent(replace(consent, accepted=(*consent.acceptances, *risks)))
@@ -293,7 +293,7 @@ class Client:
         self, filters: Sequence[tuple[str, str]] = ()
     ) -> tuple[Sequence[Service], Mapping[str, ServiceCounts]]:
         """Return the services, and their task counts by service id."""
-        from pyswarm.rules.replica_counts import ServiceCounts  # it imports all status texts
+        from pyswarm.rules.services.replica_counts import ServiceCounts  # it imports all status texts
 
         pages = [await self.page("service", filters, counted=True)]
         while pages[-1].next:
@@ -447,7 +447,7 @@ class Client:
         return cast("Volume", unbox(await self._send_write(methods.UPDATE, request)))
 
     async def refill(self, request: api.RefillRequest) -> tuple[Volume, ...]:
-        """Take one step of a refill, and return its volumes. `pyswarm.operations.refilling` takes all of them."""
+        """Take one step of a refill, and return its volumes. `pyswarm.operations.volumes.refilling` takes all of them."""
         return (await self._send_write(methods.REFILL, request)).volumes
 
     async def bind(self, volume: Volume, node: str, *, loaded: bool = False) -> Volume:
@@ -560,7 +560,7 @@ class Client:
     # ------------------------------------------------------------------------------ stacks, cluster
 
     async def deploy(self, request: api.DeployRequest) -> api.DeployResponse:
-        from pyswarm.generated_values import refuse_placeholders
+        from pyswarm.rules.stacks.generated_values import refuse_placeholders
 
         if not request.dry_run:
             refuse_placeholders(

@@ -16,7 +16,7 @@ from typing import Literal
 
 from pyswarm.choices import AUTOSCALE_METRICS as AUTOSCALE_METRICS
 from pyswarm.choices import KEEP as KEEP
-from pyswarm.message import Message, dataclass
+from pyswarm.plumbing.message import Message, dataclass
 
 StrMap = Mapping[str, str]
 
@@ -434,7 +434,7 @@ class TaskSpec(Message):
     """Marks an image that a deploy built; "" for any other. The managers set it with `marked_as_built`."""
     image_env: tuple[str, ...] = ()
     """The image's own variables that identify a database server, as far as the managers saw them when they pinned it,
-    or `compose up` on its node. See `pyswarm.data.versions`."""
+    or `compose up` on its node. See `pyswarm.rules.data.versions`."""
 
     def marked_as_built(self, *, may_be_in_registry: bool) -> TaskSpec:
         """Return the spec with its image marked as a deploy's build."""

@@ -16,8 +16,8 @@ from compose.importing.conversion import import_file
 from compose.read import decode
 from deployer import loading
 from deployer.deployment import Deployment, Options
-from pyswarm.clock import SystemClock
 from pyswarm.errors import PyswarmError
+from pyswarm.plumbing.clock import SystemClock
 
 DOMAINS = ["app.example.com"]
 

@@ -26,7 +26,6 @@ from node_agent.interfaces import (
 )
 from node_agent.manager_connection import ManagerConnection
 from node_agent.task.offline_restart import ManagerLink
-from pyswarm.clock import SystemClock
 from pyswarm.errors import Conflict, Invalid, NotFound
 from pyswarm.objects import (
     Config,
@@ -40,7 +39,8 @@ from pyswarm.objects import (
     Task,
     Volume,
 )
-from pyswarm.rules.readiness import declared_ports
+from pyswarm.plumbing.clock import SystemClock
+from pyswarm.rules.tasks.readiness import declared_ports
 from pyswarm.specs import Healthcheck, Mount, PortConfig, Route
 
 

@@ -25,7 +25,7 @@ from engine_api.app import ROUTES
 from pyswarm import public
 from pyswarm.api import METHODS
 from pyswarm.client import Client
-from pyswarm.message import Message
+from pyswarm.plumbing.message import Message
 
 
 def commands() -> Mapping[str, Sequence[str]]:

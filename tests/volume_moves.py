@@ -8,7 +8,7 @@ from node_agent.volumes.freeze import VolumeFreezer
 from node_agent.volumes.moves import VolumeMoves
 from node_agent.volumes.peer_transfer import PeerTransfers
 from node_agent.volumes.readers import VolumeReaders
-from pyswarm.clock import SystemClock
+from pyswarm.plumbing.clock import SystemClock
 
 
 def volume_moves(

@@ -10,11 +10,11 @@ from typing import Any
 from aiohttp import web
 
 from engine_api.structs import http_status
-from pyswarm.backups import rehearsal
-from pyswarm.clock import Clock
-from pyswarm.diagnosis.addresses import Entrance
 from pyswarm.errors import PermissionDenied, PyswarmError
 from pyswarm.host import memory_cap
+from pyswarm.plumbing.clock import Clock
+from pyswarm.rules.backups import rehearsal
+from pyswarm.rules.domains.addresses import Entrance
 from web import assets
 from web.auth import csrf
 from web.auth.authenticator import Authenticator

@@ -7,10 +7,10 @@ from collections.abc import Sequence
 from aiohttp import web
 
 from pyswarm.client import Client
-from pyswarm.consent import Consent
 from pyswarm.errors import Unconfirmed
 from pyswarm.objects import Reason
 from pyswarm.status.risks import risk_id
+from pyswarm.transport.consent import Consent
 
 
 class Question(Unconfirmed):

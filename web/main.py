@@ -20,12 +20,12 @@ from weakref import WeakSet
 from aiohttp import web
 
 from pyswarm.client import Client
-from pyswarm.clock import SystemClock
-from pyswarm.concurrency import until_terminated
 from pyswarm.errors import Fatal
 from pyswarm.host import memory_cap, nodeconfig, telemetry
 from pyswarm.host.limits import raise_file_limit
 from pyswarm.host.nodeconfig import NodeConfig
+from pyswarm.plumbing.clock import SystemClock
+from pyswarm.plumbing.concurrency import until_terminated
 from web import sign_in
 from web.app import Next, application, serving
 from web.auth.password_auth import PasswordAuth

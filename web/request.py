@@ -13,10 +13,10 @@ from typing import Any, TypeVar, cast
 from aiohttp import WSMsgType, web
 
 from pyswarm.client import Client
-from pyswarm.clock import Clock
-from pyswarm.concurrency import Background
 from pyswarm.errors import Invalid, PyswarmError
 from pyswarm.objects import Object, PersonRole
+from pyswarm.plumbing.clock import Clock
+from pyswarm.plumbing.concurrency import Background
 from web.auth.authenticator import Authenticator, SignedInUser
 from web.consent import Question
 

@@ -5,8 +5,8 @@ from __future__ import annotations
 import re
 
 from pyswarm.api import HISTORY_SECONDS
-from pyswarm.clock import SystemClock
 from pyswarm.errors import Invalid
+from pyswarm.plumbing.clock import SystemClock
 from web.request import Call
 
 MAX_HOURS = HISTORY_SECONDS // 3600

@@ -12,16 +12,16 @@ from typing import TYPE_CHECKING
 
 from cli.backups.restore_events import Loading, LoadingEnded, OnEvent
 from pyswarm.api.node_commands import Answer, LoadImages, NodeRequest, RestoreImage, SaveImages
-from pyswarm.backups import image_snapshots
-from pyswarm.backups.image_rules import ImageSnapshot, images_of, service_images, snapshot_to_restore
-from pyswarm.backups.restic import Repository, is_missing
-from pyswarm.backups.volume_rules import data_location, data_secret
-from pyswarm.concurrency import run_concurrently
 from pyswarm.errors import PyswarmError, Unavailable
+from pyswarm.images.image_sources import ImageSources, find_sources
 from pyswarm.objects import Service
 from pyswarm.operations.backups.events import Notice, OnNotice
+from pyswarm.plumbing.concurrency import run_concurrently
 from pyswarm.remote import node_client
-from pyswarm.remote.image_sources import ImageSources, find_sources
+from pyswarm.restic import image_snapshots
+from pyswarm.restic.repository import Repository, is_missing
+from pyswarm.rules.backups.image_rules import ImageSnapshot, images_of, service_images, snapshot_to_restore
+from pyswarm.rules.volumes.backup_rules import data_location, data_secret
 
 if TYPE_CHECKING:
     from manager.store.backup_images import Writer

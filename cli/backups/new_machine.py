@@ -21,18 +21,18 @@ from cli.machine import state_backups as state
 from manager.backups import destination
 from manager.store.backup import Backup, is_encrypted
 from manager.store.backup_images import archives
-from pyswarm.backups.restic import Repository
-from pyswarm.backups.series import copy_of
 from pyswarm.client import Client
-from pyswarm.clock import SystemClock
-from pyswarm.concurrency import both
 from pyswarm.diagnosis import explanations
 from pyswarm.errors import Conflict, Invalid, NotFound
 from pyswarm.host import daemons, manager_findings, nodeconfig, tmpfs
 from pyswarm.host.nodeconfig import NodeConfig
+from pyswarm.identity.stack_names import stack_of
 from pyswarm.objects import Cluster, Node, Service, Volume
 from pyswarm.operations.backups.events import Notice
-from pyswarm.stack_names import stack_of
+from pyswarm.plumbing.clock import SystemClock
+from pyswarm.plumbing.concurrency import both
+from pyswarm.restic.repository import Repository
+from pyswarm.rules.backups.series import copy_of
 from pyswarm.status.risks import RiskCode
 
 _INHERENT_RISKS = (

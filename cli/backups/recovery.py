@@ -17,23 +17,23 @@ from manager.store.backup import Backup
 from manager.volumes.groups import restore_group
 from pyswarm.api.node_commands import Backup as VolumeBackup
 from pyswarm.api.node_commands import ListBackups
-from pyswarm.backups import secret_file
-from pyswarm.backups.reference import LATEST, BackupReference, restore_command
-from pyswarm.backups.restic import Repository
-from pyswarm.backups.volume_rules import backup_settings, choose_backup, choose_group
 from pyswarm.client import Client
-from pyswarm.concurrency import run_concurrently
 from pyswarm.errors import Conflict, PyswarmError, Unavailable, Unconfirmed, accept_flags
+from pyswarm.identity.stack_names import stack_of
 from pyswarm.objects import Cluster, Node, Secret, Service, Volume
 from pyswarm.operations.backups.events import Notice, Transferring
 from pyswarm.operations.backups.progress import follow_group
 from pyswarm.operations.backups.volume_restore import older_backup_remedy
+from pyswarm.operations.volumes.copies import arrived
+from pyswarm.plumbing.concurrency import run_concurrently
 from pyswarm.remote import node_client
-from pyswarm.remote.volumes import arrived
-from pyswarm.risks.held_volumes import services_needing
+from pyswarm.restic.repository import Repository
+from pyswarm.rules.backups import secret_file
+from pyswarm.rules.backups.reference import LATEST, BackupReference, restore_command
+from pyswarm.rules.volumes.backup_rules import backup_settings, choose_backup, choose_group
+from pyswarm.rules.volumes.held_volumes import services_needing
+from pyswarm.rules.volumes.volume_owners import display_name
 from pyswarm.specs import ClusterSpec, SecretSpec
-from pyswarm.stack_names import stack_of
-from pyswarm.volume_owners import display_name
 
 AT_ONCE = 4
 """The number of groups that are downloaded concurrently."""

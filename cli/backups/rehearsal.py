@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from cli.app import warn
-from pyswarm.backups import rehearsal
+from pyswarm.rules.backups import rehearsal
 
 if TYPE_CHECKING:
     from pyswarm.api import InfoResponse

@@ -14,17 +14,17 @@ from cli.backups.recovery import VolumeRecovery
 from cli.backups.restore_events import Event, Loading, LoadingEnded, ManagerReady, Step
 from cli.backups.survivors import Survey
 from cli.output.status_line import StatusLine
-from pyswarm.backups import rehearsal
-from pyswarm.clock import Clock
 from pyswarm.diagnosis import explanations
-from pyswarm.diagnosis.domains import utc
 from pyswarm.docker import human
 from pyswarm.errors import PyswarmError
+from pyswarm.identity.stack_names import stack_of
 from pyswarm.objects import Node, NodeState
 from pyswarm.operations.backups.events import Notice
-from pyswarm.risks.held_volumes import services_needing
-from pyswarm.stack_names import stack_of
-from pyswarm.volume_owners import display_name
+from pyswarm.plumbing.clock import Clock
+from pyswarm.rules.backups import rehearsal
+from pyswarm.rules.domains.descriptions import utc
+from pyswarm.rules.volumes.held_volumes import services_needing
+from pyswarm.rules.volumes.volume_owners import display_name
 
 _STEPS = {
     Step.READING_STATE: "Reading the cluster's state",

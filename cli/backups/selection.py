@@ -5,9 +5,9 @@ from __future__ import annotations
 import click
 
 from cli.app import current_app
-from pyswarm.backups.reference import LATEST, BackupReference
 from pyswarm.docker.time_parsing import moment
 from pyswarm.errors import Invalid
+from pyswarm.rules.backups.reference import LATEST, BackupReference
 
 at_option = click.option(
     "--at",

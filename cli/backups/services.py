@@ -6,21 +6,21 @@ import asyncio
 import shlex
 from collections.abc import Collection, Iterator, Mapping, Sequence
 
-from pyswarm.backups.image_rules import images_of
-from pyswarm.backups.unsaved_data import node_paths
-from pyswarm.changed_files import UNTIL_CHANGED_LABEL
 from pyswarm.client import Client
-from pyswarm.clock import Clock
 from pyswarm.diagnosis import explanations
-from pyswarm.diagnosis.convergence.deadline import BLOCKED_TIMEOUT
-from pyswarm.diagnosis.convergence.progress import Progress, assess
 from pyswarm.objects import Node, Service, Volume
-from pyswarm.risks.data_loss import bound_paths, device_paths, mounted_names
-from pyswarm.rules.node_paths import only_node
-from pyswarm.rules.up_to_date import Known
+from pyswarm.operations.backups.unsaved_data import node_paths
+from pyswarm.plumbing.clock import Clock
+from pyswarm.rules.backups.image_rules import images_of
+from pyswarm.rules.services.convergence.deadline import BLOCKED_TIMEOUT
+from pyswarm.rules.services.convergence.progress import Progress, assess
+from pyswarm.rules.tasks.constraints import NODE_LABEL, node_matches, parse
+from pyswarm.rules.tasks.node_paths import only_node
+from pyswarm.rules.tasks.up_to_date import Known
+from pyswarm.rules.volumes.changed_files import UNTIL_CHANGED_LABEL
+from pyswarm.rules.volumes.data_loss import bound_paths, device_paths, mounted_names
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import task_error
-from pyswarm.validation.constraints import NODE_LABEL, node_matches, parse
 
 POLL = 0.25
 RUNNING_SETTLE, SETTLE = 1.0, 2.0

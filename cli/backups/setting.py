@@ -14,11 +14,11 @@ from cli.backups.rendering import rendering
 from cli.parsing import text_input
 from compose.units import format_duration
 from pyswarm.api import SetUpBackupsRequest
-from pyswarm.backups.retention import describe_keep
-from pyswarm.backups.volume_rules import KEEP_ALL
 from pyswarm.errors import Conflict, Invalid
 from pyswarm.operations.backups.on_request import back_up_cluster
 from pyswarm.operations.backups.setup import set_up_backups, turn_off_backups
+from pyswarm.rules.backups.retention import describe_keep
+from pyswarm.rules.volumes.backup_rules import KEEP_ALL
 from pyswarm.specs import DataBackupSpec
 
 if TYPE_CHECKING:

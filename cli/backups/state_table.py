@@ -7,10 +7,10 @@ from pathlib import Path
 from cli.output.table import aligned
 from manager.backups import files
 from manager.keys.sealer import Sealer
-from pyswarm.clock import SystemClock
 from pyswarm.docker import human
 from pyswarm.errors import Fatal
 from pyswarm.host.nodeconfig import SEAL_KEY
+from pyswarm.plumbing.clock import SystemClock
 
 
 def table(state: Path) -> str:

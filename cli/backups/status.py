@@ -9,11 +9,11 @@ import click
 from cli.app import current_app
 from cli.output.table import Layout, formatted, row
 from cli.output.wrap import paragraph
-from pyswarm.backups.protection import Protection, Status
-from pyswarm.clock import rfc3339
+from pyswarm.diagnosis.backup_protection import Protection, Status
 from pyswarm.docker import human
 from pyswarm.objects import Finding
 from pyswarm.operations.backups.fetch_protection import fetch_protection
+from pyswarm.plumbing.clock import rfc3339
 
 LAYOUT = Layout(
     columns=("Kind", "Name", "Status", "BackedUp", "Verified"),

@@ -11,11 +11,12 @@ from dataclasses import dataclass, field, replace
 from manager.keys.trust import trust_of
 from manager.networks.data_path.addressing import probe_address
 from manager.raft.liveness import responding_hosts
-from pyswarm import hostport
+from pyswarm.contexts import tls_probe
 from pyswarm.errors import Invalid
-from pyswarm.host import addresses, tls_probe
+from pyswarm.host import addresses
 from pyswarm.host.nodeconfig import Ports
 from pyswarm.objects import Cluster, Node, NodeState, Object
+from pyswarm.plumbing import hostport
 from pyswarm.status.codes import Code
 
 ALL = "all"

@@ -20,11 +20,11 @@ from manager.store import backup
 from manager.store.backup_images import adding
 from manager.store.etcd import EtcdStore
 from pyswarm.api import Empty, methods
-from pyswarm.clock import SystemClock
 from pyswarm.errors import Locked, Unavailable
 from pyswarm.host import durable, manager_findings
 from pyswarm.host.nodeconfig import NodeConfig
 from pyswarm.operations.backups.events import OnEvent, OnNotice
+from pyswarm.plumbing.clock import SystemClock
 from pyswarm.transport.rpc import Stub, channel
 
 if TYPE_CHECKING:

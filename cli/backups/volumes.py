@@ -12,14 +12,14 @@ from typing import TYPE_CHECKING
 
 from cli.backups.images import chunks
 from pyswarm.api.node_commands import LoadVolume, SaveVolume
-from pyswarm.backups.unsaved_data import unsaved_data
-from pyswarm.clock import RandomIds
 from pyswarm.errors import Conflict
 from pyswarm.objects import Node, NodeState, Volume
 from pyswarm.operations.backups.events import Notice, OnEvent
 from pyswarm.operations.backups.on_request import back_up_volume
+from pyswarm.operations.backups.unsaved_data import unsaved_data
+from pyswarm.plumbing.clock import RandomIds
 from pyswarm.remote import node_client
-from pyswarm.volume_owners import display_name
+from pyswarm.rules.volumes.volume_owners import display_name
 
 if TYPE_CHECKING:
     from manager.core.state import View

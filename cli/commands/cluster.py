@@ -21,10 +21,11 @@ from cli.parsing.external_ca import external_ca_option, external_cas
 from cli.parsing.parameters import DURATION
 from cli.ssh.options import given_flags, ssh_options, sudo_password
 from cli.ssh.remote_command import on_selected_machine
-from pyswarm import __version__, hostport
+from pyswarm import __version__
 from pyswarm.docker import human
 from pyswarm.docker.gotemplate import Struct
 from pyswarm.errors import Invalid, Locked, NotFound, PyswarmError, Unavailable
+from pyswarm.plumbing import hostport
 
 if TYPE_CHECKING:
     from ipaddress import IPv4Network, IPv6Network
@@ -409,7 +410,7 @@ def leave(force: bool, purge: bool, abandon_volumes: bool) -> None:
 async def join_token(client: Client, role: str, quiet: bool, rotate: bool) -> None:
     """Show or rotate the token for joining the cluster as a worker or a manager."""
     from pyswarm.api import RotateRequest
-    from pyswarm.node_addresses import nat_addresses
+    from pyswarm.rules.networks.node_addresses import nat_addresses
 
     request = RotateRequest(
         worker_token=rotate and role == "worker", manager_token=rotate and role == "manager"
@@ -593,7 +594,7 @@ Server:
 def version(format: str) -> None:
     """Show the versions of the client and the manager."""
     from pyswarm.contexts import context_store
-    from pyswarm.validation.constraints import normal_architecture
+    from pyswarm.rules.tasks.constraints import normal_architecture
 
     app = current_app()
     client = {

@@ -24,7 +24,7 @@ from cli.project import TASK, NameArgument, name_argument
 from pyswarm.api.node_commands import Changes, Kill, Pause, Top
 from pyswarm.docker.container_state import state
 from pyswarm.objects import Task, TaskState
-from pyswarm.printable import escaped
+from pyswarm.plumbing.printable import escaped
 from pyswarm.remote import node_client
 from pyswarm.remote.log_lines import find
 from pyswarm.remote.terminal_session import running_task

@@ -16,11 +16,12 @@ from cli.output.inspection import Failures
 from cli.output.table import Layout, formatted, inspected, row
 from cli.parsing.parameters import DURATION
 from cli.parsing.values import pairs
-from pyswarm.clock import rfc3339
-from pyswarm.contexts import context_expiry, context_store
+from pyswarm.contexts import context_store
 from pyswarm.contexts.ssh import address as ssh_address
 from pyswarm.docker.gotemplate import Struct
 from pyswarm.errors import Invalid, PermissionDenied
+from pyswarm.plumbing.clock import rfc3339
+from pyswarm.rules.users import context_expiry
 
 if TYPE_CHECKING:
     from pyswarm.client import Client
@@ -135,7 +136,7 @@ async def export(client: Client, name: str, file: str, user: str, lifetime: floa
     """Export a context file for access to this cluster from another machine. The file contains a new client
     certificate; load it there with `pyswarm context import`. Anyone who has the file has the user's permissions, or
     full access if no user is given."""
-    from pyswarm.node_addresses import api_addresses
+    from pyswarm.rules.networks.node_addresses import api_addresses
     from pyswarm.transport import pki
 
     key = pki.new_key()

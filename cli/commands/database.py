@@ -16,14 +16,14 @@ from cli.completers import complete
 from cli.lazy import Entry, LazyGroup
 from cli.output.status_line import show_transfer
 from cli.project import SERVICE, name_argument
-from pyswarm.backups.reference import LATEST
-from pyswarm.clock import rfc3339
-from pyswarm.data import engines
 from pyswarm.docker import human
 from pyswarm.errors import Invalid
 from pyswarm.host import durable
 from pyswarm.operations.databases.dump import dump_database, extract_dump
 from pyswarm.operations.databases.tools import find_database
+from pyswarm.plumbing.clock import rfc3339
+from pyswarm.rules.backups.reference import LATEST
+from pyswarm.rules.data import engines
 
 if TYPE_CHECKING:
     from pyswarm.client import Client

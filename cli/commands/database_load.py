@@ -20,13 +20,13 @@ from cli.interrupts import omit_interrupt_note
 from cli.lazy import GoCommand
 from cli.output.status_line import StatusLine
 from cli.project import SERVICE, VOLUME, NameArgument, NameOption
-from pyswarm.concurrency import readable
-from pyswarm.dumps.loading import describe
 from pyswarm.errors import Invalid
 from pyswarm.operations.databases.load.events import Event, Notice, OnEvent, Step
 from pyswarm.operations.databases.load.planning import Target, find_target, plan_load
 from pyswarm.operations.databases.load.reading import CHUNK, DumpReader, check_dump, open_dump
 from pyswarm.operations.databases.load.running import check_kept, load_database, return_to
+from pyswarm.plumbing.concurrency import readable
+from pyswarm.rules.databases.dumps.loading import describe
 from pyswarm.transport.meter import TransferMeter
 
 if TYPE_CHECKING:

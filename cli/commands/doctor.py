@@ -17,24 +17,27 @@ from cli.lazy import GoCommand
 from cli.machine import doctor_fix, privileges, tunnels
 from cli.output.peer_paths import overview
 from cli.output.wrap import paragraph
-from pyswarm import hostport, node_addresses
 from pyswarm.api.node_commands import Examine, Way
-from pyswarm.backups import rehearsal
-from pyswarm.diagnosis import channels, dns, domains
-from pyswarm.diagnosis.domains import has_domains
+from pyswarm.diagnosis import channels
 from pyswarm.errors import NotFound, PyswarmError
 from pyswarm.host.tested_versions import UNTESTED
 from pyswarm.objects import Cluster, Finding, Node, NodeState
 from pyswarm.operations.backups.fetch_protection import fetch_protection
+from pyswarm.plumbing import hostport
 from pyswarm.remote.node_client import ask
 from pyswarm.remote.peer_paths import fetch_paths
 from pyswarm.remote.status import fetch_channels, fetch_dns
-from pyswarm.risks.encryption import plain_text_finding
+from pyswarm.rules.backups import rehearsal
+from pyswarm.rules.domains import descriptions as domain_descriptions
+from pyswarm.rules.domains import dns_status
+from pyswarm.rules.domains.descriptions import has_domains
+from pyswarm.rules.networks import node_addresses
+from pyswarm.rules.networks.encryption import plain_text_finding
 from pyswarm.status.wording import advice
 
 if TYPE_CHECKING:
-    from pyswarm.backups.protection import Protection
     from pyswarm.client import Client
+    from pyswarm.diagnosis.backup_protection import Protection
 
 Report = Mapping[str, Sequence[Finding]]
 """Findings by heading, which is usually a node's name."""
@@ -205,11 +208,11 @@ async def _check_domains(app: App, client: Client) -> Report:
         "domains": [
             Finding(
                 check=each.address,
-                text=domains.problem(each),
-                remedy=domains.remedy(each, app.now()),
+                text=domain_descriptions.problem(each),
+                remedy=domain_descriptions.remedy(each, app.now()),
                 severe=each.state == "failed",
             )
-            for each in filter(domains.needs_attention, await client.domains())
+            for each in filter(domain_descriptions.needs_attention, await client.domains())
         ]
     }
 
@@ -218,11 +221,11 @@ async def _check_dns(client: Client) -> Report:
     """Return the problems of the DNS records that no domain shows; an empty report if the cluster keeps none."""
     if (state := await fetch_dns(client, await client.info())) is None:
         return {}
-    failed = (name for name in state.names if name.unused_since and dns.name_state(name) == "failed")
+    failed = (name for name in state.names if name.unused_since and dns_status.name_state(name) == "failed")
     return {
         "DNS probes and unused names": [
             Finding(check=each.id, text=str(each.reason), remedy=advice(each.reason))
-            for each in (*dns.unreachable_addresses(state), *failed)
+            for each in (*dns_status.unreachable_addresses(state), *failed)
         ]
     }
 

@@ -13,11 +13,11 @@ from cli.output.domains import explain, wait_until_settled
 from cli.output.table import Layout, formatted, row
 from cli.parsing import text_input
 from cli.parsing.parameters import DURATION
-from pyswarm.clock import rfc3339
-from pyswarm.diagnosis import dns
-from pyswarm.diagnosis import domains as described
 from pyswarm.objects import Secret
-from pyswarm.validation.domains import canonical_host
+from pyswarm.plumbing.clock import rfc3339
+from pyswarm.rules.domains import descriptions as described
+from pyswarm.rules.domains import dns_status
+from pyswarm.rules.domains.syntax import canonical_host
 
 if TYPE_CHECKING:
     from pyswarm.client import Client
@@ -84,7 +84,7 @@ async def list_domains(client: Client, format: str, quiet: bool) -> None:
             Error=described.problem(each),
             Requests=each.requests,
             Errors=each.errors,
-            DNS=dns.domain_state(each),
+            DNS=dns_status.domain_state(each),
             SignIn=",".join(each.sign_in).replace("*", "any user"),
             DNSZone=each.dns_zone,
             DNSAddresses=",".join(each.dns_addresses),

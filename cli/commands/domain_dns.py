@@ -15,15 +15,15 @@ from cli.output.table import Layout, formatted, row
 from cli.output.wrap import paragraph
 from cli.parsing.parameters import DURATION
 from pyswarm.api import DnsResponse, SetUpDnsRequest
-from pyswarm.backups.rehearsal import is_rehearsal
-from pyswarm.diagnosis import dns as described
-from pyswarm.rules.dns_providers import new_risk
+from pyswarm.rules.backups.rehearsal import is_rehearsal
+from pyswarm.rules.domains import dns_status as described
+from pyswarm.rules.domains.dns_providers import new_risk
+from pyswarm.rules.domains.dns_settings import MAX_SECRET_BYTES
+from pyswarm.rules.domains.syntax import canonical_host, wildcard_for
 from pyswarm.specs import DnsSettings
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
 from pyswarm.status.wording import advice
-from pyswarm.validation.dns import MAX_SECRET_BYTES
-from pyswarm.validation.domains import canonical_host, wildcard_for
 
 if TYPE_CHECKING:
     from pyswarm.client import Client

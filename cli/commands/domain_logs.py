@@ -19,10 +19,10 @@ from pyswarm.api.node_commands import ReadAccessLog
 from pyswarm.docker.time_parsing import moment
 from pyswarm.errors import NotFound, PyswarmError
 from pyswarm.objects import Node, Service
-from pyswarm.printable import escaped
+from pyswarm.plumbing.printable import escaped
 from pyswarm.remote.node_client import ask_streaming, ready
+from pyswarm.rules.domains.syntax import UI_SERVICE_ID, route_id
 from pyswarm.specs import Route
-from pyswarm.validation.domains import UI_SERVICE_ID, route_id
 
 if TYPE_CHECKING:
     from pyswarm.client import Client

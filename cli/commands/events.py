@@ -12,13 +12,13 @@ from cli.lazy import GoCommand
 from cli.output.table import executed, parsed
 from cli.parsing import values
 from pyswarm.api import HISTORY_SECONDS, EventMessage
-from pyswarm.backups.volume_state import copied_at, failing, on_its_way
-from pyswarm.clock import rfc3339, rfc3339_nanos
 from pyswarm.docker.gotemplate import Struct
 from pyswarm.docker.time_parsing import moment
 from pyswarm.objects import Volume
-from pyswarm.printable import escaped
-from pyswarm.risks.left_data import left_on
+from pyswarm.plumbing.clock import rfc3339, rfc3339_nanos
+from pyswarm.plumbing.printable import escaped
+from pyswarm.rules.volumes.left_data import left_on
+from pyswarm.rules.volumes.volume_state import copied_at, failing, on_its_way
 from pyswarm.status.reasons import task_error
 
 if TYPE_CHECKING:

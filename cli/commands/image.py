@@ -9,7 +9,7 @@ import click
 from cli.completers import complete
 from cli.lazy import Entry, LazyGroup
 from pyswarm.errors import Invalid
-from pyswarm.printable import plain_lines
+from pyswarm.plumbing.printable import plain_lines
 from pyswarm.remote import node_client
 
 if TYPE_CHECKING:

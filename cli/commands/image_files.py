@@ -20,11 +20,11 @@ from cli.output.table import Layout, formatted, row
 from cli.parsing import values
 from deployer.builds import context_archive
 from pyswarm.api.node_commands import ImageHistory, ImportImage, LoadImages, ReadFiles, SaveImages
-from pyswarm.clock import rfc3339
 from pyswarm.docker import human
 from pyswarm.docker.gotemplate import Struct, Time
 from pyswarm.errors import Invalid
 from pyswarm.host import durable
+from pyswarm.plumbing.clock import rfc3339
 from pyswarm.remote import node_client
 
 if TYPE_CHECKING:

@@ -45,11 +45,11 @@ from pyswarm.api.node_commands import (
     RemoveImages,
     TagImage,
 )
-from pyswarm.clock import rfc3339
 from pyswarm.docker import human
 from pyswarm.docker.gotemplate import Struct, Time
 from pyswarm.errors import NotFound
 from pyswarm.images.references import parse
+from pyswarm.plumbing.clock import rfc3339
 from pyswarm.remote import node_client
 
 if TYPE_CHECKING:

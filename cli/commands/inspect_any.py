@@ -27,9 +27,9 @@ from engine_api import structs
 from pyswarm.api.node_commands import InspectImage
 from pyswarm.docker.gotemplate import Struct
 from pyswarm.errors import NoSuchObject, NotFound
+from pyswarm.identity.workloads import RUN, workload_of
 from pyswarm.objects import Config, Network, Node, Secret, Service, Task, Volume
 from pyswarm.remote import node_client
-from pyswarm.workloads import RUN, workload_of
 
 if TYPE_CHECKING:
     from pyswarm.client import Client

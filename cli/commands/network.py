@@ -25,11 +25,11 @@ from cli.output import inspection
 from cli.output.table import Layout, formatted, row
 from cli.parsing import values
 from engine_api import structs
-from pyswarm.clock import rfc3339
 from pyswarm.docker import human
 from pyswarm.docker.gotemplate import Struct, Time
 from pyswarm.errors import Invalid
 from pyswarm.objects import Network
+from pyswarm.plumbing.clock import rfc3339
 from pyswarm.specs import Driver, IpamPool, NetworkSpec
 
 if TYPE_CHECKING:

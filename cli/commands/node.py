@@ -38,7 +38,7 @@ from pyswarm.client import update_request
 from pyswarm.errors import Invalid
 from pyswarm.objects import Node
 from pyswarm.remote.peer_paths import fetch_paths
-from pyswarm.risks import data_loss
+from pyswarm.rules.volumes import data_loss
 
 if TYPE_CHECKING:
     from pyswarm.client import Client

@@ -14,11 +14,11 @@ from cli.app import connected, current_app, warn
 from cli.completers import complete
 from cli.consent import risk_options
 from cli.output.status_line import StatusLine
-from pyswarm.diagnosis.reboots import describe_reboot
 from pyswarm.objects import Node
 from pyswarm.operations.events import ManagersAway, NodeRebooted, NodeRebooting, RebootEvent
 from pyswarm.operations.rebooting import request_reboots, wait_until_rebooted
-from pyswarm.rules.reboots import sort_for_reboot
+from pyswarm.rules.nodes.reboot_status import describe_reboot
+from pyswarm.rules.nodes.reboots import sort_for_reboot
 
 if TYPE_CHECKING:
     from pyswarm.client import Client

@@ -11,8 +11,8 @@ from cli.app import warn
 from cli.lazy import option_set
 from cli.parsing import values
 from pyswarm.errors import Invalid, Locked, PyswarmError, Unavailable
-from pyswarm.grouping import group_by
 from pyswarm.objects import Node, NodeState
+from pyswarm.plumbing.grouping import group_by
 
 if TYPE_CHECKING:
     from pyswarm.client import Client

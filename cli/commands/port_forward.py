@@ -18,14 +18,14 @@ from cli.app import connected, warn
 from cli.completers import complete
 from cli.lazy import GoCommand
 from cli.project import TASK, name_argument
-from pyswarm import hostport
 from pyswarm.api.node_commands import ForwardPort
-from pyswarm.concurrency import Background, first_result
 from pyswarm.errors import Conflict, Invalid, PermissionDenied, PyswarmError
 from pyswarm.objects import Task
+from pyswarm.plumbing import hostport
+from pyswarm.plumbing.concurrency import Background, first_result
+from pyswarm.plumbing.retrying import retry
 from pyswarm.remote import node_client
 from pyswarm.remote.terminal_session import running_task
-from pyswarm.retrying import retry
 
 if TYPE_CHECKING:
     from pyswarm.client import Client

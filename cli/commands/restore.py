@@ -96,10 +96,10 @@ def restore(
     is read from standard input."""
     from cli.backups import journal, new_machine, rendering, restore_output
     from cli.machine import initializing, restoring
-    from pyswarm.backups.restic import Repository
-    from pyswarm.backups.secret_file import decode
-    from pyswarm.clock import SystemClock
     from pyswarm.host.nodeconfig import Ports
+    from pyswarm.plumbing.clock import SystemClock
+    from pyswarm.restic.repository import Repository
+    from pyswarm.rules.backups.secret_file import decode
 
     if bool(file) == bool(source) or bool(source) != bool(secret_file) or (snapshot and not source):
         raise click.UsageError("specify either FILE, or --from with --secret-file")

@@ -82,7 +82,7 @@ def group(noun: Noun[T]) -> LazyGroup:
 
 def _validate(spec: SecretSpec | ConfigSpec) -> None:
     """Check the spec here, because a very large one would not reach the manager."""
-    from pyswarm.validation import validate
+    from pyswarm.rules import validate
 
     if isinstance(spec, SecretSpec):
         validate.secret(spec)

@@ -35,8 +35,8 @@ from pyswarm.docker import human
 from pyswarm.docker.gotemplate import Struct
 from pyswarm.errors import Invalid
 from pyswarm.objects import Service, TaskState, alive
-from pyswarm.remote.volume_warnings import reporting_service_change
-from pyswarm.rules.tasks import awaited_disk
+from pyswarm.operations.volumes.warnings import reporting_service_change
+from pyswarm.rules.tasks.states import awaited_disk
 from pyswarm.specs import ServiceSpec
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import task_error
@@ -44,7 +44,7 @@ from pyswarm.status.wording import advice
 
 if TYPE_CHECKING:
     from pyswarm.client import Client
-    from pyswarm.diagnosis.convergence.progress import Progress
+    from pyswarm.rules.services.convergence.progress import Progress
 
 
 @click.group(
@@ -258,7 +258,7 @@ async def pause(client: Client, name: str) -> None:
 @connected
 async def resume(client: Client, name: str) -> None:
     """Resume a paused job from its next scheduled time."""
-    from pyswarm.diagnosis.schedule_summary import summarize_schedule
+    from pyswarm.rules.services.schedule_summary import summarize_schedule
 
     job, now = await client.resume_schedule(await client.get(Service, name)), current_app().now()
     if schedule := summarize_schedule(job, now):
@@ -275,7 +275,7 @@ async def start_empty(client: Client, name: str, **options: Any) -> None:
 
     Its tasks then use the directories as they are, usually empty, and so does any other service that mounts them.
     Nothing is deleted. If the disk is mounted later, it hides what was written meanwhile."""
-    from pyswarm.operations import empty_starts
+    from pyswarm.operations.volumes import empty_starts
 
     waiting = await client.get(Service, name)
     waits = await empty_starts.plan_empty_start(client, waiting)
@@ -341,7 +341,7 @@ async def scale(client: Client, scales: tuple[str, ...], **options: Any) -> None
 def note_autoscaling(scaled: Service, options: Mapping[str, Any]) -> None:
     """Say what autoscaling does with a count that was set by hand, unless the progress display is going to."""
     if scaled.spec.autoscale is not None and (options.get("detach") or options.get("quiet")):
-        from pyswarm.diagnosis.convergence.progress import autoscaling_notes
+        from pyswarm.rules.services.convergence.progress import autoscaling_notes
 
         for note in autoscaling_notes(scaled):
             warn(f"{scaled.spec.name}: {note}")

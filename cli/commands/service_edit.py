@@ -19,14 +19,14 @@ from cli.parsing import values
 from cli.parsing.service_flags import apply, create_options, update_options
 from cli.project import SERVICE, name_argument
 from deployer.credentials import with_login
-from pyswarm.clock import RandomIds
 from pyswarm.docker.names import random_name
 from pyswarm.objects import Service
-from pyswarm.remote.volume_warnings import (
+from pyswarm.operations.volumes.warnings import (
     anonymous_volume_warnings,
     reporting_service_change,
 )
-from pyswarm.risks import unlikely_values
+from pyswarm.plumbing.clock import RandomIds
+from pyswarm.rules.stacks import unlikely_values
 from pyswarm.specs import ContainerSpec, Route, ServiceSpec, TaskSpec
 
 if TYPE_CHECKING:

@@ -10,12 +10,12 @@ from typing import TYPE_CHECKING, Any, BinaryIO
 import click
 
 from cli.app import current_app, warn
-from pyswarm import user_text
 from pyswarm.api import SetUpSsoRequest
 from pyswarm.errors import Invalid
-from pyswarm.rules.sign_in import CALLBACK_PATH
+from pyswarm.plumbing import user_text
+from pyswarm.rules.domains.sign_in import CALLBACK_PATH
+from pyswarm.rules.users.sso import MAX_CACERT, check_settings
 from pyswarm.specs import SsoSettings
-from pyswarm.validation.sso import MAX_CACERT, check_settings
 
 if TYPE_CHECKING:
     from pyswarm.client import Client

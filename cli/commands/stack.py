@@ -29,8 +29,8 @@ from pyswarm.api import RemoveStackRequest
 from pyswarm.docker import human
 from pyswarm.docker.names import did_you_mean
 from pyswarm.errors import NotFound
-from pyswarm.stack_names import stack_filter
-from pyswarm.validation.stacks import action_line, check_name
+from pyswarm.identity.stack_names import stack_filter
+from pyswarm.rules.stacks.names import action_line, check_name
 
 if TYPE_CHECKING:
     from pyswarm.client import Client

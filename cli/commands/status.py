@@ -18,11 +18,11 @@ from cli.output.screen import allows_colour
 from cli.output.status import cluster_screen, stack_screen
 from cli.project import given_project, project_option, stack_argument
 from cli.summaries import entrance, fetch_snapshot
-from pyswarm.backups.protection import protection
-from pyswarm.diagnosis.overview import summarize_cluster
+from pyswarm.diagnosis.backup_protection import protection
 from pyswarm.diagnosis.stacks import summarize
 from pyswarm.errors import NoSuchObject
-from pyswarm.validation.stacks import check_name
+from pyswarm.remote.overview import summarize_cluster
+from pyswarm.rules.stacks.names import check_name
 
 if TYPE_CHECKING:
     from pyswarm.client import Client

@@ -133,7 +133,7 @@ async def update(
 ) -> None:
     """Update cluster-wide settings."""
     from cli.parsing import proxy_flags
-    from pyswarm.validation.address_pools import check_pool_flags
+    from pyswarm.rules.networks.address_pools import check_pool_flags
 
     _read_ui_flags(given)
     _read_backup_flags(given)
@@ -184,9 +184,9 @@ async def update(
 
 async def _show_ui_domain(client: Client) -> None:
     from cli.output.domains import show_addresses
+    from pyswarm.rules.domains.syntax import UI_SERVICE_NAME
+    from pyswarm.rules.tasks.constraints import node_matches
     from pyswarm.specs import Route, ServiceSpec
-    from pyswarm.validation.constraints import node_matches
-    from pyswarm.validation.domains import UI_SERVICE_NAME
 
     spec = (await client.cluster()).spec
     route = Route(host=spec.ui_domain or "")
@@ -212,7 +212,7 @@ def _read_backup_flags(given: dict[str, Any]) -> None:
 def _read_ui_flags(given: dict[str, Any]) -> None:
     """Convert the --ui-* flags in `given` to cluster settings, in place. Raises UsageError if only one of --ui-cert and
     --ui-key is set."""
-    from pyswarm.validation.domains import canonical_host
+    from pyswarm.rules.domains.syntax import canonical_host
 
     if host := given["ui_domain"]:
         given["ui_domain"] = "" if host == "none" else canonical_host(host) or host

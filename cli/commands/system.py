@@ -26,9 +26,9 @@ from cli.output.table import Layout, formatted, row
 from pyswarm.api.node_commands import DiskUse, ListImages, Sizes
 from pyswarm.docker import human
 from pyswarm.errors import Invalid
+from pyswarm.operations.volumes.deletion import carry_out, plan_prune
 from pyswarm.remote import node_client
-from pyswarm.remote.volume_deletion import carry_out, plan_prune
-from pyswarm.rules.tasks import last_runs
+from pyswarm.rules.tasks.states import last_runs
 
 if TYPE_CHECKING:
     from pyswarm.client import Client

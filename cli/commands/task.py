@@ -30,18 +30,18 @@ from cli.parsing import values
 from cli.project import TASK, name_argument
 from engine_api import structs
 from pyswarm.api.node_commands import InspectImage, Sizes
-from pyswarm.clock import rfc3339
 from pyswarm.docker import container_filters, human
 from pyswarm.docker.container_state import LIVE, described, has_container, state
 from pyswarm.docker.gotemplate import Struct, Time
 from pyswarm.docker.labels import of_container
 from pyswarm.docker.replica_names import listed_name
 from pyswarm.errors import PyswarmError
-from pyswarm.grouping import group_by
+from pyswarm.identity.workloads import RUN, workload_of
 from pyswarm.objects import Node, Task
+from pyswarm.plumbing.clock import rfc3339
+from pyswarm.plumbing.grouping import group_by
 from pyswarm.remote.node_client import ask, ready
-from pyswarm.rules.tasks import last_made, last_runs
-from pyswarm.workloads import RUN, workload_of
+from pyswarm.rules.tasks.states import last_made, last_runs
 
 if TYPE_CHECKING:
     from pyswarm.client import Client

@@ -21,15 +21,15 @@ from cli.output.stats import PAUSE, CpuShares
 from cli.output.table import Layout, formatted, row
 from cli.project import TASK, NameArgument
 from pyswarm import api
-from pyswarm.clock import SystemClock
 from pyswarm.diagnosis.explanations import Snapshot
 from pyswarm.diagnosis.stacks import summarize_service
 from pyswarm.docker import human
 from pyswarm.docker.container_state import is_up
 from pyswarm.docker.gotemplate import Struct
 from pyswarm.objects import ContainerStats, Node, NodeState, Service, Task
-from pyswarm.rules.replica_counts import counts_of
-from pyswarm.rules.up_to_date import Known
+from pyswarm.plumbing.clock import SystemClock
+from pyswarm.rules.services.replica_counts import counts_of
+from pyswarm.rules.tasks.up_to_date import Known
 
 if TYPE_CHECKING:
     from pyswarm.client import Client

@@ -63,7 +63,7 @@ class Rotation:
 def progress(cluster: Cluster, nodes: Sequence[Node]) -> Rotation:
     """Compute the progress of a root CA rotation from the certificates that each node reports."""
     from pyswarm.objects import NodeState
-    from pyswarm.rules.root_rotation import settled
+    from pyswarm.rules.nodes.root_rotation import settled
     from pyswarm.transport import pki
 
     ca = cluster.root_ca

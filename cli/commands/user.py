@@ -14,10 +14,10 @@ from cli.lazy import Entry, LazyGroup
 from cli.output.inspection import remove_each
 from cli.output.table import Layout, formatted, row
 from cli.parsing import text_input
-from pyswarm.contexts import context_expiry
 from pyswarm.docker import human
 from pyswarm.errors import Invalid
-from pyswarm.validation.roles import GUEST, grants, roles_of
+from pyswarm.rules.users import context_expiry
+from pyswarm.rules.users.roles import GUEST, grants, roles_of
 
 if TYPE_CHECKING:
     from pyswarm.client import Client

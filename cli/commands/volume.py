@@ -36,9 +36,6 @@ from cli.parsing import values
 from cli.project import VOLUME, NameArgument, NameOption, name_argument
 from engine_api import structs
 from pyswarm.api.node_commands import VerifyBackup
-from pyswarm.backups.reference import LATEST
-from pyswarm.clock import RandomIds, rfc3339
-from pyswarm.concurrency import run_concurrently
 from pyswarm.docker import human
 from pyswarm.docker.gotemplate import Struct
 from pyswarm.errors import Conflict, Invalid, NotFound
@@ -47,14 +44,17 @@ from pyswarm.operations.backups.on_request import back_up_volume
 from pyswarm.operations.backups.progress import follow_group
 from pyswarm.operations.backups.serving import wait_until_serving
 from pyswarm.operations.backups.volume_restore import ListedBackup, list_backups, restore_volume
+from pyswarm.operations.volumes.copies import Copy, all_copies, arrived, copies_of, replaced_data
+from pyswarm.operations.volumes.deletion import carry_out, plan_prune, remove_volume
+from pyswarm.plumbing.clock import RandomIds, rfc3339
+from pyswarm.plumbing.concurrency import run_concurrently
 from pyswarm.remote import node_client
-from pyswarm.remote.volume_deletion import carry_out, plan_prune, remove_volume
-from pyswarm.remote.volumes import Copy, all_copies, arrived, copies_of, replaced_data
-from pyswarm.risks import left_data
+from pyswarm.rules.backups.reference import LATEST
+from pyswarm.rules.volumes import left_data
+from pyswarm.rules.volumes.volume_owners import answers_to, display_name
 from pyswarm.specs import Driver, VolumeSpec
 from pyswarm.status.wording import COPY_STEPS, MOVE_STEPS
 from pyswarm.transport.meter import TransferMeter
-from pyswarm.volume_owners import answers_to, display_name
 
 if TYPE_CHECKING:
     from pyswarm.client import Client

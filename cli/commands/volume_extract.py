@@ -19,13 +19,13 @@ from cli.completers import complete
 from cli.lazy import GoCommand
 from cli.project import VOLUME, name_argument
 from pyswarm.api.node_commands import ExtractBackup, Extracted
-from pyswarm.backups.reference import LATEST
-from pyswarm.bundles import CONTENT, PATH_LABEL
-from pyswarm.clock import rfc3339
 from pyswarm.errors import Conflict, Invalid, NoSuchObject
 from pyswarm.host import durable
 from pyswarm.objects import Volume
+from pyswarm.plumbing.clock import rfc3339
 from pyswarm.remote import node_client
+from pyswarm.rules.backups.reference import LATEST
+from pyswarm.rules.bundles.names import CONTENT, PATH_LABEL
 
 
 @click.command(cls=GoCommand)

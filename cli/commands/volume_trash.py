@@ -11,8 +11,8 @@ from cli.app import connected, current_app, format_option, quiet_option, warn, w
 from cli.output.table import Layout, Row, formatted, row
 from pyswarm.docker import human
 from pyswarm.errors import Invalid
-from pyswarm.remote import volume_trash
-from pyswarm.remote.volume_trash import TrashedVolume
+from pyswarm.operations.volumes import trash as volume_trash
+from pyswarm.operations.volumes.trash import TrashedVolume
 
 if TYPE_CHECKING:
     from pyswarm.client import Client

@@ -18,18 +18,18 @@ from cli.output.wrap import paragraph
 from cli.project import Meaning, full_name, given_project, name_argument
 from cli.summaries import fetch_snapshot
 from pyswarm.api.history import MAX_FAILURES
-from pyswarm.backups.volume_state import with_settings
 from pyswarm.diagnosis import explanations
 from pyswarm.diagnosis.explanations import Answer, Snapshot
 from pyswarm.diagnosis.stacks import list_deploy_warnings
 from pyswarm.diagnosis.stacks import names as stack_names
 from pyswarm.docker.names import did_you_mean
 from pyswarm.errors import NoSuchObject, NotFound
+from pyswarm.identity.stack_names import stack_of
 from pyswarm.objects import Node, Reason, Service, Task, TaskState, Volume
+from pyswarm.operations.volumes.copies import copies_of
 from pyswarm.remote.failures import by_cause, describe, describe_group, past_failure, past_failures
-from pyswarm.remote.volumes import copies_of
-from pyswarm.risks.encryption import plain_text_warnings
-from pyswarm.stack_names import stack_of
+from pyswarm.rules.networks.encryption import plain_text_warnings
+from pyswarm.rules.volumes.volume_state import with_settings
 from pyswarm.status.note_codes import NoteCode
 
 if TYPE_CHECKING:

@@ -29,11 +29,11 @@ from deployer.projects.startup import check_dependency
 from deployer.projects.steps import Start
 from deployer.projects.stopping import signal_tasks
 from pyswarm.api import LogMessage, LogsRequest
-from pyswarm.concurrency import run_concurrently, until_first
 from pyswarm.docker.container_state import began
 from pyswarm.objects import Service, alive
-from pyswarm.rules.restarts import followed
-from pyswarm.rules.up_to_date import up_to_date
+from pyswarm.plumbing.concurrency import run_concurrently, until_first
+from pyswarm.rules.tasks.restarts import followed
+from pyswarm.rules.tasks.up_to_date import up_to_date
 
 INTERRUPTED = 130
 MARGIN = 1.0

@@ -15,7 +15,7 @@ from deployer import events
 from deployer.projects.events import Status
 from deployer.projects.service_images import written_name
 from pyswarm.images.references import parse
-from pyswarm.printable import plain
+from pyswarm.plumbing.printable import plain
 
 if TYPE_CHECKING:
     from compose.project import Project

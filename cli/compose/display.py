@@ -20,7 +20,7 @@ if TYPE_CHECKING:
     from compose.builds import Build
     from compose.project import Project
     from deployer.events import Listener
-    from pyswarm.clock import Clock
+    from pyswarm.plumbing.clock import Clock
 
 
 @dataclass(frozen=True, slots=True)

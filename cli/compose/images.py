@@ -28,8 +28,8 @@ from pyswarm.api.node_commands import InspectImage
 from pyswarm.docker import human
 from pyswarm.docker.labels import IMAGE_ID_LABEL
 from pyswarm.errors import NotFound, PyswarmError
-from pyswarm.generated_values import refuse_placeholders
 from pyswarm.remote import node_client
+from pyswarm.rules.stacks.generated_values import refuse_placeholders
 
 if TYPE_CHECKING:
     from compose.convert import Build, StackSpecs

@@ -21,12 +21,12 @@ from deployer.projects.containers import containers, desired_count, is_one_off, 
 from deployer.projects.observed import Observed
 from deployer.projects.scope import Scope
 from pyswarm.api import LogMessage, LogsRequest
-from pyswarm.clock import rfc3339_nanos
-from pyswarm.concurrency import end, first_result, until_first
 from pyswarm.errors import NoSuchObject, Unavailable
 from pyswarm.logs.position import Position
 from pyswarm.logs.time_options import with_times
 from pyswarm.objects import Service, alive
+from pyswarm.plumbing.clock import rfc3339_nanos
+from pyswarm.plumbing.concurrency import end, first_result, until_first
 from pyswarm.remote.resuming import log_lines
 
 if TYPE_CHECKING:

@@ -23,16 +23,16 @@ from deployer.projects.containers import Container, container_of, containers, ex
 from deployer.projects.scope import Scope
 from deployer.projects.specs import FILES_LABEL, PROJECT_LABEL
 from pyswarm.api.node_commands import InspectImage
-from pyswarm.clock import rfc3339, rfc3339_nanos
 from pyswarm.docker import container_state, human
 from pyswarm.docker.gotemplate import Struct, Time
 from pyswarm.docker.time_parsing import moment
 from pyswarm.errors import Invalid, NotFound, PyswarmError
+from pyswarm.identity.one_off import REMOVE_ON_EXIT_LABEL
+from pyswarm.identity.stack_names import read_stack_label, stack_of
 from pyswarm.objects import Service, Task
-from pyswarm.one_off import REMOVE_ON_EXIT_LABEL
+from pyswarm.plumbing.clock import rfc3339, rfc3339_nanos
 from pyswarm.remote import node_client
 from pyswarm.specs import PortConfig
-from pyswarm.stack_names import read_stack_label, stack_of
 
 if TYPE_CHECKING:
     from pyswarm.client import Client

@@ -43,17 +43,17 @@ from deployer.projects.up import bring_up, run_providers
 from deployer.projects.waiter import Waiter
 from pyswarm.api import ExecStart
 from pyswarm.api.node_commands import Kill
-from pyswarm.concurrency import Background, run_all, run_concurrently, until_first
 from pyswarm.errors import Conflict, Invalid, NotFound, PermissionDenied, Unavailable
-from pyswarm.generated_values import refuse_placeholders
+from pyswarm.identity.one_off import REMOVE_ON_EXIT_LABEL, suffixed_name, without_logging
+from pyswarm.identity.stack_names import member_name
 from pyswarm.objects import Service, Task, TaskState, alive
-from pyswarm.one_off import REMOVE_ON_EXIT_LABEL, suffixed_name, without_logging
+from pyswarm.plumbing.concurrency import Background, run_all, run_concurrently, until_first
 from pyswarm.remote import node_client
-from pyswarm.rules.stopping import LINGER
-from pyswarm.rules.tasks import SELF_ENDED, wanted
+from pyswarm.rules.containers import capabilities
+from pyswarm.rules.stacks.generated_values import refuse_placeholders
+from pyswarm.rules.tasks.states import SELF_ENDED, wanted
+from pyswarm.rules.tasks.stopping import LINGER
 from pyswarm.specs import Mount, ServiceSpec
-from pyswarm.stack_names import member_name
-from pyswarm.validation import capabilities
 
 if TYPE_CHECKING:
     from compose.convert import StackSpecs
@@ -191,7 +191,7 @@ def _overrides(
     """Convert the options of `compose run` to settings that override the service's spec in the new container."""
     import shlex
 
-    from pyswarm.clock import RandomIds
+    from pyswarm.plumbing.clock import RandomIds
 
     entrypoint_text = options["entrypoint"]
     try:

@@ -31,8 +31,8 @@ from deployer.projects.scope import Scope
 from deployer.projects.service_providers import providers
 from deployer.projects.up import create_containers
 from pyswarm.errors import Invalid
-from pyswarm.generated_values import refuse_placeholders
-from pyswarm.stack_names import member_key
+from pyswarm.identity.stack_names import member_key
+from pyswarm.rules.stacks.generated_values import refuse_placeholders
 
 if TYPE_CHECKING:
     from compose.convert import StackSpecs

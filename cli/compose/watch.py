@@ -22,7 +22,7 @@ from deployer.projects.scope import Scope
 from deployer.projects.up import bring_up
 from deployer.projects.watch import Watcher
 from deployer.projects.watch_rules import PendingActions, Rule, read_rules
-from pyswarm.generated_values import refuse_placeholders
+from pyswarm.rules.stacks.generated_values import refuse_placeholders
 
 if TYPE_CHECKING:
     from compose.convert import StackSpecs

@@ -33,10 +33,10 @@ from pyswarm.api.node_commands import ReadFiles, StatFile, WriteFiles
 from pyswarm.errors import Conflict, Invalid, NoSuchFile, NoSuchObject, NotFound
 from pyswarm.host import listed_files
 from pyswarm.host.spooling import spool_directory
+from pyswarm.identity.stack_names import member_key
+from pyswarm.identity.workloads import recorded_stack
 from pyswarm.remote import node_client
 from pyswarm.remote.terminal_session import running_task
-from pyswarm.stack_names import member_key
-from pyswarm.workloads import recorded_stack
 
 if TYPE_CHECKING:
     from pyswarm.client import Client

@@ -15,9 +15,9 @@ from engine_api.containers.view import Container, exit_code
 from engine_api.containers.watch import wait_for_exit
 from pyswarm.api import ExecStart
 from pyswarm.client import Client
-from pyswarm.concurrency import Background, run_concurrently
 from pyswarm.errors import Conflict, Invalid, NotFound
 from pyswarm.objects import Service, Task
+from pyswarm.plumbing.concurrency import Background, run_concurrently
 from pyswarm.remote.detach_keys import Keys
 
 _FORWARDED = (*INTERRUPTS, SIGHUP, SIGQUIT, SIGUSR1, SIGUSR2)

@@ -23,15 +23,15 @@ from typing import Any
 
 from cli.machine import disk, leaving
 from cli.machine.privileges import ALTERNATIVES, missing_privilege
-from pyswarm import hostport
 from pyswarm.client import Client
-from pyswarm.clock import RandomIds, SystemClock
 from pyswarm.errors import Conflict, Fatal, Invalid, Locked, PyswarmError, Unavailable
 from pyswarm.host import daemons, manager_findings, nodeconfig, tmpfs
 from pyswarm.host.addresses import can_listen, family, is_local, source_towards
 from pyswarm.host.daemons import choose_service_manager, last_log_lines, start, stop
 from pyswarm.host.nodeconfig import CgroupDriver, NodeConfig, Ports
 from pyswarm.objects import Cluster, Node, NodeState
+from pyswarm.plumbing import hostport
+from pyswarm.plumbing.clock import RandomIds, SystemClock
 from pyswarm.specs import ClusterSpec, EncryptionMode, ExternalCA, NodeSpec, RaftSettings
 
 ANY_ADDRESS = "0.0.0.0"
@@ -227,8 +227,8 @@ def _availability(text: str) -> Any:  # Any: checked here, a Literal for the spe
 
 
 def _cluster_spec(options: InitOptions) -> ClusterSpec:
-    from pyswarm.validation import validate
-    from pyswarm.validation.address_pools import check_pool_flags, new_cluster_pools
+    from pyswarm.rules import validate
+    from pyswarm.rules.networks.address_pools import check_pool_flags, new_cluster_pools
 
     pools = options.default_addr_pool or new_cluster_pools(options.default_addr_pool_mask_length)
     check_pool_flags(pools, options.default_addr_pool_mask_length)

@@ -21,14 +21,14 @@ import click
 from cli.machine import disk, initializing
 from manager.raft.etcd_process import find_etcd
 from manager.raft.versions import version_text
-from pyswarm import hostport
 from pyswarm.api import Empty, IssueRequest, IssueResponse, methods
 from pyswarm.api.methods import RequestT, ResponseT, Unary
-from pyswarm.clock import RandomIds
 from pyswarm.errors import Fatal, Invalid, PermissionDenied, PyswarmError, Unavailable, Untrusted
 from pyswarm.host import addresses, daemons, manager_findings, nodeconfig, tmpfs
 from pyswarm.host.nodeconfig import NodeConfig, write_private
-from pyswarm.retrying import retry
+from pyswarm.plumbing import hostport
+from pyswarm.plumbing.clock import RandomIds
+from pyswarm.plumbing.retrying import retry
 from pyswarm.transport import callback, pki
 from pyswarm.transport.rpc import TLS, Stub, channel
 

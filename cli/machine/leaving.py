@@ -29,14 +29,14 @@ from manager.raft.addresses import voters
 from pyswarm.api import Empty, methods
 from pyswarm.api.methods import Unary
 from pyswarm.client import Client
-from pyswarm.clock import SystemClock
 from pyswarm.errors import Conflict, Fatal, Locked, NotFound, PyswarmError, Removed, Unavailable
 from pyswarm.host import clones, nodeconfig, tmpfs
 from pyswarm.host.daemons import choose_service_manager, delete, stop, wait_until
 from pyswarm.host.nodeconfig import NodeConfig
 from pyswarm.objects import Node
 from pyswarm.operations.dns_withdrawal import wait_until_withdrawn
-from pyswarm.risks.held_images import name_images
+from pyswarm.plumbing.clock import SystemClock
+from pyswarm.rules.nodes.held_images import name_images
 from pyswarm.transport.leader_search import LeaderSearch
 from pyswarm.transport.rpc import TLS, Stub, channel
 

@@ -8,10 +8,11 @@ from pathlib import Path
 from cli.machine import initializing
 from cli.machine.joining import is_registration_decided
 from cli.machine.privileges import check_privileges
-from pyswarm import hostport
+from pyswarm.contexts import tls_probe
 from pyswarm.errors import Conflict, Invalid, PermissionDenied, Unavailable
-from pyswarm.host import daemons, nodeconfig, tls_probe, tmpfs
+from pyswarm.host import daemons, nodeconfig, tmpfs
 from pyswarm.host.nodeconfig import NodeConfig, Ports
+from pyswarm.plumbing import hostport
 
 TIMEOUT = 60.0
 """Seconds of idle time to wait for the agent to register."""

@@ -20,14 +20,14 @@ from manager.startup import bootstrap, recovery
 from manager.startup.repair import lacking_space
 from manager.startup.voting import etcd_config, other_managers
 from manager.store.etcd_client import EtcdClient
-from pyswarm import hostport
 from pyswarm.client import Client
-from pyswarm.clock import SystemClock
 from pyswarm.docker import human
 from pyswarm.errors import Conflict, Fatal, Invalid, PyswarmError
 from pyswarm.host import daemons, manager_findings, nodeconfig, tmpfs
 from pyswarm.host.nodeconfig import FORCE_NEW_CLUSTER, SEAL_KEY, NodeConfig
 from pyswarm.operations.backups.events import Notice, OnNotice
+from pyswarm.plumbing import hostport
+from pyswarm.plumbing.clock import SystemClock
 
 
 def force_new_cluster(

@@ -10,13 +10,13 @@ from manager.backups import files
 from manager.keys.sealer import Sealer
 from manager.store import backup
 from manager.store.backup import Backup
-from pyswarm.clock import SystemClock
 from pyswarm.docker import human
 from pyswarm.errors import Invalid, Unavailable
 from pyswarm.host import durable
 from pyswarm.host.nodeconfig import SEAL_KEY
 from pyswarm.objects import StoredBundle
 from pyswarm.operations.backups.events import Notice, OnNotice
+from pyswarm.plumbing.clock import SystemClock
 
 
 def keep_replaced(state: Path, sealer: Sealer, restored: Path) -> Path | None:

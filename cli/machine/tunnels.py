@@ -15,13 +15,13 @@ from typing import TYPE_CHECKING
 from cli import local_agent
 from pyswarm.api.local_agent import DescribePaths
 from pyswarm.api.node_commands import End, Passed, Probe
-from pyswarm.data_path import encrypts
-from pyswarm.diagnosis.peer_paths import PathMap
 from pyswarm.errors import PyswarmError
 from pyswarm.host.nodeconfig import NodeConfig
 from pyswarm.objects import Cluster, Finding, Node, NodeState
 from pyswarm.remote.node_client import ask
 from pyswarm.remote.peer_paths import fetch_paths
+from pyswarm.rules.networks.data_path import encrypts
+from pyswarm.rules.networks.peer_paths import PathMap
 from pyswarm.specs import EncryptionMode
 
 if TYPE_CHECKING:

@@ -11,8 +11,8 @@ from collections.abc import Awaitable, Callable
 from cli.output.status_line import StatusLine
 from pyswarm.api import HeldVolumesResponse
 from pyswarm.errors import Conflict, PyswarmError, Unavailable
-from pyswarm.retrying import retry
-from pyswarm.risks.held_volumes import describe, move_progress, move_remedy, refusal
+from pyswarm.plumbing.retrying import retry
+from pyswarm.rules.volumes.held_volumes import describe, move_progress, move_remedy, refusal
 
 AskLeader = Callable[[], Awaitable[HeldVolumesResponse]]
 

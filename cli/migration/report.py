@@ -10,7 +10,7 @@ from deployer.migration.journal import Phase, Record
 from deployer.migration.plan import Group, Stack, is_anonymous, names
 from deployer.migration.project_plan import by_service, files_of, is_running
 from pyswarm.docker import human
-from pyswarm.stack_names import member_key
+from pyswarm.identity.stack_names import member_key
 
 SWITCH_SECONDS = 5
 """The usual time to stop in Docker, copy the last changes and start in pyswarm."""

@@ -24,10 +24,10 @@ from deployer.migration.cutover import Cutover
 from deployer.migration.inventory import Inventory
 from deployer.migration.journal import Journal, Phase, Record
 from deployer.migration.plan import Group, Stack, names
-from pyswarm.clock import Clock
 from pyswarm.docker.names import did_you_mean
 from pyswarm.errors import Conflict, Invalid, NotFound
 from pyswarm.host import durable
+from pyswarm.plumbing.clock import Clock
 
 if TYPE_CHECKING:
     from pyswarm.client import Client

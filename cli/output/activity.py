@@ -11,10 +11,10 @@ from dataclasses import dataclass, field
 
 from cli.output.terminal import control
 from pyswarm.api import BuildEvent, BuildStep
-from pyswarm.clock import Clock
-from pyswarm.concurrency import run_concurrently
 from pyswarm.images.current_step import CurrentStep
-from pyswarm.printable import one_line, plain
+from pyswarm.plumbing.clock import Clock
+from pyswarm.plumbing.concurrency import run_concurrently
+from pyswarm.plumbing.printable import one_line, plain
 
 _REDRAW = 0.2
 """Seconds between redraws of the progress display."""

@@ -17,15 +17,15 @@ from cli.output import activity, progress
 from cli.output.status_line import StatusLine
 from cli.output.wrap import paragraph
 from deployer import events
-from pyswarm.concurrency import run_concurrently
-from pyswarm.diagnosis.dns import records_line
+from pyswarm.plumbing.concurrency import run_concurrently
 from pyswarm.remote.wait import closing_lines, notes
+from pyswarm.rules.domains.dns_status import records_line
+from pyswarm.rules.stacks.names import action_line
 from pyswarm.status.reasons import failed_image
-from pyswarm.validation.stacks import action_line
 
 if TYPE_CHECKING:
     from pyswarm.api import DeployAction
-    from pyswarm.diagnosis.convergence.progress import Progress
+    from pyswarm.rules.services.convergence.progress import Progress
 
 _SLOW_BUILD = 10.0
 """Seconds after which a build's steps are no longer held back."""

@@ -10,9 +10,8 @@ import click
 
 from cli.app import current_app, warn
 from cli.output.wrap import paragraph
-from pyswarm.diagnosis import dns
-from pyswarm.diagnosis import domains as described
-from pyswarm.risks import domain_choices
+from pyswarm.rules.domains import descriptions as described
+from pyswarm.rules.domains import dns_status, domain_choices
 from pyswarm.status.codes import Code
 from pyswarm.status.notes import select_new
 
@@ -34,7 +33,7 @@ def explain(*domains: Domain) -> None:
     now = current_app().now()
     groups: dict[tuple[str, str, str], list[Domain]] = {}
     for domain in domains:
-        scope = "" if dns.domain_problem(domain) else domain.url + domain.service
+        scope = "" if dns_status.domain_problem(domain) else domain.url + domain.service
         key = scope, described.problem(domain), described.remedy(domain, now)
         groups.setdefault(key, []).append(domain)
     for (_, problem, remedy), affected in groups.items():
@@ -47,12 +46,12 @@ def explain(*domains: Domain) -> None:
 
 def _is_named_by_problem(domain: Domain) -> bool:
     """Return whether the domain's DNS problem is about its whole address, which then needs no second mention."""
-    problem = dns.domain_problem(domain)
+    problem = dns_status.domain_problem(domain)
     return problem is not None and problem.code in _ABOUT_HOST and problem.argument("host") == domain.address
 
 
 def _is_pending(domain: Domain) -> bool:
-    if domain.tls == "acme" and dns.is_blocked(domain):  # its certificate may never come
+    if domain.tls == "acme" and dns_status.is_blocked(domain):  # its certificate may never come
         return domain.probing or any(why.code == Code.PROXY_PENDING for why in domain.reasons)
     return domain.state == "pending" or domain.probing
 
@@ -117,7 +116,7 @@ def explain_all(
 
 
 def is_served(domain: Domain) -> bool:
-    return domain.state in ("ready", "warning") and dns.may_resolve(domain)
+    return domain.state in ("ready", "warning") and dns_status.may_resolve(domain)
 
 
 def sentence(service: str, address: str, served: bool) -> str:

@@ -18,9 +18,9 @@ from pyswarm.operations.events import (
     StartingReplacements,
     StoppingTasks,
 )
-from pyswarm.risks.held_images import name_images
-from pyswarm.risks.held_volumes import move_progress
-from pyswarm.rules.stopping import describe_finishing
+from pyswarm.rules.nodes.held_images import name_images
+from pyswarm.rules.tasks.stopping import describe_finishing
+from pyswarm.rules.volumes.held_volumes import move_progress
 
 
 async def show_drain(

@@ -14,15 +14,15 @@ from cli.app import warn
 from cli.output import domains, screen
 from cli.output.wrap import paragraph
 from cli.summaries import fetch_summary
-from pyswarm.concurrency import both
 from pyswarm.errors import PyswarmError
-from pyswarm.stack_names import member_key
+from pyswarm.identity.stack_names import member_key
+from pyswarm.plumbing.concurrency import both
 
 if TYPE_CHECKING:
     from pyswarm.api import DeployResponse, Domain
     from pyswarm.client import Client
-    from pyswarm.diagnosis.addresses import Address
     from pyswarm.objects import Reason
+    from pyswarm.rules.domains.addresses import Address
 
 
 async def show_outcome(

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from cli.output.wrap import paragraph
-from pyswarm.diagnosis.peer_paths import PathMap
+from pyswarm.rules.networks.peer_paths import PathMap
 
 MAX_LISTED = 10
 

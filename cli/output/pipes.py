@@ -7,7 +7,7 @@ import os
 import select
 from typing import IO
 
-from pyswarm.concurrency import writable
+from pyswarm.plumbing.concurrency import writable
 
 
 async def write_all(stream: IO[bytes], data: bytes) -> None:

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 
-from pyswarm.diagnosis.schedule_summary import summarize_schedule
 from pyswarm.docker import human
 from pyswarm.docker.gotemplate import duration_text
 from pyswarm.objects import Config, Network, Node, Secret, Service
+from pyswarm.rules.services.schedule_summary import summarize_schedule
 from pyswarm.specs import Autoscale, ContainerSpec, Healthcheck, Resources, ServiceSpec, UpdateConfig
 
 
@@ -258,8 +258,8 @@ def _plugins(found: Node) -> list[str]:
 
 def _format_time(stamp: float) -> str:
     """Format a time as Docker's pretty output does: `2026-01-02 03:04:05.123 +0000 utc`."""
-    from pyswarm.clock import rfc3339
     from pyswarm.docker.gotemplate import Time
+    from pyswarm.plumbing.clock import rfc3339
 
     return Time(rfc3339(stamp)).shown().replace("UTC", "utc")
 

@@ -15,10 +15,9 @@ from typing import TYPE_CHECKING, TextIO
 
 from cli.output.terminal import control
 from cli.output.wrap import paragraph
-from pyswarm.clock import Clock
-from pyswarm.diagnosis.convergence.progress import Lagging, Progress, Verb
 from pyswarm.objects import TaskState
-from pyswarm.printable import plain
+from pyswarm.plumbing.clock import Clock
+from pyswarm.plumbing.printable import plain
 from pyswarm.remote.wait import (
     MOST_REASONS,
     NotConverged,
@@ -29,6 +28,7 @@ from pyswarm.remote.wait import (
     reason_of,
     warnings,
 )
+from pyswarm.rules.services.convergence.progress import Lagging, Progress, Verb
 from pyswarm.status import wording
 from pyswarm.status.codes import Code
 

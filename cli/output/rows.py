@@ -9,9 +9,9 @@ from pyswarm.docker import human
 from pyswarm.docker.container_state import is_lost
 from pyswarm.docker.gotemplate import Struct
 from pyswarm.objects import Node, Service, Task, TaskState
-from pyswarm.rules.pending_reasons import blocking_reason
-from pyswarm.rules.replica_counts import ServiceCounts
-from pyswarm.rules.stopping import describe_finishing, describe_kill
+from pyswarm.rules.services.replica_counts import ServiceCounts
+from pyswarm.rules.tasks.pending_reasons import blocking_reason
+from pyswarm.rules.tasks.stopping import describe_finishing, describe_kill
 
 SERVICES = Layout(columns=("ID", "Name", "Mode", "Replicas", "Image", "Ports"))
 TASKS = Layout(columns=("ID", "Name", "Image", "Node", "DesiredState", "CurrentState", "Error", "Ports"))

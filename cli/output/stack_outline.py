@@ -10,9 +10,9 @@ from compose.convert import StackSpecs
 from compose.files import shown_path
 from compose.plan import start_order
 from compose.project import Project
-from pyswarm import hostport
+from pyswarm.identity.stack_names import member_key
+from pyswarm.plumbing import hostport
 from pyswarm.specs import PortConfig, Route, ServiceSpec
-from pyswarm.stack_names import member_key
 
 Row = tuple[str, str]
 _CONDITIONS = {

@@ -10,10 +10,10 @@ import click
 
 from cli.output.wrap import paragraph
 from pyswarm.diagnosis.health import Level
-from pyswarm.diagnosis.overview import Overview
-from pyswarm.diagnosis.schedule_summary import ScheduleSummary
 from pyswarm.diagnosis.stacks import Problem, ServiceSummary, StackSummary
 from pyswarm.docker import human
+from pyswarm.remote.overview import Overview
+from pyswarm.rules.services.schedule_summary import ScheduleSummary
 
 _COLORS: Mapping[Level, str] = {
     "healthy": "green",

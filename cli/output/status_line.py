@@ -11,10 +11,10 @@ from functools import partial
 from typing import TextIO
 
 from cli.output.terminal import control
-from pyswarm.clock import Clock, SystemClock
-from pyswarm.concurrency import run_concurrently
 from pyswarm.errors import Disconnected, Unreachable
-from pyswarm.printable import plain
+from pyswarm.plumbing.clock import Clock, SystemClock
+from pyswarm.plumbing.concurrency import run_concurrently
+from pyswarm.plumbing.printable import plain
 from pyswarm.transport.meter import TransferMeter
 
 REPEAT = 10.0

@@ -16,7 +16,7 @@ from cli.output import screen
 from cli.output.errors import InvalidTemplate
 from pyswarm.docker.gotemplate import Row, Struct, TemplateError, to_json
 from pyswarm.docker.gotemplate.values import printed
-from pyswarm.printable import escape_controls, escaped
+from pyswarm.plumbing.printable import escape_controls, escaped
 
 if TYPE_CHECKING:
     from pyswarm.docker.gotemplate import Template

@@ -13,7 +13,7 @@ from typing import TextIO
 
 import click
 
-from pyswarm.printable import SEQUENCE, escape_controls
+from pyswarm.plumbing.printable import SEQUENCE, escape_controls
 
 _STYLES = frozenset(f"\x1b[{code}m" for code in (0, 1, 31, 32, 33, 36))
 """The styles that commands use: reset, bold, red, green, yellow and cyan. None can hide text."""

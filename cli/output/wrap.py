@@ -5,7 +5,7 @@ from __future__ import annotations
 import shutil
 import textwrap
 
-from pyswarm.printable import plain
+from pyswarm.plumbing.printable import plain
 
 
 def paragraph(text: str, first: str = "", rest: str = "") -> str:

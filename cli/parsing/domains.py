@@ -7,8 +7,8 @@ from typing import Any
 from cli.parsing import values
 from pyswarm.docker.time_parsing import duration
 from pyswarm.errors import Invalid
+from pyswarm.rules.domains.syntax import open_path, redirect_url, split_address
 from pyswarm.specs import EVERYONE, Route
-from pyswarm.validation.domains import open_path, redirect_url, split_address
 
 _TEXTS = ("protocol", "tls", "certificate", "key", "basic-auth", "take-from", "rate-limit")
 _SWITCHES = ("strip-prefix", "https-redirect", "sticky", "compress", "reuse-connections")

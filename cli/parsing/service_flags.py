@@ -17,6 +17,7 @@ from cli.lazy import Command, option_set
 from cli.parsing import domains, values
 from cli.parsing.parameters import DURATION, Parsed
 from pyswarm.errors import Invalid
+from pyswarm.rules.containers import capabilities
 from pyswarm.specs import (
     ContainerSpec,
     Driver,
@@ -35,7 +36,6 @@ from pyswarm.specs import (
     attachments,
     overlapping_updates,
 )
-from pyswarm.validation import capabilities
 
 if TYPE_CHECKING:
     from pyswarm.objects import Kind

@@ -5,8 +5,8 @@ from __future__ import annotations
 import sys
 from pathlib import Path
 
-from pyswarm import user_text
 from pyswarm.errors import Invalid
+from pyswarm.plumbing import user_text
 
 
 def read_file(path: Path | str, option: str) -> str:

@@ -12,7 +12,7 @@ from cli.output.deploy import deploy_display
 from cli.project import stack_argument
 from deployer.rollout import Rollout
 from pyswarm.remote import releases
-from pyswarm.validation.stacks import check_name
+from pyswarm.rules.stacks.names import check_name
 
 if TYPE_CHECKING:
     from pyswarm.client import Client

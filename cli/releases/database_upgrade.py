@@ -26,6 +26,8 @@ from deployer.events import ignore
 from pyswarm.docker import human
 from pyswarm.docker.labels import DIRECTORY_LABEL
 from pyswarm.errors import Invalid, NotFound
+from pyswarm.identity.stack_names import member_key, member_name, stack_of
+from pyswarm.identity.workloads import is_project_service
 from pyswarm.objects import GitSource, Service
 from pyswarm.operations.databases.upgrade.containers import list_changed_settings, with_settings_of
 from pyswarm.operations.databases.upgrade.events import Event, Notice, OnEvent, Step, StepBegun
@@ -37,10 +39,8 @@ from pyswarm.operations.databases.upgrade.running import (
     wait_until_serving,
 )
 from pyswarm.operations.databases.upgrade.writers import find_writers
-from pyswarm.risks.left_data import format_moment
+from pyswarm.rules.volumes.left_data import format_moment
 from pyswarm.specs import ServiceSpec, marked_as_built, tag_of
-from pyswarm.stack_names import member_key, member_name, stack_of
-from pyswarm.workloads import is_project_service
 
 if TYPE_CHECKING:
     from deployer.loading import Stack

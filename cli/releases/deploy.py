@@ -25,7 +25,7 @@ from cli.parsing.parameters import DURATION
 from cli.releases import project
 from cli.releases.earlier_choice import EarlierChoice
 from pyswarm.api import DeployResponse, PlanReport, Release
-from pyswarm.stack_names import stack_filter
+from pyswarm.identity.stack_names import stack_filter
 
 if TYPE_CHECKING:
     from deployer.deployment import Deployment, Options
@@ -434,7 +434,7 @@ async def _plan_from_files(
 ) -> PlanReport:
     from deployer.deployment import Deployment
     from deployer.plan_report import plan_report
-    from pyswarm.concurrency import run_concurrently
+    from pyswarm.plumbing.concurrency import run_concurrently
 
     async with deploy_display() as show:
         settings = replace(_options(options), repeat_notes=True)

@@ -17,11 +17,11 @@ from cli.lazy import LazyGroup
 from cli.output.table import Layout, formatted, row
 from cli.project import stack_argument
 from cli.releases.project import previews_option, stored_name
-from pyswarm import user_text
 from pyswarm.api import VariableRecipe
 from pyswarm.errors import Invalid
-from pyswarm.generated_values import ALPHABETS, DEFAULT_LENGTH, MAX_LENGTH, MIN_LENGTH
-from pyswarm.stack_names import owner_of
+from pyswarm.identity.stack_names import owner_of
+from pyswarm.plumbing import user_text
+from pyswarm.rules.stacks.generated_values import ALPHABETS, DEFAULT_LENGTH, MAX_LENGTH, MIN_LENGTH
 
 if TYPE_CHECKING:
     from pyswarm.client import Client

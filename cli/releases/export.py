@@ -16,7 +16,7 @@ from cli.releases.history import REVISION, history_of
 from pyswarm.api import KEPT_SECRET, StackSources
 from pyswarm.errors import Invalid, PermissionDenied
 from pyswarm.objects import StackRevision
-from pyswarm.rules.revisions import current
+from pyswarm.rules.stacks.revisions import current
 
 if TYPE_CHECKING:
     from pyswarm.client import Client

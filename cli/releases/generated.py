@@ -18,6 +18,7 @@ from deployer.migration.swarm_file import Entry, present
 from engine_api.structs.services import service_spec_json
 from pyswarm.api import KEPT_SECRET, RevisionContent, SourceFile, StackSources
 from pyswarm.docker.gotemplate import to_json
+from pyswarm.identity.stack_names import member_key, read_stack_label, stack_of
 from pyswarm.objects import Config, Secret
 from pyswarm.specs import (
     IMAGE_LABEL,
@@ -29,7 +30,6 @@ from pyswarm.specs import (
     Route,
     ServiceSpec,
 )
-from pyswarm.stack_names import member_key, read_stack_label, stack_of
 
 MAIN = "compose.yml"
 _IMPLIED: dict[str, object] = {

@@ -36,25 +36,25 @@ from pyswarm.api import (
     PlanReport,
     RunningBuild,
 )
-from pyswarm.concurrency import run_concurrently
-from pyswarm.diagnosis.repositories import (
+from pyswarm.docker import human
+from pyswarm.docker.gotemplate import Row
+from pyswarm.errors import Conflict, Invalid, NotFound, PyswarmError
+from pyswarm.objects import GitSettings, GitSource, Reason, StackRevision
+from pyswarm.operations.volumes.warnings import anonymous_volume_warnings, reporting_left_data
+from pyswarm.plumbing.concurrency import run_concurrently
+from pyswarm.remote import releases
+from pyswarm.remote.resuming import MAX_OUTAGE, RetryWindow
+from pyswarm.rules.stacks.git import check_settings
+from pyswarm.rules.stacks.names import check_name
+from pyswarm.rules.stacks.repositories import (
     CommitStatus,
     commit_status,
     describe_retry,
     list_warnings,
     state_of,
 )
-from pyswarm.docker import human
-from pyswarm.docker.gotemplate import Row
-from pyswarm.errors import Conflict, Invalid, NotFound, PyswarmError
-from pyswarm.objects import GitSettings, GitSource, Reason, StackRevision
-from pyswarm.remote import releases
-from pyswarm.remote.resuming import MAX_OUTAGE, RetryWindow
-from pyswarm.remote.volume_warnings import anonymous_volume_warnings, reporting_left_data
-from pyswarm.rules.revisions import describe_image_changes
+from pyswarm.rules.stacks.revisions import describe_image_changes
 from pyswarm.status.notes import select_new
-from pyswarm.validation.git import check_settings
-from pyswarm.validation.stacks import check_name
 
 if TYPE_CHECKING:
     from pyswarm.client import Client

@@ -16,14 +16,15 @@ from cli.output.table import Layout, formatted, is_fitted, row
 from cli.parsing.parameters import DURATION
 from cli.project import stack_argument
 from pyswarm.api import DeployResponse, RevisionContent
-from pyswarm.diagnosis.failed_releases import failure_text
 from pyswarm.docker import human
 from pyswarm.docker.gotemplate import Row
 from pyswarm.errors import NoSuchObject, NotFound
 from pyswarm.objects import StackRevision
-from pyswarm.printable import escaped
-from pyswarm.remote.volume_warnings import reporting_left_data
-from pyswarm.rules.revisions import (
+from pyswarm.operations.volumes.warnings import reporting_left_data
+from pyswarm.plumbing.printable import escaped
+from pyswarm.rules.stacks.failed_releases import failure_text
+from pyswarm.rules.stacks.names import action_line, check_name
+from pyswarm.rules.stacks.revisions import (
     author_of,
     current,
     description,
@@ -31,7 +32,6 @@ from pyswarm.rules.revisions import (
     warnings,
     with_broken_commits,
 )
-from pyswarm.validation.stacks import action_line, check_name
 
 if TYPE_CHECKING:
     from pyswarm.client import Client

@@ -14,10 +14,10 @@ from cli.releases.history import REVISION
 from cli.releases.services import find_services
 from pyswarm.api import LogsRequest
 from pyswarm.errors import NotFound
-from pyswarm.printable import plain_lines
+from pyswarm.identity.stack_names import member_key, member_name
+from pyswarm.plumbing.printable import plain_lines
 from pyswarm.remote.log_lines import has_logs
-from pyswarm.stack_names import member_key, member_name
-from pyswarm.validation.stacks import check_name
+from pyswarm.rules.stacks.names import check_name
 
 if TYPE_CHECKING:
     from pyswarm.client import Client

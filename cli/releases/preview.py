@@ -15,12 +15,12 @@ from cli.output.status import state, waiting_branches
 from cli.output.table import Layout, formatted, row
 from cli.summaries import fetch_summaries
 from pyswarm.api import AllowInPreviewsRequest
-from pyswarm.diagnosis.domains import utc
 from pyswarm.docker import human
 from pyswarm.docker.names import did_you_mean
 from pyswarm.errors import PermissionDenied
 from pyswarm.objects import NodeState, Preview
 from pyswarm.operations.removal import wait_until_gone
+from pyswarm.rules.domains.descriptions import utc
 
 if TYPE_CHECKING:
     from pyswarm.client import Client

@@ -16,7 +16,7 @@ from cli.compose_files import Sources, explained, show_warnings
 from cli.parsing import text_input
 from cli.releases.earlier_choice import EarlierChoice
 from pyswarm.errors import Invalid, PyswarmError, Unreachable
-from pyswarm.stack_names import shared_name, stack_filter
+from pyswarm.identity.stack_names import shared_name, stack_filter
 
 if TYPE_CHECKING:
     from deployer.loading import Loader, Stack
@@ -175,7 +175,7 @@ async def refuse_foreign_file(client: Client, sources: Sources, stack: Stack) ->
     file = Path(stack.project.files[0]).absolute()
     if file.parent not in Path.cwd().parents:
         return
-    from pyswarm.workloads import ONE_OFF, workload_of
+    from pyswarm.identity.workloads import ONE_OFF, workload_of
 
     services = await client.services([stack_filter(stack.name)])
     deployed = {service.spec.name for service in services if workload_of(service.spec) is not ONE_OFF}

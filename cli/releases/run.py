@@ -22,22 +22,22 @@ from cli.project import complete_stack_services, current_project, is_service_of_
 from cli.releases.services import find_services
 from deployer.projects.containers import exit_code
 from pyswarm.api import LogsRequest
-from pyswarm.clock import RandomIds
-from pyswarm.concurrency import run_concurrently
-from pyswarm.diagnosis.convergence.deadline import ProgressDeadline
-from pyswarm.diagnosis.convergence.progress import Progress, assess
 from pyswarm.errors import Invalid, NoSuchObject, NotFound, PyswarmError
+from pyswarm.identity.one_off import one_off, without_logging
+from pyswarm.identity.stack_names import stack_filter, stack_of
 from pyswarm.objects import Node, Service, Task, TaskState
-from pyswarm.one_off import one_off, without_logging
 from pyswarm.operations.restarting import run_job
+from pyswarm.plumbing.clock import RandomIds
+from pyswarm.plumbing.concurrency import run_concurrently
 from pyswarm.remote.resuming import log_lines
 from pyswarm.remote.wait import NotConverged, reason_of
-from pyswarm.rules.jobs import overlap_warnings
-from pyswarm.rules.pending_reasons import current_step
-from pyswarm.rules.tasks import of_service
-from pyswarm.rules.up_to_date import Known
+from pyswarm.rules.services.convergence.deadline import ProgressDeadline
+from pyswarm.rules.services.convergence.progress import Progress, assess
+from pyswarm.rules.services.jobs import overlap_warnings
+from pyswarm.rules.tasks.pending_reasons import current_step
+from pyswarm.rules.tasks.states import of_service
+from pyswarm.rules.tasks.up_to_date import Known
 from pyswarm.specs import ServiceSpec, with_container
-from pyswarm.stack_names import stack_filter, stack_of
 
 if TYPE_CHECKING:
     from pyswarm.client import Client

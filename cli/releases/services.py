@@ -8,10 +8,10 @@ from typing import TYPE_CHECKING
 from cli.commands.stack import suggestion
 from pyswarm.docker.names import did_you_mean
 from pyswarm.errors import NoSuchObject, NotFound
+from pyswarm.identity.stack_names import member_key, member_name, stack_filter
+from pyswarm.identity.workloads import recorded_stack
 from pyswarm.objects import Service
-from pyswarm.stack_names import member_key, member_name, stack_filter
-from pyswarm.validation.stacks import check_name
-from pyswarm.workloads import recorded_stack
+from pyswarm.rules.stacks.names import check_name
 
 if TYPE_CHECKING:
     from pyswarm.client import Client

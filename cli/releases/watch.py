@@ -28,10 +28,10 @@ from deployer.deployment import Options
 from deployer.file_watch import MAX_DELAY, is_temporary, new_tree
 from deployer.loading import Stack
 from pyswarm.client import Client
-from pyswarm.concurrency import run_concurrently, until_first
 from pyswarm.errors import Invalid, PyswarmError, Unavailable, Unconfirmed, Unreachable
-from pyswarm.printable import plain
-from pyswarm.stack_names import stack_filter
+from pyswarm.identity.stack_names import stack_filter
+from pyswarm.plumbing.concurrency import run_concurrently, until_first
+from pyswarm.plumbing.printable import plain
 
 QUIET_PERIOD = 0.05
 """Seconds without a change before a round starts. It can be short, because a later save starts the round over."""

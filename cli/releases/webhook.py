@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from pyswarm import hostport
 from pyswarm.api import Domain
-from pyswarm.diagnosis import domains as described
+from pyswarm.plumbing import hostport
+from pyswarm.rules.domains import descriptions as described
 from pyswarm.specs import ClusterSpec
 
 _FIX = "give the web UI a public domain with `pyswarm swarm update --ui-domain HOST`"

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from ipaddress import IPv4Network, IPv6Network
 
 from cli.ssh.checks import Facts
-from pyswarm.validation.domains import UI_LINK_PORT
+from pyswarm.rules.domains.syntax import UI_LINK_PORT
 
 Network = IPv4Network | IPv6Network
 _ANYWHERE = (IPv4Network("0.0.0.0/0"), IPv6Network("::/0"))

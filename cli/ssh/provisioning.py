@@ -22,7 +22,7 @@ from cli.output.autolock import UNLOCK_HINT
 from cli.ssh import checks, firewall, payload
 from cli.ssh.checks import Facts
 from cli.ssh.server import AskPassword, Server, log_in
-from pyswarm import __version__, hostport, node_addresses
+from pyswarm import __version__
 from pyswarm.api import InfoResponse, JoinTokensResponse
 from pyswarm.client import Client
 from pyswarm.contexts import context_store, known_nodes
@@ -32,6 +32,8 @@ from pyswarm.docker import human
 from pyswarm.errors import Conflict, Invalid, Unavailable
 from pyswarm.host.spooling import spool_directory
 from pyswarm.objects import Node
+from pyswarm.plumbing import hostport
+from pyswarm.rules.networks import node_addresses
 
 MAX_PARALLEL = 8
 """The maximum number of workers that are installed concurrently."""

@@ -15,8 +15,8 @@ from typing import IO
 from cli.machine import privileges, scripts
 from pyswarm.contexts.ssh import connection
 from pyswarm.contexts.ssh.address import Address
-from pyswarm.data_path import is_private_address
 from pyswarm.errors import Fatal, PermissionDenied
+from pyswarm.rules.networks.data_path import is_private_address
 
 _SCRIPT = Path(__file__).with_name("server.sh")
 _LOAD = 'IFS= read -r -N "$1" script || exit; shift; eval "$script"; "$@"'

@@ -11,7 +11,7 @@ from dataclasses import dataclass, replace
 from compose.importing.coolify_variables import ADDRESS, uses, variable_name
 from compose.importing.document import Data, Document, pairs
 from pyswarm.errors import Invalid
-from pyswarm.validation.domains import canonical_host, is_plain_host
+from pyswarm.rules.domains.syntax import canonical_host, is_plain_host
 
 _HEADER_PORT = re.compile(r"^# port: *(\d{1,5})\b", re.MULTILINE)
 _MIDDLEWARE = re.compile(r"^(coolify\.)?traefik\..*middlewares|^caddy.*auth", re.IGNORECASE)

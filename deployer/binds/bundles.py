@@ -1,4 +1,4 @@
-"""Packs a project's files into bundles (`pyswarm.bundle_format`), and uploads the chunks that the cluster lacks."""
+"""Packs a project's files into bundles (`pyswarm.rules.bundles.bundle_format`), and uploads the chunks that the cluster lacks."""
 
 from __future__ import annotations
 
@@ -14,10 +14,19 @@ from typing import TYPE_CHECKING
 from deployer.builds.context_sync import DigestCache
 from deployer.events import Listener, Uploading, ignore
 from pyswarm.api import BundleChunk, UploadBundleRequest
-from pyswarm.bundle_format import BLOCK, Part, bundle_id, check_name, chunk_id, digest_of, encode, split
-from pyswarm.bundles import exceeded_limit
 from pyswarm.errors import Invalid, PermissionDenied
 from pyswarm.host import listed_files
+from pyswarm.rules.bundles.bundle_format import (
+    BLOCK,
+    Part,
+    bundle_id,
+    check_name,
+    chunk_id,
+    digest_of,
+    encode,
+    split,
+)
+from pyswarm.rules.bundles.names import exceeded_limit
 from pyswarm.transport.meter import TransferMeter
 
 if TYPE_CHECKING:

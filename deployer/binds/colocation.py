@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Mapping, Sequence
 
 from pyswarm.objects import Node, NodeState
+from pyswarm.rules.containers import docker_socket
+from pyswarm.rules.tasks.constraints import meets_placement
+from pyswarm.rules.volumes.volume_groups import namespace_owners, needs_several_nodes, single_home_volumes
 from pyswarm.specs import ServiceSpec, VolumeSpec
-from pyswarm.validation import docker_socket
-from pyswarm.validation.constraints import meets_placement
-from pyswarm.validation.volume_groups import namespace_owners, needs_several_nodes, single_home_volumes
 
 
 def is_spread(spec: ServiceSpec) -> bool:

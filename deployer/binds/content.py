@@ -14,11 +14,11 @@ from deployer.binds.bundles import Source
 from deployer.binds.declared import Bind
 from deployer.checkout import Checkout
 from pyswarm.api import KEPT_SECRET
-from pyswarm.bundles import MAX_FILES
-from pyswarm.data.engines import DATABASE_SUFFIXES, SERVER_FILES
 from pyswarm.errors import Invalid
 from pyswarm.host import listed_files
 from pyswarm.host.path_status import PLACEHOLDERS
+from pyswarm.rules.bundles.names import MAX_FILES
+from pyswarm.rules.data.engines import DATABASE_SUFFIXES, SERVER_FILES
 
 
 @dataclass(frozen=True, slots=True)

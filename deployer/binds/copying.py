@@ -20,15 +20,15 @@ from deployer.binds.nodes import Presence, probe
 from deployer.binds.placement import is_within, node_binds
 from deployer.events import Listener, Notice
 from pyswarm.api.node_commands import CopyPaths, DigestPath, FillVolume, RemoveVolume
-from pyswarm.concurrency import unbroken
 from pyswarm.errors import Conflict, Invalid, PyswarmError, Unavailable
+from pyswarm.identity.stack_names import stack_filter, stack_labels
 from pyswarm.objects import Node, Service, Volume
+from pyswarm.operations.volumes.copies import copies_of
+from pyswarm.plumbing.concurrency import unbroken
 from pyswarm.remote import node_client
-from pyswarm.remote.volumes import copies_of
-from pyswarm.rules.stopping import stop_time
-from pyswarm.rules.tasks import holds_resources, wanted
+from pyswarm.rules.tasks.states import holds_resources, wanted
+from pyswarm.rules.tasks.stopping import stop_time
 from pyswarm.specs import VolumeSpec
-from pyswarm.stack_names import stack_filter, stack_labels
 
 if TYPE_CHECKING:
     from pyswarm.client import Client

@@ -14,9 +14,9 @@ from deployer.binds.content import DATABASE_SUFFIXES, Content
 from deployer.binds.declared import Bind, below
 from deployer.binds.deployed import Deployed, Sends
 from deployer.binds.nodes import Presence
-from pyswarm.changed_files import STATIC_SUFFIXES
 from pyswarm.errors import Invalid
-from pyswarm.validation.mount_options import FILE_SUFFIXES
+from pyswarm.rules.containers.mount_options import FILE_SUFFIXES
+from pyswarm.rules.volumes.changed_files import STATIC_SUFFIXES
 
 
 @dataclass(frozen=True, slots=True)

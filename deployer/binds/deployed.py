@@ -10,9 +10,9 @@ from collections.abc import Mapping, Sequence
 from typing import Literal
 
 from deployer.binds.declared import Bind, below
-from pyswarm.bundles import CONTENT, PATH_LABEL
+from pyswarm.identity.stack_names import stack_of
+from pyswarm.rules.bundles.names import CONTENT, PATH_LABEL
 from pyswarm.specs import ServiceSpec, VolumeSpec
-from pyswarm.stack_names import stack_of
 
 Sends = Literal["nothing", "files", "everything"]
 """What deploys send for a path. Unlike `files`, `everything` includes databases and the files that git ignores."""

@@ -8,7 +8,7 @@ from dataclasses import replace
 from compose.convert import StackSpecs
 from compose.project import Project
 from deployer.binds.declared import project_path
-from pyswarm.rules.node_paths import bound_device
+from pyswarm.rules.tasks.node_paths import bound_device
 from pyswarm.specs import Mount, ServiceSpec, VolumeSpec, with_container
 
 

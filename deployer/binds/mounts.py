@@ -12,13 +12,13 @@ from deployer.binds.bundles import Source
 from deployer.binds.decisions import Decision, Facts, InVolume, OnNode, Shipped
 from deployer.binds.declared import Bind, below
 from deployer.binds.deployed import SENDS_LABEL, content_path
-from pyswarm.bundles import CONTENT, FILE_LABEL, PATH_LABEL
-from pyswarm.changed_files import STATIC_SUFFIXES, UNTIL_CHANGED_LABEL
-from pyswarm.grouping import group_by
+from pyswarm.identity.stack_names import stack_labels
+from pyswarm.identity.workloads import KEEPS_CHANGED_FILES
+from pyswarm.plumbing.grouping import group_by
+from pyswarm.rules.bundles.names import CONTENT, FILE_LABEL, PATH_LABEL
+from pyswarm.rules.volumes.changed_files import STATIC_SUFFIXES, UNTIL_CHANGED_LABEL
+from pyswarm.rules.volumes.volume_groups import declared_followers, users_by_volume
 from pyswarm.specs import Driver, Mount, ServiceSpec, VolumeSpec, with_container
-from pyswarm.stack_names import stack_labels
-from pyswarm.validation.volume_groups import declared_followers, users_by_volume
-from pyswarm.workloads import KEEPS_CHANGED_FILES
 
 
 class Layout:

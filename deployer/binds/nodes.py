@@ -14,8 +14,8 @@ from pyswarm.api.node_commands import PathStatus, ProbePaths
 from pyswarm.errors import PermissionDenied, PyswarmError
 from pyswarm.host.path_status import path_status
 from pyswarm.objects import Node, NodeState
+from pyswarm.operations.volumes.copies import AT_ONCE
 from pyswarm.remote import node_client
-from pyswarm.remote.volumes import AT_ONCE
 from pyswarm.specs import ServiceSpec
 
 if TYPE_CHECKING:

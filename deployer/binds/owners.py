@@ -19,7 +19,9 @@ from deployer.binds.content import Content
 from deployer.events import Notice
 from deployer.loading import Stack
 from deployer.notes import lasting_notice
-from pyswarm.bundles import MAX_OWNERS
+from pyswarm.identity.stack_names import member_name
+from pyswarm.identity.workloads import SECRETS_KEEP_OWNERS
+from pyswarm.rules.bundles.names import MAX_OWNERS
 from pyswarm.specs import (
     IMAGE_LABEL,
     ContainerSpec,
@@ -29,9 +31,7 @@ from pyswarm.specs import (
     ServiceSpec,
     with_container,
 )
-from pyswarm.stack_names import member_name
 from pyswarm.status.note_codes import NoteCode
-from pyswarm.workloads import SECRETS_KEEP_OWNERS
 
 OWNERS_LABEL = "pyswarm.owners"
 """Marks a service that follows the owners of its project's files. The value is a JSON list of the targets of the

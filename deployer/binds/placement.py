@@ -13,10 +13,13 @@ from pathlib import PurePosixPath
 from compose.convert import StackSpecs
 from deployer.binds.colocation import allows, best_node, connected, is_spread
 from pyswarm.api.node_commands import PathStatus
-from pyswarm.data.mounts import is_system_path
 from pyswarm.errors import Invalid
+from pyswarm.identity.workloads import STAYS_WITH_NODE_PATHS, is_project_service
 from pyswarm.objects import Node
-from pyswarm.rules.node_paths import (
+from pyswarm.rules.containers import docker_socket
+from pyswarm.rules.containers.mount_options import FILE_SUFFIXES
+from pyswarm.rules.data.mounts import is_system_path
+from pyswarm.rules.tasks.node_paths import (
     NODES_LABEL,
     PINNED_LABEL,
     SHARED_LABEL,
@@ -26,9 +29,6 @@ from pyswarm.rules.node_paths import (
     recorded_nodes,
 )
 from pyswarm.specs import Mount, ServiceSpec, with_container
-from pyswarm.validation import docker_socket
-from pyswarm.validation.mount_options import FILE_SUFFIXES
-from pyswarm.workloads import STAYS_WITH_NODE_PATHS, is_project_service
 
 _NEVER_CREATED = ("/dev", "/proc", "/sys", "/etc/localtime", "/etc/timezone", "/etc/machine-id")
 _DOCKER_DATA = "/var/lib/docker"

@@ -10,13 +10,13 @@ from contextlib import suppress
 from typing import TYPE_CHECKING
 
 from pyswarm.api.node_commands import ReplacedBinds
-from pyswarm.data.mounts import file_binds
 from pyswarm.errors import PyswarmError
 from pyswarm.objects import Task
+from pyswarm.operations.volumes.copies import AT_ONCE
 from pyswarm.remote import node_client
-from pyswarm.remote.volumes import AT_ONCE
-from pyswarm.rules.tasks import running
-from pyswarm.rules.up_to_date import same_work
+from pyswarm.rules.data.mounts import file_binds
+from pyswarm.rules.tasks.states import running
+from pyswarm.rules.tasks.up_to_date import same_work
 from pyswarm.specs import ServiceSpec
 
 if TYPE_CHECKING:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from deployer.binds.colocation import is_spread
 from deployer.binds.decisions import Decision, Facts, InVolume, OnNode, Shipped
 from deployer.binds.declared import Bind
-from pyswarm.data.mounts import is_system_path
+from pyswarm.rules.data.mounts import is_system_path
 
 
 def describe(bind: Bind, decision: Decision, facts: Facts, sent: str) -> str:

@@ -7,12 +7,12 @@ import re
 from collections.abc import Iterator, Mapping, Sequence
 from itertools import takewhile
 
-from pyswarm.grouping import group_by
 from pyswarm.images.budget import Budget
 from pyswarm.images.dockerfiles import global_arguments, mount_fields, sources
 from pyswarm.images.dockerignore import Pattern
 from pyswarm.images.expansion import expand
 from pyswarm.images.instructions import HEREDOC, Instruction, exec_form, instructions
+from pyswarm.plumbing.grouping import group_by
 
 
 class ContextReads:

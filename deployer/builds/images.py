@@ -26,11 +26,11 @@ from deployer.events import (
 )
 from deployer.notes import lasting_notice
 from pyswarm.api import BuildEvent
-from pyswarm.clock import RandomIds
-from pyswarm.concurrency import Background
 from pyswarm.errors import Outage, PyswarmError, reworded
 from pyswarm.images.build_lines import BuildText
 from pyswarm.images.references import tagged
+from pyswarm.plumbing.clock import RandomIds
+from pyswarm.plumbing.concurrency import Background
 from pyswarm.specs import ServiceSpec, with_images
 from pyswarm.status.note_codes import NoteCode
 from pyswarm.transport.meter import TransferMeter

@@ -14,9 +14,9 @@ from deployer.builds.submit import needs_local_paths
 from deployer.events import Listener, Notice
 from deployer.notes import lasting_notice
 from pyswarm.objects import Node, NodeState
-from pyswarm.rules.revisions import current
+from pyswarm.rules.stacks.revisions import current
+from pyswarm.rules.tasks.constraints import normal_architecture
 from pyswarm.status.note_codes import NoteCode
-from pyswarm.validation.constraints import normal_architecture
 
 if TYPE_CHECKING:
     from pyswarm.client import Client

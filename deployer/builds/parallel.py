@@ -8,11 +8,11 @@ from contextlib import suppress
 from pathlib import Path
 
 from compose.builds import Build, in_order
-from pyswarm.concurrency import run_concurrently
 from pyswarm.errors import Invalid
 from pyswarm.images.dockerfiles import bases
 from pyswarm.images.dockerignore import dockerfile_text
 from pyswarm.images.references import parse
+from pyswarm.plumbing.concurrency import run_concurrently
 
 MAX_PARALLEL = 4
 

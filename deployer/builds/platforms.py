@@ -10,9 +10,9 @@ from compose.convert import StackSpecs
 from deployer.builds.node_choice import choose_build_node, requested_architecture
 from deployer.events import ignore
 from pyswarm.images.references import tagged
-from pyswarm.risks.skipped_workers import notes_on_platforms
+from pyswarm.rules.services.skipped_workers import notes_on_platforms
+from pyswarm.rules.tasks.constraints import WIDER_ARCHITECTURES, normal_architecture
 from pyswarm.specs import Platform, ServiceSpec
-from pyswarm.validation.constraints import WIDER_ARCHITECTURES, normal_architecture
 
 if TYPE_CHECKING:
     from pyswarm.client import Client

@@ -7,12 +7,12 @@ from collections.abc import Collection, Sequence
 from typing import TYPE_CHECKING
 
 from pyswarm.api.node_commands import PrefetchLayers
-from pyswarm.concurrency import both
 from pyswarm.images.references import tagged
 from pyswarm.objects import Node, TaskState
+from pyswarm.plumbing.concurrency import both
 from pyswarm.remote import node_client
+from pyswarm.rules.tasks.constraints import is_eligible
 from pyswarm.specs import ServiceSpec
-from pyswarm.validation.constraints import is_eligible
 
 if TYPE_CHECKING:
     from pyswarm.client import Client

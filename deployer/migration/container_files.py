@@ -14,10 +14,11 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Protocol
 
 from pyswarm.api.node_commands import BindState, CompareDockerBinds
+from pyswarm.docker import dockerd
+from pyswarm.docker.dockerd import Json
 from pyswarm.errors import NotFound, PyswarmError
-from pyswarm.remote import dockerd, node_client
-from pyswarm.remote.dockerd import Json
-from pyswarm.validation import docker_socket
+from pyswarm.remote import node_client
+from pyswarm.rules.containers import docker_socket
 
 if TYPE_CHECKING:
     from pyswarm.client import Client

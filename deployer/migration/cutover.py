@@ -24,23 +24,23 @@ from deployer.migration.journal import Journal, Phase, Record, Spare
 from deployer.migration.plan import Group, Stack, VolumeCopy, copies, names
 from deployer.migration.preparation import Preparation
 from pyswarm.api import node_commands as ask
-from pyswarm.clock import Clock
-from pyswarm.concurrency import first_result
-from pyswarm.diagnosis.convergence.progress import Progress
 from pyswarm.docker.labels import ANONYMOUS
 from pyswarm.errors import Conflict, NotFound, PyswarmError, Unavailable, reworded
+from pyswarm.identity.stack_names import stack_filter
+from pyswarm.identity.workloads import DEPENDS_ON_HEALTH
 from pyswarm.objects import Node, Volume, volume_name
 from pyswarm.objects.anonymous_volumes import mounts_of
 from pyswarm.operations.removal import wait_until_gone
+from pyswarm.plumbing.clock import Clock
+from pyswarm.plumbing.concurrency import first_result
 from pyswarm.remote import node_client
 from pyswarm.remote.wait import Wait, converged
-from pyswarm.rules.startup import runs_unhealthy
-from pyswarm.rules.tasks import running
+from pyswarm.rules.services.convergence.progress import Progress
+from pyswarm.rules.tasks.startup import runs_unhealthy
+from pyswarm.rules.tasks.states import running
 from pyswarm.specs import with_container
-from pyswarm.stack_names import stack_filter
 from pyswarm.status.codes import Code
 from pyswarm.status.risks import LEFT_DATA, RiskCode, risk_name
-from pyswarm.workloads import DEPENDS_ON_HEALTH
 
 if TYPE_CHECKING:
     from pyswarm.client import Client

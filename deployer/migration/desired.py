@@ -12,12 +12,12 @@ from compose.errors import ComposeErrors
 from deployer.migration import project_file, project_plan, swarm_file
 from deployer.migration.inventory import Inventory
 from deployer.migration.plan import Stack
+from pyswarm.docker.dockerd import Json
 from pyswarm.errors import Invalid
 from pyswarm.objects import Node
-from pyswarm.project_volumes import project_volumes
-from pyswarm.remote.dockerd import Json
+from pyswarm.rules.tasks.constraints import node_matches
+from pyswarm.rules.volumes.project_volumes import project_volumes
 from pyswarm.specs import ConfigSpec, Driver, IpamPool, NetworkSpec, ServiceSpec, VolumeSpec
-from pyswarm.validation.constraints import node_matches
 
 
 def specs_of(stack: Stack, node_id: str) -> StackSpecs:

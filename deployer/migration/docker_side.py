@@ -18,9 +18,9 @@ from deployer.migration.plan import MIGRATED_LABEL, Stack, SwarmService
 from deployer.migration.project_file import dependencies
 from deployer.migration.project_plan import by_service, is_running
 from deployer.migration.swarm_plan import active_tasks
+from pyswarm.docker.dockerd import Json, filtered
 from pyswarm.errors import Conflict, NotFound, PyswarmError, Unavailable
-from pyswarm.remote.dockerd import Json, filtered
-from pyswarm.retrying import retry
+from pyswarm.plumbing.retrying import retry
 
 if TYPE_CHECKING:
     from pyswarm.client import Client

@@ -11,10 +11,11 @@ from typing import TYPE_CHECKING
 
 from deployer.migration import container_files
 from pyswarm.api.node_commands import CallDocker
+from pyswarm.docker import dockerd
+from pyswarm.docker.dockerd import Json
 from pyswarm.errors import Invalid, NotFound, PyswarmError, Unavailable
 from pyswarm.objects import Config, Node, Secret, Service
-from pyswarm.remote import dockerd, node_client
-from pyswarm.remote.dockerd import Json
+from pyswarm.remote import node_client
 from pyswarm.specs import PROJECT_LABEL
 
 if TYPE_CHECKING:

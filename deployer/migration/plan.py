@@ -10,8 +10,8 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Literal
 
-from pyswarm.remote.dockerd import Json
-from pyswarm.validation import lan_networks
+from pyswarm.docker.dockerd import Json
+from pyswarm.rules.networks import lan_networks
 
 MIGRATED_LABEL = "pyswarm.migrated"
 """The label on a Swarm service that the migration has stopped. It is also set on each secret that is copied to pyswarm,

@@ -16,11 +16,11 @@ from deployer.migration.plan import MIGRATED_LABEL, Group, Stack, copies, is_on_
 from deployer.migration.project_plan import is_running, plan_project
 from deployer.migration.swarm_plan import is_job, plan_stack
 from deployer.projects.specs import ONEOFF_LABEL, SERVICE_LABEL
+from pyswarm.docker.dockerd import Json
 from pyswarm.errors import Invalid
-from pyswarm.remote.dockerd import Json
+from pyswarm.identity.stack_names import read_stack_label, stack_of
+from pyswarm.rules.stacks.names import check_name
 from pyswarm.specs import PROJECT_LABEL, SecretSpec
-from pyswarm.stack_names import read_stack_label, stack_of
-from pyswarm.validation.stacks import check_name
 
 if TYPE_CHECKING:
     from pyswarm.client import Client

@@ -9,8 +9,8 @@ from collections.abc import Mapping, Sequence
 from deployer.migration import swarm_file
 from deployer.migration.plan import is_anonymous, is_on_lan
 from deployer.migration.swarm_file import Entry, present
-from pyswarm.remote.dockerd import Json
-from pyswarm.stack_names import member_key, member_name
+from pyswarm.docker.dockerd import Json
+from pyswarm.identity.stack_names import member_key, member_name
 
 DEPENDS_ON_LABEL = "com.docker.compose.depends_on"
 _CONFIG = {

@@ -31,13 +31,13 @@ from deployer.migration.plan import (
     needs_plugin,
 )
 from deployer.projects import specs as local
+from pyswarm.docker.dockerd import Json
 from pyswarm.docker.labels import ANONYMOUS
+from pyswarm.identity.stack_names import member_name
 from pyswarm.images.references import tagged
 from pyswarm.objects.anonymous_volumes import SLOT
-from pyswarm.remote.dockerd import Json
+from pyswarm.rules.containers import docker_socket
 from pyswarm.specs import ContainerSpec, Mount, PortConfig, ServiceSpec, with_container
-from pyswarm.stack_names import member_name
-from pyswarm.validation import docker_socket
 
 ENV_FILES_LABEL = "com.docker.compose.project.environment_file"
 NUMBER_LABEL = "com.docker.compose.container-number"

@@ -10,7 +10,7 @@ from typing import Any
 
 import yaml
 
-from pyswarm.remote.dockerd import Json
+from pyswarm.docker.dockerd import Json
 from pyswarm.specs import IMAGE_LABEL, STACK_LABEL  # noqa: TID251 (only to leave it out)
 
 Entry = dict[str, Any]  # Any: a value of a Compose file

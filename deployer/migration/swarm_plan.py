@@ -25,10 +25,10 @@ from deployer.migration.plan import (
     needs_plugin,
 )
 from deployer.migration.swarm_file import Entry, present
-from pyswarm.remote.dockerd import Json
+from pyswarm.docker.dockerd import Json
+from pyswarm.identity.stack_names import member_key, member_name, read_stack_label
+from pyswarm.rules.containers import docker_socket
 from pyswarm.specs import OWN_NETWORKS
-from pyswarm.stack_names import member_key, member_name, read_stack_label
-from pyswarm.validation import docker_socket
 
 JOBS_PROFILE = "jobs"
 _ON_EVERY_MACHINE = ("/etc/localtime", "/etc/timezone", *docker_socket.PATHS)

@@ -13,11 +13,13 @@ from deployer.builds.parallel import base_images
 from deployer.events import Notice
 from deployer.loading import Stack
 from deployer.notes import lasting_notice
+from pyswarm.identity.stack_names import member_key, member_name, preview_stack_name, stack_labels
 from pyswarm.images.references import tagged
 from pyswarm.objects import Preview
-from pyswarm.rules import previews as rules
-from pyswarm.rules.preview_fields import OPT_OUT_LABELS, keep_listed
-from pyswarm.rules.route_ports import first_http
+from pyswarm.rules.stacks import previews as rules
+from pyswarm.rules.stacks.preview_fields import OPT_OUT_LABELS, keep_listed
+from pyswarm.rules.tasks.route_ports import first_http
+from pyswarm.rules.users.label_registry import LABELS
 from pyswarm.specs import (
     EVERYONE,
     IMAGE_LABEL,
@@ -29,9 +31,7 @@ from pyswarm.specs import (
     with_container,
     with_images,
 )
-from pyswarm.stack_names import member_key, member_name, preview_stack_name, stack_labels
 from pyswarm.status.note_codes import NoteCode
-from pyswarm.validation.label_registry import LABELS
 
 NAME_VARIABLE, URL_VARIABLE = "PYSWARM_PREVIEW", "PYSWARM_PREVIEW_URL"
 _MAX_LABEL = 63

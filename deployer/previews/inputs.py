@@ -14,9 +14,9 @@ from deployer.inputs import StackInputs
 from deployer.loading import Stack
 from deployer.previews.conversion import NAME_VARIABLE, URL_VARIABLE, origin, side_host, with_own_domains
 from pyswarm.api import PreviewRequest
+from pyswarm.identity.stack_names import member_key, shared_name
 from pyswarm.objects import Preview, PreviewSettings
 from pyswarm.specs import ServiceSpec
-from pyswarm.stack_names import member_key, shared_name
 
 if TYPE_CHECKING:
     from pyswarm.client import Client

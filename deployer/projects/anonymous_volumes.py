@@ -14,14 +14,14 @@ from graphlib import TopologicalSorter
 from typing import TYPE_CHECKING
 
 from deployer.projects.scope import Scope
-from pyswarm.clock import RandomIds
 from pyswarm.docker.labels import ANONYMOUS
+from pyswarm.identity.stack_names import member_key, member_name, stack_of
 from pyswarm.objects import Service, Task
 from pyswarm.objects.anonymous_volumes import SHARED_SLOT, SLOT, clean_path
-from pyswarm.remote.volume_deletion import remove_anonymous, remove_volume
-from pyswarm.rules.node_paths import pinned_node
+from pyswarm.operations.volumes.deletion import remove_anonymous, remove_volume
+from pyswarm.plumbing.clock import RandomIds
+from pyswarm.rules.tasks.node_paths import pinned_node
 from pyswarm.specs import Mount, ServiceSpec, with_container
-from pyswarm.stack_names import member_key, member_name, stack_of
 
 if TYPE_CHECKING:
     from compose.convert import StackSpecs

@@ -10,16 +10,16 @@ from dataclasses import dataclass
 from typing import Literal
 
 from deployer.projects.specs import SERVICE_LABEL
-from pyswarm.container_ids import container_id
 from pyswarm.docker import container_state, human
 from pyswarm.docker.labels import PROJECT_LABEL, is_compose_run
 from pyswarm.docker.replica_names import compose_names
+from pyswarm.identity.container_ids import container_id
+from pyswarm.identity.stack_names import member_key, stack_of
+from pyswarm.identity.workloads import ONE_OFF, RUN, workload_of
 from pyswarm.objects import Service, Task, TaskState, terminal
-from pyswarm.rules.restarts import followed
-from pyswarm.rules.tasks import by_slot, last_made
+from pyswarm.rules.tasks.restarts import followed
+from pyswarm.rules.tasks.states import by_slot, last_made
 from pyswarm.specs import ServiceSpec
-from pyswarm.stack_names import member_key, stack_of
-from pyswarm.workloads import ONE_OFF, RUN, workload_of
 
 Stage = Literal["waiting", "started", "healthy", "exited", "failed"]
 """A container's lifecycle stage. `failed` means that it never had a process, for example because of a missing

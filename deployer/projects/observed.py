@@ -10,9 +10,9 @@ from deployer.projects.containers import Container, containers, is_one_off, serv
 from deployer.projects.errors import UnknownService
 from pyswarm.docker import container_state
 from pyswarm.errors import Invalid, NotFound
+from pyswarm.identity.stack_names import member_name
 from pyswarm.objects import Config, Network, Secret, Service, Task, Volume
 from pyswarm.specs import Dependency
-from pyswarm.stack_names import member_name
 
 if TYPE_CHECKING:
     from compose.project import Project

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, fields, replace
 from typing import Any
 
-from pyswarm.stack_names import member_key
+from pyswarm.identity.stack_names import member_key
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

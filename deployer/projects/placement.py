@@ -8,12 +8,12 @@ from contextlib import asynccontextmanager, suppress
 
 from deployer.projects.containers import Container, containers, is_one_off, short_name, stack_services
 from deployer.projects.scope import Scope
-from pyswarm.diagnosis.convergence.deadline import BLOCKED_TIMEOUT
 from pyswarm.docker.container_state import began
 from pyswarm.errors import NotFound, PyswarmError
 from pyswarm.objects import TaskState
-from pyswarm.rules.tasks import fits_nowhere, never_fits_pinned_node
-from pyswarm.rules.up_to_date import up_to_date
+from pyswarm.rules.services.convergence.deadline import BLOCKED_TIMEOUT
+from pyswarm.rules.tasks.states import fits_nowhere, never_fits_pinned_node
+from pyswarm.rules.tasks.up_to_date import up_to_date
 
 
 class Unschedulable(PyswarmError):

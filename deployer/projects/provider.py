@@ -26,11 +26,11 @@ from typing import TYPE_CHECKING, Any, cast
 
 from deployer.projects.events import Display, Status
 from deployer.projects.steps import PROVIDER_PROGRESS
-from pyswarm.concurrency import within
 from pyswarm.errors import Invalid, NotFound, PyswarmError
 from pyswarm.host.subprocesses import spawn
+from pyswarm.identity.stack_names import member_key
+from pyswarm.plumbing.concurrency import within
 from pyswarm.specs import with_container
-from pyswarm.stack_names import member_key
 
 if TYPE_CHECKING:
     from compose.convert import StackSpecs

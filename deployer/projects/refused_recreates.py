@@ -10,8 +10,8 @@ from contextlib import suppress
 from deployer.projects.scope import Scope
 from pyswarm.errors import NotFound, Unconfirmed
 from pyswarm.objects import Service, Task
-from pyswarm.rules.tasks import live, running
-from pyswarm.rules.up_to_date import same_work, up_to_date
+from pyswarm.rules.tasks.states import live, running
+from pyswarm.rules.tasks.up_to_date import same_work, up_to_date
 from pyswarm.specs import ServiceSpec
 from pyswarm.status.codes import Code
 

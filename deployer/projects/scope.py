@@ -11,15 +11,15 @@ from deployer.projects.events import Display, Status
 from deployer.projects.observed import Observed
 from deployer.projects.options import ProjectOptions
 from deployer.projects.specs import with_bound_files
-from pyswarm.stack_names import stack_filter
+from pyswarm.identity.stack_names import stack_filter
 
 if TYPE_CHECKING:
     from compose.convert import StackSpecs
     from compose.project import Project
     from pyswarm.api import DeployRequest
     from pyswarm.client import Client
-    from pyswarm.clock import Clock
     from pyswarm.objects import Service, Task
+    from pyswarm.plumbing.clock import Clock
     from pyswarm.specs import ServiceSpec
 
 

@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING
 
 from deployer.projects.scope import Scope
 from pyswarm.errors import Invalid
+from pyswarm.identity.workloads import is_project_service
 from pyswarm.specs import VERSION_OF_LABEL, FileReference, ServiceSpec, with_container
-from pyswarm.workloads import is_project_service
 
 if TYPE_CHECKING:
     from compose.convert import StackSpecs

@@ -5,8 +5,8 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
+from pyswarm.identity.stack_names import member_key
 from pyswarm.images.references import tagged
-from pyswarm.stack_names import member_key
 
 if TYPE_CHECKING:
     from compose.convert import Build, StackSpecs

@@ -18,6 +18,8 @@ from pyswarm.docker.labels import DIRECTORY_LABEL as DIRECTORY_LABEL
 from pyswarm.docker.labels import FILES_LABEL as FILES_LABEL
 from pyswarm.docker.labels import ONEOFF_LABEL as ONEOFF_LABEL
 from pyswarm.errors import Invalid
+from pyswarm.identity.stack_names import member_key, member_name, stack_labels
+from pyswarm.identity.workloads import is_project_service
 from pyswarm.images.references import tagged
 from pyswarm.specs import (
     PROJECT_LABEL,
@@ -32,8 +34,6 @@ from pyswarm.specs import (
     UpdateConfig,
     docker_restart,
 )
-from pyswarm.stack_names import member_key, member_name, stack_labels
-from pyswarm.workloads import is_project_service
 
 if TYPE_CHECKING:
     from compose.convert import StackSpecs

@@ -9,12 +9,12 @@ from collections.abc import Collection, Sequence
 from deployer.projects.containers import Container, container_of, exit_code, service_containers, slots, stage
 from deployer.projects.errors import NotStarted
 from deployer.projects.hooks import describe_failed_start
-from pyswarm.diagnosis.convergence.deadline import BLOCKED_TIMEOUT
 from pyswarm.docker.container_state import began, failed_in_hook
 from pyswarm.objects import Service, Task, TaskState, alive
-from pyswarm.rules.steps import find_completion
-from pyswarm.rules.tasks import age_order, by_slot, fits_nowhere, live, slot_key
-from pyswarm.rules.up_to_date import up_to_date
+from pyswarm.rules.services.convergence.deadline import BLOCKED_TIMEOUT
+from pyswarm.rules.services.steps import find_completion
+from pyswarm.rules.tasks.states import age_order, by_slot, fits_nowhere, live, slot_key
+from pyswarm.rules.tasks.up_to_date import up_to_date
 from pyswarm.specs import Dependency
 from pyswarm.status.codes import Code
 

@@ -13,14 +13,14 @@ from deployer.projects.containers import (
 )
 from deployer.projects.scope import Scope
 from pyswarm.api.node_commands import Kill, StopLike
-from pyswarm.concurrency import within
 from pyswarm.docker.container_state import has_ended
 from pyswarm.errors import NotFound
 from pyswarm.objects import Service, Task, TaskState
 from pyswarm.operations.removal import on_live_nodes
+from pyswarm.plumbing.concurrency import within
 from pyswarm.remote import node_client
-from pyswarm.rules.tasks import wanted
-from pyswarm.rules.up_to_date import up_to_date
+from pyswarm.rules.tasks.states import wanted
+from pyswarm.rules.tasks.up_to_date import up_to_date
 
 
 async def set_stop_timeout(scope: Scope, ids: Collection[str], grace: float | None) -> None:

@@ -29,9 +29,9 @@ from deployer.projects.scope import Scope
 from deployer.projects.service_providers import providers
 from deployer.projects.steps import RunProvider, Start
 from pyswarm.api.node_commands import ProbePaths
-from pyswarm.data.versions import select_variables
 from pyswarm.errors import NotFound, PyswarmError
 from pyswarm.remote import node_client
+from pyswarm.rules.data.versions import select_variables
 from pyswarm.specs import ServiceSpec
 
 if TYPE_CHECKING:

@@ -11,7 +11,7 @@ from deployer.projects.containers import Container, containers, short_name, slot
 from deployer.projects.errors import NotStarted
 from deployer.projects.scope import Scope
 from pyswarm.objects import Service, Task, TaskState, alive
-from pyswarm.rules.pending_reasons import change_key, pending_reason
+from pyswarm.rules.tasks.pending_reasons import change_key, pending_reason
 from pyswarm.specs import Dependency
 
 REPORT_DELAY = 5.0

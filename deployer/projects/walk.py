@@ -6,7 +6,7 @@ import asyncio
 from collections.abc import Awaitable, Callable
 
 from deployer.projects.observed import Order
-from pyswarm.concurrency import run_all
+from pyswarm.plumbing.concurrency import run_all
 
 
 async def walk(order: Order, visit: Callable[[str], Awaitable[None]]) -> None:

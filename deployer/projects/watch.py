@@ -18,8 +18,8 @@ from deployer.projects.scope import Scope
 from deployer.projects.sync import run_command, sync_files
 from deployer.projects.up import bring_up
 from deployer.projects.watch_rules import PendingActions, Rule, plan
-from pyswarm.concurrency import within
 from pyswarm.errors import PyswarmError
+from pyswarm.plumbing.concurrency import within
 
 if TYPE_CHECKING:
     from compose.convert import StackSpecs

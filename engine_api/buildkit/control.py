@@ -29,7 +29,7 @@ from pyswarm import __version__
 from pyswarm.api.node_commands import PruneImages
 from pyswarm.errors import Invalid, PyswarmError, Unavailable
 from pyswarm.remote import node_client
-from pyswarm.validation.constraints import normal_architecture
+from pyswarm.rules.tasks.constraints import normal_architecture
 
 SESSION_TIMEOUT = 20.0
 """Seconds that a build waits for its client to open the session that provides the files."""

@@ -9,8 +9,8 @@ from google.protobuf.timestamp_pb2 import Timestamp
 
 from engine_api.buildkit.pb import messages_pb2 as pb
 from pyswarm.api import BuildEvent, BuildStep
-from pyswarm.clock import Clock
 from pyswarm.images.references import parse
+from pyswarm.plumbing.clock import Clock
 
 _CANCELED = "context canceled"
 """The error that buildx shows as CANCELED."""

@@ -20,9 +20,9 @@ import grpc
 import grpc.aio
 
 from engine_api.buildkit.pb import messages_pb2 as pb
-from pyswarm.concurrency import first_result, run_concurrently, until_first
 from pyswarm.errors import Invalid, Unavailable
 from pyswarm.images.references import serving_host
+from pyswarm.plumbing.concurrency import first_result, run_concurrently, until_first
 
 T = TypeVar("T")
 _READ_AHEAD = 16 * 1024 * 1024

@@ -16,8 +16,8 @@ import grpc
 import grpc.aio
 
 from engine_api.http.streams import HijackedResponse
-from pyswarm.concurrency import run_concurrently, until_first
 from pyswarm.errors import Unavailable
+from pyswarm.plumbing.concurrency import run_concurrently, until_first
 
 CHUNK = 64 * 1024
 CALLBACK = 10.0

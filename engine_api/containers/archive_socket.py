@@ -22,7 +22,7 @@ from aiohttp import web
 from engine_api.http import raw_body
 from engine_api.http.request import Call
 from pyswarm.api.node_commands import ReadFiles, WriteFiles
-from pyswarm.concurrency import filled, run_concurrently, until_first
+from pyswarm.plumbing.concurrency import filled, run_concurrently, until_first
 from pyswarm.remote import node_client
 
 CHUNK = 256 << 10

@@ -19,9 +19,9 @@ from engine_api.http.streams import Connection, Socket
 from pyswarm.api import ExecStart, LogsRequest
 from pyswarm.api.node_commands import Resize
 from pyswarm.client import Client
-from pyswarm.concurrency import run_concurrently, until_first
 from pyswarm.errors import Conflict, NotFound, PyswarmError, Unavailable
 from pyswarm.objects import Task, TaskState, terminal
+from pyswarm.plumbing.concurrency import run_concurrently, until_first
 from pyswarm.remote import node_client
 from pyswarm.remote.detach_keys import DETACH_KEYS, Keys
 from pyswarm.remote.terminal_session import Session, TerminalUser

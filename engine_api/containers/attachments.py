@@ -14,9 +14,9 @@ from engine_api.containers.view import Container, containers, endpoints
 from pyswarm.client import Client
 from pyswarm.docker.container_state import is_lost
 from pyswarm.errors import NotFound
+from pyswarm.identity.workloads import RUN, workload_of
 from pyswarm.objects import Network, Service, Task, terminal
 from pyswarm.specs import NetworkAttachmentSpec, ServiceSpec, with_container
-from pyswarm.workloads import RUN, workload_of
 
 
 def is_attached(spec: ServiceSpec, network: Network) -> bool:

@@ -21,14 +21,14 @@ from engine_api.structs import platforms
 from engine_api.structs.fields import Json, as_object, as_text
 from pyswarm.api.node_commands import InspectImage, MakeVolume
 from pyswarm.client import Client
-from pyswarm.clock import RandomIds
 from pyswarm.docker.labels import ANONYMOUS
 from pyswarm.docker.names import random_name
 from pyswarm.errors import Conflict, Invalid, NotFound, PyswarmError
 from pyswarm.objects import Cluster, Node, Service, volume_name
 from pyswarm.objects.anonymous_volumes import clean_path, generated_name, is_anonymous, uncovered_paths
+from pyswarm.plumbing.clock import RandomIds
 from pyswarm.remote import node_client
-from pyswarm.rules.node_paths import pinned_node
+from pyswarm.rules.tasks.node_paths import pinned_node
 from pyswarm.specs import Driver, Mount, ServiceSpec, with_container
 
 

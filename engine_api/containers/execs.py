@@ -20,15 +20,15 @@ from engine_api.structs.fields import as_bool, as_int, as_list, as_object, as_te
 from pyswarm.api import FOLLOWED, ExecInputMessage, ExecStart
 from pyswarm.api.node_commands import CheckUser
 from pyswarm.client import Client
-from pyswarm.clock import RandomIds
-from pyswarm.concurrency import Background, run_concurrently, until_first
 from pyswarm.docker.container_state import not_started
 from pyswarm.errors import Conflict, Invalid, NotFound, PyswarmError, Unavailable
 from pyswarm.objects import Task
+from pyswarm.plumbing.clock import RandomIds
+from pyswarm.plumbing.concurrency import Background, run_concurrently, until_first
+from pyswarm.plumbing.url_passwords import mask_passwords
 from pyswarm.remote import node_client
 from pyswarm.remote.detach_keys import DETACH_KEYS, Keys
 from pyswarm.remote.terminal_session import Session
-from pyswarm.url_passwords import mask_passwords
 
 MAX_EXECS = 1_000
 """Number of exec instances remembered, with their exit codes."""

@@ -11,10 +11,10 @@ from pyswarm.api.node_commands import StopLike
 from pyswarm.client import Client
 from pyswarm.docker.container_state import is_lost
 from pyswarm.errors import Conflict
+from pyswarm.identity.workloads import STAYS_STOPPED
 from pyswarm.objects import Service, Task
 from pyswarm.remote import node_client
-from pyswarm.rules.tasks import last_made, live, slot_key
-from pyswarm.workloads import STAYS_STOPPED
+from pyswarm.rules.tasks.states import last_made, live, slot_key
 
 
 def can_hold(task: Task) -> bool:

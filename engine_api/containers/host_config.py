@@ -32,6 +32,8 @@ from engine_api.structs.fields import (
 )
 from engine_api.structs.tasks import CGROUP_SETTINGS
 from pyswarm.errors import Conflict, Invalid
+from pyswarm.rules.containers import system_paths
+from pyswarm.rules.containers.mount_options import tmpfs
 from pyswarm.specs import (
     OWN_NETWORKS,
     BlkioDevice,
@@ -53,8 +55,6 @@ from pyswarm.specs import (
     UpdateConfig,
     docker_restart,
 )
-from pyswarm.validation import system_paths
-from pyswarm.validation.mount_options import tmpfs
 
 # Fields that differ only in name: (dataclass attribute, name in HostConfig).
 _CONTAINER = (

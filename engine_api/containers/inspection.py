@@ -13,11 +13,11 @@ from engine_api.http import versions
 from engine_api.http.request import Call, Route, json_response
 from pyswarm.api.node_commands import Health, Sizes
 from pyswarm.client import Client
-from pyswarm.concurrency import both
 from pyswarm.errors import PyswarmError
 from pyswarm.objects import terminal
+from pyswarm.plumbing.concurrency import both
 from pyswarm.remote import node_client
-from pyswarm.rules.tasks import last_made
+from pyswarm.rules.tasks.states import last_made
 
 
 async def inspect(call: Call) -> web.Response:

@@ -52,14 +52,14 @@ from pyswarm.api.node_commands import (
     UpdateContainer,
 )
 from pyswarm.client import Client
-from pyswarm.concurrency import run_concurrently, until_first
 from pyswarm.docker.container_state import LIVE, began, is_lost
 from pyswarm.docker.labels import ANONYMOUS
 from pyswarm.docker.pruning import chosen
 from pyswarm.errors import Conflict, Invalid, NotFound, PyswarmError
 from pyswarm.objects import Service, Task, TaskStatus
+from pyswarm.operations.volumes.deletion import remove_anonymous
+from pyswarm.plumbing.concurrency import run_concurrently, until_first
 from pyswarm.remote import node_client
-from pyswarm.remote.volume_deletion import remove_anonymous
 from pyswarm.specs import ServiceSpec
 
 MAX_EMPTY_BODY = 7

@@ -20,14 +20,14 @@ from engine_api.structs.fields import Json
 from pyswarm.api import ListResponse
 from pyswarm.api.node_commands import Sizes
 from pyswarm.client import Client
-from pyswarm.concurrency import both
 from pyswarm.docker import container_filters
 from pyswarm.docker.container_filters import Between, Place
 from pyswarm.docker.container_state import LIVE
 from pyswarm.errors import PyswarmError
+from pyswarm.identity.workloads import RUN, workload_of
 from pyswarm.objects import Network, Service, Task
+from pyswarm.plumbing.concurrency import both
 from pyswarm.remote import node_client
-from pyswarm.workloads import RUN, workload_of
 
 IMAGE_FILTERS = ("ancestor", "expose", "label")
 """Filters that also need the containers' images."""

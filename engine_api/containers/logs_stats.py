@@ -25,16 +25,16 @@ from engine_api.structs.fields import Json
 from pyswarm.api import LogMessage, LogsRequest
 from pyswarm.api.node_commands import Changes, InspectImage, Stats, Top
 from pyswarm.client import Client, whole_lines
-from pyswarm.concurrency import run_concurrently, until_first
-from pyswarm.container_ids import SHORT_ID_LENGTH
 from pyswarm.docker.container_state import LIVE
 from pyswarm.errors import Conflict, Invalid, NotFound, PyswarmError
+from pyswarm.identity.container_ids import SHORT_ID_LENGTH
+from pyswarm.identity.workloads import RUN, workload_of
 from pyswarm.images.references import parse, tagged
 from pyswarm.logs.position import Position
 from pyswarm.objects import ContainerStats, Node, Service, Task, UsageCounters
+from pyswarm.plumbing.concurrency import run_concurrently, until_first
 from pyswarm.remote import node_client, resuming
-from pyswarm.rules.tasks import last_made
-from pyswarm.workloads import RUN, workload_of
+from pyswarm.rules.tasks.states import last_made
 
 PAUSE = 1.0
 """Seconds between two samples of a container's stats."""

@@ -20,8 +20,8 @@ from pyswarm.api.node_commands import AwaitNetworks
 from pyswarm.errors import Invalid, NotFound, PermissionDenied, PyswarmError
 from pyswarm.objects import Network
 from pyswarm.remote import node_client
+from pyswarm.rules.validate import is_ip
 from pyswarm.specs import OWN_NETWORKS, ServiceSpec, with_container
-from pyswarm.validation.validate import is_ip
 
 
 async def connect(call: Call) -> web.Response:

@@ -10,12 +10,12 @@ from pyswarm.client import Client
 from pyswarm.docker.container_state import has_container
 from pyswarm.docker.replica_names import FullNames, compose_names
 from pyswarm.errors import Conflict
+from pyswarm.identity.stack_names import IN_ANY_STACK, stack_of
+from pyswarm.identity.workloads import ANSWERS_TO_EARLIER_IDS, HAS_COMPOSE_NAMES
 from pyswarm.objects import Service, Task, TaskState, alive
-from pyswarm.rules.tasks import age_order, by_slot, holds_resources, slot_key
-from pyswarm.rules.up_to_date import up_to_date
+from pyswarm.rules.tasks.states import age_order, by_slot, holds_resources, slot_key
+from pyswarm.rules.tasks.up_to_date import up_to_date
 from pyswarm.specs import ServiceSpec
-from pyswarm.stack_names import IN_ANY_STACK, stack_of
-from pyswarm.workloads import ANSWERS_TO_EARLIER_IDS, HAS_COMPOSE_NAMES
 
 
 class ComposeNames:

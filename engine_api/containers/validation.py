@@ -9,9 +9,9 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 
 from engine_api.structs.fields import Json, as_list, as_object, as_text, as_texts
 from pyswarm.errors import Invalid
-from pyswarm.validation import capabilities
-from pyswarm.validation.signals import signal_number
-from pyswarm.validation.validate import is_ip
+from pyswarm.rules.containers import capabilities
+from pyswarm.rules.containers.signals import signal_number
+from pyswarm.rules.validate import is_ip
 
 MIB = 1 << 20
 MIN_MEMORY = 6 * MIB

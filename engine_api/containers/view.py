@@ -14,13 +14,15 @@ from typing import Any
 from engine_api.containers import extra_fields, host_config
 from engine_api.structs.fields import Json
 from pyswarm.api.node_commands import ContainerReference
-from pyswarm.clock import rfc3339
-from pyswarm.container_ids import container_id
 from pyswarm.docker import container_state, human
 from pyswarm.docker.container_filters import Traits, meshed
 from pyswarm.docker.container_state import State
 from pyswarm.docker.labels import inspect_only, of_container
 from pyswarm.docker.replica_names import listed_name
+from pyswarm.identity.container_ids import container_id
+from pyswarm.identity.one_off import REMOVE_ON_EXIT_LABEL
+from pyswarm.identity.stack_names import has_stack_label, stack_of
+from pyswarm.identity.workloads import COMPOSE, RUN, describe_container, workload_of
 from pyswarm.objects import (
     ContainerStats,
     Network,
@@ -32,16 +34,14 @@ from pyswarm.objects import (
     terminal,
 )
 from pyswarm.objects.anonymous_volumes import SLOT, mounts_of
-from pyswarm.one_off import REMOVE_ON_EXIT_LABEL
-from pyswarm.rules.restarts import followed
-from pyswarm.rules.tasks import last_made, last_runs
+from pyswarm.plumbing.clock import rfc3339
+from pyswarm.rules.tasks.restarts import followed
+from pyswarm.rules.tasks.states import last_made, last_runs
+from pyswarm.rules.users.label_registry import inheritable
 from pyswarm.specs import OWN_NETWORKS, Mount, NetworkAttachmentSpec, PortConfig, TaskSpec
-from pyswarm.stack_names import has_stack_label, stack_of
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import task_error
 from pyswarm.transport.packed_tasks import packed
-from pyswarm.validation.label_registry import inheritable
-from pyswarm.workloads import COMPOSE, RUN, describe_container, workload_of
 
 NO_TIME = "0001-01-01T00:00:00Z"
 """Go's zero time, used for something that has not happened yet."""

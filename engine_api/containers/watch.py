@@ -13,7 +13,7 @@ from pyswarm.api import EventMessage
 from pyswarm.client import Client
 from pyswarm.errors import Invalid, NotFound, PyswarmError
 from pyswarm.objects import Service, Task, TaskState, TaskStatus, terminal
-from pyswarm.rules.tasks import awaited_disk, last_made, slot_key
+from pyswarm.rules.tasks.states import awaited_disk, last_made, slot_key
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import task_error
 

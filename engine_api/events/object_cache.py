@@ -9,8 +9,8 @@ from engine_api.events.to_json import NOUNS, Message, Watched, message, messages
 from pyswarm.api import EventMessage
 from pyswarm.api.control import unbox
 from pyswarm.client import Client
+from pyswarm.identity.workloads import RUN, workload_of
 from pyswarm.objects import Network, Object, Service, Task
-from pyswarm.workloads import RUN, workload_of
 
 
 class ObjectCache:

@@ -17,8 +17,8 @@ from engine_api.events.to_json import Message, checked, passes, time_nano
 from engine_api.http.own_node import own_node
 from engine_api.http.request import Call, Route, caller, start_stream
 from pyswarm.client import ending
-from pyswarm.concurrency import run_concurrently, within
 from pyswarm.errors import Invalid, Unavailable
+from pyswarm.plumbing.concurrency import run_concurrently, within
 from pyswarm.remote.resuming import RetryWindow
 
 ROUNDING = 1000

@@ -15,11 +15,11 @@ from pyswarm.docker import container_state
 from pyswarm.docker.filters import Filters, by_key, met
 from pyswarm.docker.labels import carries
 from pyswarm.errors import Invalid
+from pyswarm.identity.workloads import RUN, workload_of
 from pyswarm.objects import Network, Node, NodeState, Object, Service, Task, TaskState
-from pyswarm.rules.tasks import wanted
+from pyswarm.rules.containers.signals import signal_number
+from pyswarm.rules.tasks.states import wanted
 from pyswarm.specs import Mount
-from pyswarm.validation.signals import signal_number
-from pyswarm.workloads import RUN, workload_of
 
 Watched = Mapping[str, str]
 """An object's attributes whose changes are reported in Docker's update events, by name. For example, a change of

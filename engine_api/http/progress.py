@@ -12,8 +12,8 @@ from aiohttp import web
 
 from engine_api.http.request import Call
 from pyswarm.api.node_commands import NodeRequest
-from pyswarm.concurrency import filled, run_concurrently
 from pyswarm.errors import PyswarmError, reworded
+from pyswarm.plumbing.concurrency import filled, run_concurrently
 from pyswarm.remote.node_client import ProgressCallback, pieces
 
 CHUNK = 512 * 1024

@@ -16,13 +16,13 @@ from typing import Any, cast
 from aiohttp import web
 
 from pyswarm.client import Client, ObjectT
-from pyswarm.clock import Clock
-from pyswarm.consent import Consent
 from pyswarm.docker.time_parsing import moment_nanos
 from pyswarm.errors import Conflict, Invalid, PermissionDenied
 from pyswarm.host.nodeconfig import NodeConfig
 from pyswarm.images import registries
 from pyswarm.objects import PersonRole
+from pyswarm.plumbing.clock import Clock
+from pyswarm.transport.consent import Consent
 from pyswarm.transport.local_socket import account_of, peer_credentials
 from pyswarm.transport.pki import PEOPLE, identity
 from pyswarm.transport.rpc import Peer

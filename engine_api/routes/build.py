@@ -24,10 +24,10 @@ from engine_api.structs import platforms
 from engine_api.structs.fields import as_labels, as_list, as_object, as_texts
 from pyswarm.api import BuildEvent
 from pyswarm.api.node_commands import BuildImage, InspectImage, PruneImages
-from pyswarm.concurrency import run_concurrently
 from pyswarm.docker.pruning import chosen
 from pyswarm.errors import Invalid, NotFound
 from pyswarm.images.references import familiar
+from pyswarm.plumbing.concurrency import run_concurrently
 from pyswarm.remote import node_client
 
 _DEPTH = 4

@@ -16,11 +16,11 @@ from engine_api.containers.logs_stats import find, live, refreshed
 from engine_api.containers.watch import started
 from pyswarm.api.node_commands import BuildImage, RemoveImages
 from pyswarm.client import Client
-from pyswarm.clock import RandomIds
 from pyswarm.docker.names import random_name
 from pyswarm.errors import Invalid, PyswarmError
 from pyswarm.images.build_network import BuildNetwork, format_task_network, parse_joined_task
 from pyswarm.objects import Network, Service
+from pyswarm.plumbing.clock import RandomIds
 from pyswarm.remote import node_client
 
 _EMPTY = "FROM scratch\nLABEL pyswarm.for=builds\n"

@@ -15,8 +15,8 @@ from engine_api.containers.view import containers
 from engine_api.http.request import Call, Route, json_response
 from engine_api.routes.images import with_virtual_size
 from pyswarm.api.node_commands import DiskUse, ListImages, ListVolumes, Sizes
-from pyswarm.clock import rfc3339
 from pyswarm.errors import Invalid
+from pyswarm.plumbing.clock import rfc3339
 from pyswarm.remote import node_client
 
 KINDS = {"image": "Images", "container": "Containers", "volume": "Volumes", "build-cache": "BuildCache"}

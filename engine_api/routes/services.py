@@ -13,14 +13,14 @@ from engine_api.http.lists import Entries, list_response
 from engine_api.http.request import Call, Route, done, json_response
 from engine_api.routes import logs
 from engine_api.structs.fields import as_choice
-from pyswarm.clock import RandomIds
-from pyswarm.concurrency import both
 from pyswarm.docker.names import random_name
 from pyswarm.errors import NotFound
+from pyswarm.identity.workloads import RUN, workload_of
 from pyswarm.objects import Service
-from pyswarm.rules.replica_counts import ServiceCounts
+from pyswarm.plumbing.clock import RandomIds
+from pyswarm.plumbing.concurrency import both
+from pyswarm.rules.services.replica_counts import ServiceCounts
 from pyswarm.specs import NetworkAttachmentSpec, ServiceSpec
-from pyswarm.workloads import RUN, workload_of
 
 
 async def ls(call: Call) -> web.Response:

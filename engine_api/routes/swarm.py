@@ -16,9 +16,9 @@ from engine_api.structs.issuers import with_issuer
 from pyswarm.api import ALL_RISKS, RotateRequest
 from pyswarm.client import Client
 from pyswarm.errors import Conflict, NotFound
+from pyswarm.identity.workloads import RUN, workload_of
 from pyswarm.objects import Cluster
 from pyswarm.specs import INGRESS, NodeSpec
-from pyswarm.workloads import RUN, workload_of
 
 ALREADY_IN_SWARM = (
     "This node is already part of a swarm. Use `pyswarm leave` on this machine to leave it, and `pyswarm init` or "

@@ -19,12 +19,12 @@ from engine_api.structs.issuers import with_issuer
 from pyswarm import __version__
 from pyswarm.api import InfoResponse
 from pyswarm.api.node_commands import ListImages
-from pyswarm.clock import rfc3339
+from pyswarm.identity.workloads import RUN, workload_of
 from pyswarm.images.registries import HUB
 from pyswarm.objects import Node
+from pyswarm.plumbing.clock import rfc3339
 from pyswarm.remote import node_client
-from pyswarm.validation.constraints import normal_architecture
-from pyswarm.workloads import RUN, workload_of
+from pyswarm.rules.tasks.constraints import normal_architecture
 
 
 async def ping(call: Call) -> web.Response:

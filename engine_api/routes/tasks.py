@@ -11,9 +11,9 @@ from engine_api import structs
 from engine_api.http.request import Call, Route, json_response, start_stream
 from engine_api.routes import logs
 from engine_api.structs.fields import Json
+from pyswarm.identity.workloads import RUN, workload_of
 from pyswarm.objects import Service, Task
-from pyswarm.rules.up_to_date import Known, Matcher
-from pyswarm.workloads import RUN, workload_of
+from pyswarm.rules.tasks.up_to_date import Known, Matcher
 
 UP_TO_DATE = "_up-to-date"
 """An undocumented filter: while waiting for a service, the Docker client requests only the tasks of the current

@@ -14,14 +14,15 @@ from engine_api.containers.view import Container, containers
 from engine_api.http.request import Call, Route, done, json_response
 from pyswarm.api.node_commands import ListVolumes, MakeVolume
 from pyswarm.client import Client
-from pyswarm.clock import RandomIds
 from pyswarm.docker.filters import by_key, met
 from pyswarm.docker.labels import ANONYMOUS, carries
 from pyswarm.docker.names import part_of
 from pyswarm.docker.pruning import chosen
 from pyswarm.errors import Conflict, Invalid, NotFound, PyswarmError
 from pyswarm.objects import Volume
-from pyswarm.remote import node_client, volume_deletion
+from pyswarm.operations.volumes import deletion as volume_deletion
+from pyswarm.plumbing.clock import RandomIds
+from pyswarm.remote import node_client
 
 Row = Mapping[str, Any]
 

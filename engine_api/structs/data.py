@@ -26,7 +26,7 @@ from pyswarm.objects import (
     Secret,
     Volume,
 )
-from pyswarm.remote.volumes import Copy
+from pyswarm.operations.volumes.copies import Copy
 from pyswarm.specs import (
     ConfigSpec,
     Driver,

@@ -16,11 +16,11 @@ import typing
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any, TypeVar, cast
 
-from pyswarm.clock import rfc3339
 from pyswarm.docker.gotemplate import Duration, Struct, Time
 from pyswarm.errors import Invalid
-from pyswarm.message import own_fields
 from pyswarm.objects import Meta
+from pyswarm.plumbing.clock import rfc3339
+from pyswarm.plumbing.message import own_fields
 from pyswarm.specs import Driver
 
 # A JSON document: nothing narrower than Any describes what a client may send.

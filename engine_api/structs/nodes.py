@@ -18,9 +18,9 @@ from engine_api.structs.fields import (
 )
 from engine_api.structs.services import port_json
 from engine_api.structs.tasks import amounts_json, generic_json, platform_json, task_spec
-from pyswarm.container_ids import container_id
 from pyswarm.docker import container_state
 from pyswarm.docker.gotemplate import Struct
+from pyswarm.identity.container_ids import container_id
 from pyswarm.objects import (
     Network,
     Node,

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 
 from engine_api.structs.fields import Json, as_object, as_text
 from pyswarm.errors import Invalid, NotFound
-from pyswarm.validation.constraints import normal_architecture
+from pyswarm.rules.tasks.constraints import normal_architecture
 
 _SYSTEMS = ("linux", "windows", "darwin", "freebsd")
 _ARCHITECTURES = ("386", "amd64", "arm", "arm64", "loong64", "mips64le", "ppc64le", "riscv64", "s390x")

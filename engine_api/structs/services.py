@@ -40,9 +40,9 @@ from pyswarm.objects import (
     UpdateStatus,
     VirtualIP,
 )
-from pyswarm.rules.replica_counts import ServiceCounts as ServiceCounts
-from pyswarm.rules.replica_counts import count_tasks as count_tasks
-from pyswarm.rules.replica_counts import counts_of as counts_of
+from pyswarm.rules.services.replica_counts import ServiceCounts as ServiceCounts
+from pyswarm.rules.services.replica_counts import count_tasks as count_tasks
+from pyswarm.rules.services.replica_counts import counts_of as counts_of
 from pyswarm.specs import (
     EndpointSpec,
     PortConfig,
@@ -359,7 +359,7 @@ def _update_status(status: UpdateStatus | None) -> Struct | None:
 
 
 def _schedule_status(job: Service, now: float) -> dict[str, object]:
-    from pyswarm.diagnosis.schedule_summary import (
+    from pyswarm.rules.services.schedule_summary import (
         summarize_schedule,  # slow to import, and lists do not need it
     )
 

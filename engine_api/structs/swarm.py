@@ -37,12 +37,12 @@ from pyswarm.objects import (
     Node,
     NodeDescription,
 )
+from pyswarm.rules.networks.address_pools import new_cluster_pools
 from pyswarm.specs import (
     ClusterSpec,
     ExternalCA,
     RaftSettings,
 )
-from pyswarm.validation.address_pools import new_cluster_pools
 
 _CLUSTER_EXTRA = (
     ("rebalance", "Rebalance"),

@@ -17,9 +17,9 @@ from manager.core.state import View
 from pyswarm.api import NodeCommand, node_commands
 from pyswarm.api.node_commands import BuildImage, BuildInSandbox
 from pyswarm.errors import Invalid, PermissionDenied
+from pyswarm.identity.stack_names import stack_of
 from pyswarm.images.build_network import BuildNetwork
 from pyswarm.images.stack_images import find_owner, local_name
-from pyswarm.stack_names import stack_of
 
 
 def sandboxed(access: Access, view: View, command: NodeCommand, arguments: Mapping[str, Any]) -> NodeCommand:

@@ -1,4 +1,4 @@
-"""Checks the labels and names that an operator sets against `pyswarm.validation.label_registry`. Does no I/O."""
+"""Checks the labels and names that an operator sets against `pyswarm.rules.users.label_registry`. Does no I/O."""
 
 from __future__ import annotations
 
@@ -11,10 +11,10 @@ from manager.core.state import View
 from pyswarm.docker.labels import CONTAINER_NAME_LABEL
 from pyswarm.docker.replica_names import FullNames
 from pyswarm.errors import PermissionDenied
+from pyswarm.identity.stack_kinds import MAY_REPEAT_NAMES
+from pyswarm.identity.stack_names import is_member_name, labels_of, stack_of
 from pyswarm.objects import Object, Service, Task, Volume, kind_of
-from pyswarm.stack_kinds import MAY_REPEAT_NAMES
-from pyswarm.stack_names import is_member_name, labels_of, stack_of
-from pyswarm.validation.label_registry import NAMES, Setter, setter_of
+from pyswarm.rules.users.label_registry import NAMES, Setter, setter_of
 
 _CONTAINER_ID = re.compile("[0-9a-f]{12,64}")
 

@@ -17,11 +17,11 @@ from manager.core.state import View
 from pyswarm.api import NodeCommand
 from pyswarm.api.node_commands import BuildImage
 from pyswarm.errors import Invalid, PermissionDenied
+from pyswarm.identity.stack_kinds import IS_ALWAYS_CONFINED
+from pyswarm.identity.stack_names import is_member_name, read_stack_label, stack_of
+from pyswarm.identity.workloads import RUN, describe_container, workload_of
 from pyswarm.objects import PersonRole, Service, Task, Volume
-from pyswarm.stack_kinds import IS_ALWAYS_CONFINED
-from pyswarm.stack_names import is_member_name, read_stack_label, stack_of
 from pyswarm.transport.packed_tasks import packed, unpacked
-from pyswarm.workloads import RUN, describe_container, workload_of
 
 Arguments = Mapping[str, Any]  # `Any`: JSON, checked by the agent
 Rule = Callable[[Access, View, Arguments], bool]

@@ -12,9 +12,11 @@ from functools import partial
 from manager.core.state import Changed, View
 from pyswarm import api
 from pyswarm.errors import Invalid
-from pyswarm.generated_values import MAX_VARIABLES
-from pyswarm.message import Message
+from pyswarm.identity.stack_names import stack_of
+from pyswarm.identity.workloads import HAS_REVISIONS
 from pyswarm.objects import SLOT_OF_LABEL, Config, Network, Object, Secret, Service, Volume, unique_name
+from pyswarm.plumbing.message import Message
+from pyswarm.rules.stacks.generated_values import MAX_VARIABLES
 from pyswarm.specs import (
     VERSION_OF_LABEL,
     ConfigSpec,
@@ -23,8 +25,6 @@ from pyswarm.specs import (
     ServiceSpec,
     VolumeSpec,
 )
-from pyswarm.stack_names import stack_of
-from pyswarm.workloads import HAS_REVISIONS
 
 Spec = ServiceSpec | NetworkSpec | VolumeSpec | SecretSpec | ConfigSpec
 

@@ -8,10 +8,10 @@ from manager.auth.rbac import Access
 from manager.core.state import View
 from pyswarm.api.node_commands import Struct
 from pyswarm.errors import PermissionDenied
+from pyswarm.identity.stack_names import stack_of
 from pyswarm.images.visibility import is_visible
 from pyswarm.objects import Service
 from pyswarm.specs import ServiceSpec
-from pyswarm.stack_names import stack_of
 
 
 def sees(access: Access, image: Struct) -> bool:

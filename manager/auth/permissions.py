@@ -16,8 +16,8 @@ from manager.core.planner import Transaction
 from manager.core.staged import Disks, Staged
 from manager.core.state import View
 from pyswarm.api import DeployResponse
-from pyswarm.clock import Clock
 from pyswarm.objects import Kind, Object, Reason
+from pyswarm.plumbing.clock import Clock
 from pyswarm.status.risks import require_accepted
 from pyswarm.transport.rpc import Peer
 

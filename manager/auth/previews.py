@@ -10,10 +10,10 @@ from typing import Any
 
 from manager.auth import privileges
 from manager.core.state import Changed, View, base_name
-from pyswarm.backups.image_rules import images_of
 from pyswarm.errors import Conflict, Invalid, PermissionDenied
+from pyswarm.identity.one_off import ONE_OFF_LABEL
+from pyswarm.identity.stack_names import stack_of
 from pyswarm.images.references import familiar, parse
-from pyswarm.message import Message
 from pyswarm.objects import (
     Config,
     Network,
@@ -26,11 +26,11 @@ from pyswarm.objects import (
     kind_of,
     unique_name,
 )
-from pyswarm.one_off import ONE_OFF_LABEL
-from pyswarm.rules import previews as rules
-from pyswarm.rules.preview_fields import keep_listed
+from pyswarm.plumbing.message import Message
+from pyswarm.rules.backups.image_rules import images_of
+from pyswarm.rules.stacks import previews as rules
+from pyswarm.rules.stacks.preview_fields import keep_listed
 from pyswarm.specs import ServiceSpec, VolumeSpec
-from pyswarm.stack_names import stack_of
 
 _RULES = {
     **dict.fromkeys(("kind", "replicas", "max_concurrent"), "runs one replica of each service"),

@@ -12,7 +12,7 @@ import re
 from collections.abc import Callable, Iterable, Mapping
 from typing import Any
 
-from pyswarm.message import default_of
+from pyswarm.plumbing.message import default_of
 from pyswarm.specs import ContainerSpec, Driver, Hook, Mount, PreStartHook, TaskSpec, VolumeSpec
 
 HARMLESS = frozenset(

@@ -11,6 +11,7 @@ from collections.abc import Iterable
 from manager.core.names import display_name
 from manager.core.state import Changed, View
 from pyswarm.errors import Invalid
+from pyswarm.identity.stack_names import stack_of
 from pyswarm.objects import (
     KINDS,
     Certificate,
@@ -25,7 +26,6 @@ from pyswarm.objects import (
     Task,
     kind_of,
 )
-from pyswarm.stack_names import stack_of
 
 OBJECT_BYTES = 2 << 20
 STACK_BYTES = 256 << 20

@@ -24,6 +24,8 @@ from manager.secrets.backup_secrets import meant_for_backups
 from pyswarm.api import DeployRequest
 from pyswarm.docker.labels import LENT_TO, is_lent_to
 from pyswarm.errors import PermissionDenied
+from pyswarm.identity.stack_names import is_member_name, stack_of
+from pyswarm.identity.workloads import RUN, workload_of
 from pyswarm.objects import (
     SLOT_OF_LABEL,
     Cluster,
@@ -43,12 +45,10 @@ from pyswarm.objects import (
 )
 from pyswarm.objects.anonymous_volumes import sharing_partners
 from pyswarm.objects.cluster import RANK
+from pyswarm.rules.domains.syntax import hosts_overlap, new_host_proxy_ports
+from pyswarm.rules.networks.lan_networks import lan_of
 from pyswarm.specs import Route, ServiceSpec, TaskSpec, VolumeSpec, with_container
-from pyswarm.stack_names import is_member_name, stack_of
 from pyswarm.transport.rpc import Peer
-from pyswarm.validation.domains import hosts_overlap, new_host_proxy_ports
-from pyswarm.validation.lan_networks import lan_of
-from pyswarm.workloads import RUN, workload_of
 
 
 @dataclass(frozen=True, slots=True)

@@ -11,10 +11,10 @@ from collections.abc import Iterable, Mapping
 from manager.auth.reserved_secrets import is_open_to_operators
 from manager.core.state import View
 from pyswarm.errors import Conflict
+from pyswarm.identity.stack_names import stack_of
 from pyswarm.objects import Service
+from pyswarm.rules.domains.syntax import canonical_host
 from pyswarm.specs import ClusterSpec
-from pyswarm.stack_names import stack_of
-from pyswarm.validation.domains import canonical_host
 
 _HOST = re.compile(r"(?:(?:\w+:)?[\w+]+://|s3:)(?:[^/]*@)?([^/:?#]+)")
 """Matches the host of a URL, also in restic's forms `rest:https://HOST` and `s3:HOST/BUCKET`."""

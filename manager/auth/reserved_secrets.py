@@ -17,10 +17,10 @@ from manager.core.planner import Transaction
 from manager.core.state import View
 from manager.secrets.setting_secrets import BACKUP_SECRET, DNS_SECRET_LABEL
 from pyswarm.errors import Conflict, Fatal
-from pyswarm.message import Message, own_fields
+from pyswarm.identity.stack_names import has_stack_label, stack_of
 from pyswarm.objects import Cluster, GitSource, Secret, Service
+from pyswarm.plumbing.message import Message, own_fields
 from pyswarm.specs import ClusterSpec, TaskSpec
-from pyswarm.stack_names import has_stack_label, stack_of
 
 Unseal = Callable[[bytes], bytes]
 _BACKUP, _DNS = "backup.secret", "dns.secret"

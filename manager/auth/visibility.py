@@ -17,12 +17,12 @@ from manager.core.names import HIDDEN_NAME, Names
 from manager.core.state import View
 from pyswarm.api import EventMessage, InfoResponse, ListResponse, NodeReply, ObjectBox
 from pyswarm.api.node_commands import DiskUse, ListImages, ListVolumes, Sizes, Struct, VolumeCopies
-from pyswarm.diagnosis import disks
 from pyswarm.errors import PyswarmError
+from pyswarm.identity.stack_names import member_name
 from pyswarm.objects import Cluster, Finding, Node, NodeDescription, NodeDrain, Service, Task, Volume
 from pyswarm.objects.anonymous_volumes import mounts_of
 from pyswarm.objects.nodes import RECORDS_CHECK
-from pyswarm.stack_names import member_name
+from pyswarm.rules.nodes import disks
 
 T = TypeVar("T")
 

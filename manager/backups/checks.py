@@ -14,10 +14,10 @@ from pathlib import Path
 from manager.core.broker import LogBroker
 from manager.volumes.transfer import ask_node
 from pyswarm.api.node_commands import CheckRepository
-from pyswarm.backups.restic import Repository, check_repository, is_missing, run_once
-from pyswarm.backups.secret_file import check_new_password
-from pyswarm.backups.volume_rules import data_location, data_secret
 from pyswarm.errors import Invalid, PyswarmError
+from pyswarm.restic.repository import Repository, check_repository, is_missing, run_once
+from pyswarm.rules.backups.secret_file import check_new_password
+from pyswarm.rules.volumes.backup_rules import data_location, data_secret
 
 MAX_CONCURRENT = 8
 """Nodes that connect at once. By default, sshd starts to refuse logins at ten."""

@@ -16,11 +16,11 @@ from manager.volumes.locks import Locks
 from manager.volumes.transfer import data_repository
 from manager.volumes.work import POLL
 from pyswarm.api import StateBackup
-from pyswarm.backups.image_rules import verification_of
-from pyswarm.backups.restic import read_snapshot
-from pyswarm.clock import Clock
 from pyswarm.errors import PyswarmError
 from pyswarm.objects import Cluster, ImageVerification, Verification
+from pyswarm.plumbing.clock import Clock
+from pyswarm.restic.repository import read_snapshot
+from pyswarm.rules.backups.image_rules import verification_of
 
 log = logging.getLogger(__name__)
 

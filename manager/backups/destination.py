@@ -14,14 +14,20 @@ from typing import Any
 
 from manager.backups import files
 from manager.keys.sealer import Sealer
-from pyswarm.backups.restic import Repository, forget_arguments, prepare_repository, read_snapshot, run_restic
-from pyswarm.backups.retention import STATE_KEEP, Snapshot, select_kept_times
-from pyswarm.backups.series import is_copy, latest_series, own_ids, series_at, times_by_series
-from pyswarm.clock import rfc3339
 from pyswarm.docker.time_parsing import parse_rfc3339
 from pyswarm.errors import Fatal, Invalid, NotFound
 from pyswarm.host import durable
 from pyswarm.host.nodeconfig import SEAL_KEY
+from pyswarm.plumbing.clock import rfc3339
+from pyswarm.restic.repository import (
+    Repository,
+    forget_arguments,
+    prepare_repository,
+    read_snapshot,
+    run_restic,
+)
+from pyswarm.rules.backups.retention import STATE_KEEP, Snapshot, select_kept_times
+from pyswarm.rules.backups.series import is_copy, latest_series, own_ids, series_at, times_by_series
 
 _HOST = "--host=pyswarm-state"
 """Separates these snapshots from those of volumes in the same repository. Their first tag is their series."""

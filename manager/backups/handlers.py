@@ -23,15 +23,15 @@ from manager.query import cluster_of
 from manager.secrets.backup_secrets import cluster_backup_secret
 from manager.secrets.setting_secrets import BACKUP_SECRET, secret_with
 from pyswarm.api import Empty, SetUpBackupsRequest, SetUpBackupsResponse
-from pyswarm.backups import rehearsal, secret_file
-from pyswarm.backups.image_rules import final_outcomes
-from pyswarm.backups.restic import Repository
-from pyswarm.backups.volume_rules import KEEP_ALL, data_location, in_data_repository
 from pyswarm.errors import Conflict, Invalid
 from pyswarm.objects import Cluster, Secret
+from pyswarm.restic.repository import Repository
+from pyswarm.rules import validate
+from pyswarm.rules.backups import rehearsal, secret_file
+from pyswarm.rules.backups.image_rules import final_outcomes
+from pyswarm.rules.volumes.backup_rules import KEEP_ALL, data_location, in_data_repository
 from pyswarm.specs import BackupSpec, ClusterSpec, DataBackupSpec, SecretSpec
 from pyswarm.transport.rpc import Peer
-from pyswarm.validation import validate
 
 DEFAULT_SCHEDULE = DataBackupSpec(
     every=86_400.0, keep={"last": "5", "daily": "7", "weekly": "4", "monthly": "6"}

@@ -18,8 +18,15 @@ from manager.images.plan import affects_images
 from manager.volumes.locks import Holder, Locks
 from manager.volumes.transfer import data_repository
 from pyswarm.api.node_commands import BackUpImage, InspectImage
-from pyswarm.backups import image_snapshots, secret_file
-from pyswarm.backups.image_rules import (
+from pyswarm.errors import Invalid, PyswarmError
+from pyswarm.images.image_sources import SURVEY_TIMEOUT, Ask, find_sources
+from pyswarm.objects import Cluster, ImageBackup, Node, Secret, Service
+from pyswarm.plumbing.clock import Clock
+from pyswarm.plumbing.concurrency import within
+from pyswarm.restic import image_snapshots
+from pyswarm.restic.repository import Repository, is_missing
+from pyswarm.rules.backups import secret_file
+from pyswarm.rules.backups.image_rules import (
     ImageSnapshot,
     expired_snapshots,
     final_outcomes,
@@ -30,13 +37,7 @@ from pyswarm.backups.image_rules import (
     snapshot_to_restore,
     state_tag,
 )
-from pyswarm.backups.restic import Repository, is_missing
-from pyswarm.backups.volume_rules import data_settings, keeps_all
-from pyswarm.clock import Clock
-from pyswarm.concurrency import within
-from pyswarm.errors import Invalid, PyswarmError
-from pyswarm.objects import Cluster, ImageBackup, Node, Secret, Service
-from pyswarm.remote.image_sources import SURVEY_TIMEOUT, Ask, find_sources
+from pyswarm.rules.volumes.backup_rules import data_settings, keeps_all
 from pyswarm.specs import ServiceSpec
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason, started

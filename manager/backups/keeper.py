@@ -18,19 +18,19 @@ from manager.mounts.backup_series import withholds_state
 from manager.store import Batch, Compacted, Put, Records, backup
 from manager.store.etcd import EtcdStore
 from pyswarm.api import StateBackup
-from pyswarm.backups import secret_file
-from pyswarm.backups.image_rules import state_tags
-from pyswarm.backups.restic import Repository
-from pyswarm.backups.retention import REQUESTED_TAG
-from pyswarm.backups.volume_rules import keeps_all
-from pyswarm.backups.volume_state import BACKUP_GRACE
-from pyswarm.clock import Clock
-from pyswarm.concurrency import within
 from pyswarm.errors import Conflict, Fatal, Invalid, NotFound, PyswarmError, Unavailable
 from pyswarm.host import durable, full_disk, manager_findings
 from pyswarm.host.nodeconfig import SEAL_KEY, NodeConfig
 from pyswarm.images.access import without_password
 from pyswarm.objects import Channel, Cluster, Kind, Secret, Service, StoredChunk, Verification
+from pyswarm.plumbing.clock import Clock
+from pyswarm.plumbing.concurrency import within
+from pyswarm.restic.repository import Repository
+from pyswarm.rules.backups import secret_file
+from pyswarm.rules.backups.image_rules import state_tags
+from pyswarm.rules.backups.retention import REQUESTED_TAG
+from pyswarm.rules.volumes.backup_rules import keeps_all
+from pyswarm.rules.volumes.volume_state import BACKUP_GRACE
 from pyswarm.specs import BackupSpec
 from pyswarm.transport.wire import decode
 

@@ -8,9 +8,9 @@ from manager.bundles.references import bundles_of_node
 from manager.core.controller import Controller
 from manager.core.state import View
 from pyswarm.api import BundleChunk, FetchBundleRequest, FetchBundleResponse
-from pyswarm.bundle_format import FETCH_BATCH
 from pyswarm.errors import Invalid, NotFound, PermissionDenied
 from pyswarm.objects import StoredBundle, StoredChunk
+from pyswarm.rules.bundles.bundle_format import FETCH_BATCH
 
 
 async def read_bundle(

@@ -7,11 +7,11 @@ from dataclasses import replace
 
 from manager.core.planner import Transaction
 from manager.core.state import View
-from pyswarm.bundles import exceeded_limit
 from pyswarm.errors import Invalid
+from pyswarm.identity.stack_names import stack_of
 from pyswarm.objects import ChunkSummary, Object, Service, StackRevision, StoredBundle, Task, alive
+from pyswarm.rules.bundles.names import exceeded_limit
 from pyswarm.specs import TaskSpec
-from pyswarm.stack_names import stack_of
 
 
 def mounted_bundles(specs: Iterable[TaskSpec]) -> set[str]:

@@ -18,10 +18,10 @@ from manager.raft.log_settings import snapshot_count
 from manager.store import Compacted, Delete, Put
 from manager.store.layout import in_parts
 from pyswarm.api import BundleChunk, DeployRequest, UploadBundleRequest, UploadBundleResponse
-from pyswarm.bundle_format import DIGEST, MAX_CHUNKS, bundle_id, decode
-from pyswarm.clock import Clock
 from pyswarm.errors import Invalid, PyswarmError
 from pyswarm.objects import ChunkSummary, StoredBundle, StoredChunk
+from pyswarm.plumbing.clock import Clock
+from pyswarm.rules.bundles.bundle_format import DIGEST, MAX_CHUNKS, bundle_id, decode
 from pyswarm.transport.rpc import Peer
 
 log = logging.getLogger(__name__)

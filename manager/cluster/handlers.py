@@ -33,13 +33,13 @@ from pyswarm.api import (
     UnlockKeyRequest,
     UnlockKeyResponse,
 )
-from pyswarm.backups.image_rules import service_images
-from pyswarm.contexts import context_expiry
 from pyswarm.docker.container_state import is_up
 from pyswarm.errors import Conflict, PermissionDenied
 from pyswarm.objects import Cluster, User
+from pyswarm.rules import validate
+from pyswarm.rules.backups.image_rules import service_images
+from pyswarm.rules.users import context_expiry
 from pyswarm.transport.rpc import Peer
-from pyswarm.validation import validate
 
 
 def _as_seen(view: View, cluster: Cluster, access: Access) -> Cluster:

@@ -14,8 +14,8 @@ from manager.domains.ui_domain import with_ui_link
 from manager.networks.data_path import steps as encryption_steps
 from manager.secrets.backup_secrets import cluster_backup_secret
 from pyswarm.objects import Cluster, Verification
+from pyswarm.rules import validate
 from pyswarm.specs import ClusterSpec
-from pyswarm.validation import validate
 
 
 def update_cluster(

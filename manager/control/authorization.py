@@ -21,10 +21,10 @@ from manager.core.names import display_name
 from manager.core.state import Changed, View
 from pyswarm.api import ExecInputMessage, NodeCommand, methods
 from pyswarm.api.methods import AnyMethod, Duplex, RequestT, ResponseT, ServerStream, Unary
-from pyswarm.clock import Clock
-from pyswarm.concurrency import until_cut
 from pyswarm.errors import Conflict, PermissionDenied, PyswarmError
 from pyswarm.objects import Cluster, Task
+from pyswarm.plumbing.clock import Clock
+from pyswarm.plumbing.concurrency import until_cut
 from pyswarm.transport.rpc import Peer, Servicer
 
 log = logging.getLogger(__name__)

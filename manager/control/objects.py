@@ -49,13 +49,13 @@ from pyswarm.api import (
     UpdateRequest,
     Write,
 )
-from pyswarm.clock import Clock, encode_id
 from pyswarm.errors import Conflict, Fatal, Invalid, PermissionDenied
+from pyswarm.identity.workloads import RUN, workload_of
 from pyswarm.objects import Cluster, Config, Kind, Node, Object, Reason, Secret, Service, Volume
-from pyswarm.rules.tasks import last_made
+from pyswarm.plumbing.clock import Clock, encode_id
+from pyswarm.rules import validate
+from pyswarm.rules.tasks.states import last_made
 from pyswarm.transport.rpc import Peer
-from pyswarm.validation import validate
-from pyswarm.workloads import RUN, workload_of
 
 T = TypeVar("T")
 _CREATED: tuple[Kind, ...] = ("service", "network", "volume", "secret", "config")

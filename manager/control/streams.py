@@ -53,9 +53,9 @@ from pyswarm.api.node_commands import (
     VerifyBackup,
     read,
 )
-from pyswarm.concurrency import run_concurrently
 from pyswarm.errors import Conflict, Invalid, NoSuchObject, PyswarmError, Unavailable
 from pyswarm.objects import Object, Task, TaskState
+from pyswarm.plumbing.concurrency import run_concurrently
 from pyswarm.transport.rpc import Peer
 
 COMMAND_DEPTH = 32

@@ -13,9 +13,9 @@ from dataclasses import replace
 from typing import Any, TypeVar
 
 from pyswarm.api import AnswerInput, AnswerMessage, Demand
-from pyswarm.clock import IdSource
-from pyswarm.concurrency import first_result, run_concurrently, within
 from pyswarm.errors import NotFound, Outage, Unavailable
+from pyswarm.plumbing.clock import IdSource
+from pyswarm.plumbing.concurrency import first_result, run_concurrently, within
 
 QUEUE_SIZE = 256
 """The number of messages buffered per direction before the faster end waits."""

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from pyswarm.clock import IdSource
 from pyswarm.objects import Meta, Network, Object
+from pyswarm.plumbing.clock import IdSource
 from pyswarm.specs import INGRESS, Driver, NetworkSpec
 
 DEFAULT_NETWORK = "bridge"

@@ -6,8 +6,8 @@ import asyncio
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 
-from pyswarm.concurrency import both
 from pyswarm.host.subprocesses import DIE_WITH_PARENT, spawn
+from pyswarm.plumbing.concurrency import both
 
 STDERR_TAIL_BYTES = 4096
 """The number of bytes kept from the end of a subprocess's standard error."""

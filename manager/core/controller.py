@@ -31,11 +31,11 @@ from manager.core.planner import Planner, Transaction
 from manager.core.state import Changed, Reconciler, State, View
 from manager.store import NOT_LEADING, Change, Delete, Deposed, Fence, Put, StaleWrite, Store
 from manager.store.layout import CommitTooLarge
-from pyswarm.clock import Clock
-from pyswarm.concurrency import within
 from pyswarm.errors import Conflict, Invalid, Unavailable
 from pyswarm.objects import Kind, Network, Object, Service, kind_of
-from pyswarm.retrying import retry
+from pyswarm.plumbing.clock import Clock
+from pyswarm.plumbing.concurrency import within
+from pyswarm.plumbing.retrying import retry
 from pyswarm.transport.wire import with_version
 
 log = logging.getLogger(__name__)

@@ -14,13 +14,13 @@ from pyswarm.objects import (
     Secret,
     Volume,
 )
+from pyswarm.rules import validate
 from pyswarm.specs import (
     ConfigSpec,
     NetworkSpec,
     SecretSpec,
     VolumeSpec,
 )
-from pyswarm.validation import validate
 
 CheckNetwork = Callable[[View, NetworkSpec], None]
 """Raises an error unless the network's subnets are free (`manager.networks.allocator.check_network`)."""

@@ -6,7 +6,7 @@ from manager.core.names import display_name
 from manager.core.state import View
 from pyswarm.errors import AlreadyExists, Conflict
 from pyswarm.objects import Config, Network, Secret, Service, Volume
-from pyswarm.rules.tasks import holds_resources, lost
+from pyswarm.rules.tasks.states import holds_resources, lost
 
 
 class RemovalPending(Conflict):

@@ -20,7 +20,6 @@ from pyswarm import specs
 from pyswarm.api import NodeReply
 from pyswarm.docker.labels import PROJECT_LABEL
 from pyswarm.errors import PyswarmError, reworded
-from pyswarm.message import Message, own_fields
 from pyswarm.objects import (
     Config,
     Network,
@@ -36,9 +35,10 @@ from pyswarm.objects import (
     kind_of,
     unique_name,
 )
+from pyswarm.plumbing.message import Message, own_fields
+from pyswarm.rules.tasks import constraints
+from pyswarm.rules.volumes.volume_titles import bound_path
 from pyswarm.transport.wire import fields_of
-from pyswarm.validation import constraints
-from pyswarm.volume_titles import bound_path
 
 T = TypeVar("T")
 

@@ -13,8 +13,8 @@ from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import Any, Generic, Protocol, TypeVar, cast, overload
 
-from pyswarm.backups.reference import BackupReference
-from pyswarm.clock import IdSource
+from pyswarm.identity.stack_kinds import StackKind, classify_stack
+from pyswarm.identity.stack_names import previewed_name, stack_of
 from pyswarm.objects import (
     KINDS,
     Cluster,
@@ -38,12 +38,12 @@ from pyswarm.objects import (
     kind_of,
     unique_name,
 )
-from pyswarm.rules.tasks import live, slot_key
+from pyswarm.plumbing.clock import IdSource
+from pyswarm.rules.backups.reference import BackupReference
+from pyswarm.rules.domains.syntax import wildcard_for
+from pyswarm.rules.tasks.states import live, slot_key
 from pyswarm.specs import VERSION_OF_LABEL, ClusterSpec, FileReference, TaskSpec, domain_secrets
-from pyswarm.stack_kinds import StackKind, classify_stack
-from pyswarm.stack_names import previewed_name, stack_of
 from pyswarm.transport.wire import to_bytes
-from pyswarm.validation.domains import wildcard_for
 
 ObjectT = TypeVar("ObjectT", bound=Object)
 

@@ -10,8 +10,8 @@ from manager.core.controller import Controller
 from manager.core.free_names import RemovalPending
 from manager.core.planner import Transaction
 from pyswarm.api import ALL_RISKS, DeployRequest, DeployResponse, RollbackStackRequest
-from pyswarm.clock import Clock
-from pyswarm.concurrency import within
+from pyswarm.plumbing.clock import Clock
+from pyswarm.plumbing.concurrency import within
 
 T = TypeVar("T")
 REMOVAL_WAIT = 60.0

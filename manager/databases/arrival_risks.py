@@ -11,15 +11,15 @@ from manager.core.state import View
 from manager.mounts.mount_contents import find_contents
 from manager.volumes.copies import writing_services
 from manager.volumes.operation_risks import ArrivingData, find_arriving_data
-from pyswarm.data.contents import database_as_of
-from pyswarm.data.versions import Mismatch
 from pyswarm.docker.labels import KEPT_OF
 from pyswarm.objects import MountContent, Reason, Volume
-from pyswarm.risks.database_remedies import describe_way_back, find_remedy
-from pyswarm.risks.database_versions import find_unreadable
-from pyswarm.risks.sort_order import describe_harm, find_other_order
+from pyswarm.rules.data.contents import database_as_of
+from pyswarm.rules.data.versions import Mismatch
+from pyswarm.rules.databases.database_remedies import describe_way_back, find_remedy
+from pyswarm.rules.databases.database_versions import find_unreadable
+from pyswarm.rules.databases.sort_order import describe_harm, find_other_order
+from pyswarm.rules.volumes.volume_owners import display_name
 from pyswarm.status.risks import RiskCode, new_risk
-from pyswarm.volume_owners import display_name
 
 
 def find_unreadable_arrivals(staged: Staged) -> Iterator[Reason]:

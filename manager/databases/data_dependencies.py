@@ -14,19 +14,19 @@ from manager.core.factory import ObjectFactory
 from manager.core.sealed import unpack
 from manager.core.state import View
 from pyswarm.api import ChangeVariablesRequest, GitInputs, StackSources
-from pyswarm.data.contents import server_contents
-from pyswarm.data.mounts import database_sources, is_written
-from pyswarm.data.versions import server_of
 from pyswarm.docker.labels import KEPT_OF
-from pyswarm.generated_values import hide_values
+from pyswarm.identity.stack_names import member_key, stack_of
 from pyswarm.objects import Config, Reason, Secret, StackRevision, Volume
-from pyswarm.risks.volume_writers import mounts_volume
-from pyswarm.rules.revisions import current, files_revision
-from pyswarm.rules.tasks import running
+from pyswarm.rules.data.contents import server_contents
+from pyswarm.rules.data.mounts import database_sources, is_written
+from pyswarm.rules.data.versions import server_of
+from pyswarm.rules.stacks.generated_values import hide_values
+from pyswarm.rules.stacks.revisions import current, files_revision
+from pyswarm.rules.tasks.states import running
+from pyswarm.rules.volumes.volume_owners import display_name
+from pyswarm.rules.volumes.volume_writers import mounts_volume
 from pyswarm.specs import ServiceSpec
-from pyswarm.stack_names import member_key, stack_of
 from pyswarm.status.risks import RiskCode, new_risk
-from pyswarm.volume_owners import display_name
 
 _ENCRYPTION_KEY = re.compile(r"CRYPT|SALT|MASTER|^APP_KEY$", re.IGNORECASE)
 _SERVER_VARIABLE = re.compile(r"POSTGRES|PG|SQL|MARIA|MONGO|REDIS|VALKEY|DB|DATABASE", re.IGNORECASE)

@@ -16,8 +16,8 @@ from manager.databases.data_dependencies import (
 )
 from manager.volumes.operation_risks import ArrivingData, find_arriving_data
 from pyswarm.api import ChangeVariablesRequest
+from pyswarm.identity.stack_names import stack_of
 from pyswarm.objects import GitSource, Reason, StackVariables, Volume
-from pyswarm.stack_names import stack_of
 
 
 def find_replaced_passwords(staged: Staged) -> Iterator[Reason]:

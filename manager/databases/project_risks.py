@@ -9,17 +9,17 @@ from collections.abc import Iterator
 from manager.core.staged import Staged
 from manager.core.state import View
 from manager.mounts.mount_contents import find_contents
-from pyswarm.data.contents import place_of
-from pyswarm.data.mounts import written_sources
+from pyswarm.identity.workloads import is_project_service
 from pyswarm.objects import MountContent, Reason, Service
 from pyswarm.objects.anonymous_volumes import ANONYMOUS, SLOT
-from pyswarm.risks.left_data import MountTable
-from pyswarm.risks.volume_writers import lasting_specs
-from pyswarm.rules.node_paths import pinned_node
+from pyswarm.rules.data.contents import place_of
+from pyswarm.rules.data.mounts import written_sources
+from pyswarm.rules.tasks.node_paths import pinned_node
+from pyswarm.rules.volumes.left_data import MountTable
+from pyswarm.rules.volumes.volume_writers import lasting_specs
 from pyswarm.specs import ServiceSpec
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
-from pyswarm.workloads import is_project_service
 
 
 def find_left_databases(staged: Staged) -> Iterator[Reason]:

@@ -17,12 +17,12 @@ from manager.volumes.groups import staged_group
 from pyswarm.api import LEASE, RefillRequest
 from pyswarm.docker.labels import BACKUP_LABEL
 from pyswarm.errors import Conflict, Invalid
+from pyswarm.identity.stack_names import stack_labels, stack_of
 from pyswarm.objects import DatabaseUpgrade, Refill, Service, Volume, VolumeMove
 from pyswarm.objects.anonymous_volumes import clean_path
-from pyswarm.rules.tasks import live
+from pyswarm.rules.tasks.states import live
+from pyswarm.rules.volumes.volume_owners import display_name
 from pyswarm.specs import VolumeSpec
-from pyswarm.stack_names import stack_labels, stack_of
-from pyswarm.volume_owners import display_name
 
 _ID = re.compile(r"[0-9a-z]{8,32}")
 

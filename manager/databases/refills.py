@@ -19,9 +19,9 @@ from dataclasses import replace
 from manager.core.state import Changed, Key, Plan, View
 from manager.mounts.volume_generations import without_move
 from manager.volumes.users import users
+from pyswarm.identity.workloads import ONE_OFF, workload_of
 from pyswarm.objects import MovePhase, Node, Refill, Service, Task, TaskState, Volume
-from pyswarm.rules.tasks import holds_resources, is_job, live
-from pyswarm.workloads import ONE_OFF, workload_of
+from pyswarm.rules.tasks.states import holds_resources, is_job, live
 
 
 class Refills:

@@ -8,12 +8,12 @@ from dataclasses import replace
 from manager.core.staged import Staged
 from manager.core.state import View
 from manager.databases.version_risks import list_contents, list_next_contents
-from pyswarm.data.c_libraries import find_c_library
+from pyswarm.identity.workloads import ONE_OFF, workload_of
 from pyswarm.objects import MountContent, Reason, Service, Volume
-from pyswarm.risks.database_remedies import describe_dump_steps
-from pyswarm.risks.sort_order import describe_harm, find_other_order
+from pyswarm.rules.data.c_libraries import find_c_library
+from pyswarm.rules.databases.database_remedies import describe_dump_steps
+from pyswarm.rules.databases.sort_order import describe_harm, find_other_order
 from pyswarm.status.risks import RiskCode, new_risk
-from pyswarm.workloads import ONE_OFF, workload_of
 
 
 def find_changed_c_libraries(staged: Staged) -> Iterator[Reason]:

@@ -10,16 +10,16 @@ from manager.core.staged import Staged
 from manager.core.state import View
 from manager.mounts import replica_volumes
 from manager.mounts.mount_contents import find_contents
-from pyswarm.data.contents import place_of
-from pyswarm.data.versions import Mismatch, server_of
+from pyswarm.identity.workloads import ONE_OFF, workload_of
 from pyswarm.objects import MountContent, Reason, Service, Volume
 from pyswarm.objects.anonymous_volumes import clean_path
-from pyswarm.risks.database_remedies import find_remedy
-from pyswarm.risks.database_versions import find_unreadable
-from pyswarm.rules.tasks import running
+from pyswarm.rules.data.contents import place_of
+from pyswarm.rules.data.versions import Mismatch, server_of
+from pyswarm.rules.databases.database_remedies import find_remedy
+from pyswarm.rules.databases.database_versions import find_unreadable
+from pyswarm.rules.tasks.states import running
 from pyswarm.specs import Mount
 from pyswarm.status.risks import RiskCode, new_risk
-from pyswarm.workloads import ONE_OFF, workload_of
 
 
 def find_unreadable_databases(staged: Staged) -> Iterator[Reason]:

@@ -38,7 +38,7 @@ from pyswarm.objects import (
     Task,
     Volume,
 )
-from pyswarm.rules.tasks import holds_resources
+from pyswarm.rules.tasks.states import holds_resources
 
 _Stored = TypeVar("_Stored", Secret, Config, Volume)
 

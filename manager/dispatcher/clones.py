@@ -15,9 +15,9 @@ from typing import Literal, Protocol
 from manager.core.controller import Controller
 from manager.core.planner import Transaction
 from pyswarm.api import SessionRequest
-from pyswarm.clock import Clock
 from pyswarm.errors import Cloned, Contested
 from pyswarm.objects.nodes import CLONE_CHECK, Finding, Node, NodeDescription, NodeState
+from pyswarm.plumbing.clock import Clock
 
 log = logging.getLogger(__name__)
 

@@ -14,11 +14,11 @@ from pathlib import Path
 from manager.core.controller import Controller
 from manager.core.state import Changed, View
 from pyswarm.api import SocketPiece
-from pyswarm.concurrency import run_concurrently
 from pyswarm.errors import PermissionDenied, Unavailable
 from pyswarm.objects import Node, alive
+from pyswarm.plumbing.concurrency import run_concurrently
+from pyswarm.rules.containers import docker_socket
 from pyswarm.transport.calling_task import socket_for
-from pyswarm.validation import docker_socket
 
 CHUNK_SIZE = 64 * 1024
 MAX_CONNECTIONS = 100

@@ -25,7 +25,7 @@ from pyswarm.objects import (
     StackPreviews,
     Task,
 )
-from pyswarm.validation.domains import UI_SERVICE_ID
+from pyswarm.rules.domains.syntax import UI_SERVICE_ID
 
 T = TypeVar("T")
 

@@ -10,7 +10,6 @@ from typing import get_args
 
 from pyswarm import __version__, protocol
 from pyswarm.api import SessionRequest
-from pyswarm.data_path import MAX_NODE_NUMBER, TUNNEL_RANGE
 from pyswarm.errors import Invalid
 from pyswarm.objects import (
     Argument,
@@ -24,7 +23,8 @@ from pyswarm.objects import (
     TaskStatus,
 )
 from pyswarm.objects.nodes import RELEASE_CHECK
-from pyswarm.printable import plain
+from pyswarm.plumbing.printable import plain
+from pyswarm.rules.networks.data_path import MAX_NODE_NUMBER, TUNNEL_RANGE
 from pyswarm.status import reasons
 from pyswarm.status.codes import Code
 from pyswarm.transport import wire

@@ -48,7 +48,6 @@ from manager.networks.data_path import claims
 from manager.networks.data_path.addressing import probe_address
 from manager.nodes.changes import volumes_held_by
 from manager.tasks.serving.reconciler import list_suspects
-from pyswarm import node_addresses
 from pyswarm.api import (
     AnswerInput,
     AnswerMessage,
@@ -70,7 +69,6 @@ from pyswarm.api import (
     Withdrawal,
 )
 from pyswarm.api.dispatcher import ManagerHosts
-from pyswarm.clock import Clock, IdSource, in_step
 from pyswarm.errors import Invalid, NotAdmitted, NotFound, PermissionDenied, Taken, Unavailable
 from pyswarm.objects import (
     Assignments,
@@ -85,6 +83,8 @@ from pyswarm.objects import (
     Task,
     TaskState,
 )
+from pyswarm.plumbing.clock import Clock, IdSource, in_step
+from pyswarm.rules.networks import node_addresses
 from pyswarm.specs import ClusterSpec
 from pyswarm.transport.rpc import Peer
 

@@ -16,7 +16,7 @@ from pyswarm.objects import (
     TaskState,
     Volume,
 )
-from pyswarm.rules.tasks import holds_resources
+from pyswarm.rules.tasks.states import holds_resources
 from pyswarm.specs import FileReference
 
 

@@ -7,13 +7,13 @@ from collections.abc import Iterable, Mapping
 from manager.core.planner import Transaction
 from manager.core.state import View
 from pyswarm.errors import Conflict
+from pyswarm.identity.workloads import recorded_stack
 from pyswarm.objects import Service
+from pyswarm.rules.domains.syntax import HTTP_PORT, HTTPS_PORT, new_host_proxy_ports, published_proxy_ports
 from pyswarm.specs import ServiceSpec
 from pyswarm.status import wording
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
-from pyswarm.validation.domains import HTTP_PORT, HTTPS_PORT, new_host_proxy_ports, published_proxy_ports
-from pyswarm.workloads import recorded_stack
 
 
 def check_domains(tx: Transaction, service: Service, leftovers: Mapping[str, str]) -> None:

@@ -9,12 +9,12 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 
 from manager.core.planner import Transaction
-from pyswarm.data.mounts import share_data
+from pyswarm.identity.workloads import recorded_stack
 from pyswarm.objects import Service
-from pyswarm.rules.exposure import MAX_NEW_ADDRESSES, match_routes, narrow_route
-from pyswarm.rules.route_ports import published_port
+from pyswarm.rules.data.mounts import share_data
+from pyswarm.rules.domains.exposure import MAX_NEW_ADDRESSES, match_routes, narrow_route
+from pyswarm.rules.tasks.route_ports import published_port
 from pyswarm.specs import Route, ServiceSpec
-from pyswarm.workloads import recorded_stack
 
 
 def begin(tx: Transaction, requested: Sequence[Service], stack: str = "") -> list[str]:

@@ -8,11 +8,11 @@ from urllib.parse import urlsplit
 
 from manager.core.state import Changed, Key, Plan, View
 from manager.domains.routing.reachability import Reach, Reachability
-from pyswarm.diagnosis.convergence.progress import monitor
 from pyswarm.objects import ProxyReport, Service
-from pyswarm.rules.exposure import match_routes
-from pyswarm.rules.tasks import running_since, wanted
-from pyswarm.rules.up_to_date import up_to_date
+from pyswarm.rules.domains.exposure import match_routes
+from pyswarm.rules.services.convergence.progress import monitor
+from pyswarm.rules.tasks.states import running_since, wanted
+from pyswarm.rules.tasks.up_to_date import up_to_date
 from pyswarm.specs import Route
 
 _KEY: Key = ("handover", "")

@@ -1,4 +1,4 @@
-"""Finds what a transaction opens to strangers, whoever wrote it. See `pyswarm.rules.exposure`."""
+"""Finds what a transaction opens to strangers, whoever wrote it. See `pyswarm.rules.domains.exposure`."""
 
 from __future__ import annotations
 
@@ -9,17 +9,17 @@ from manager.core.names import HIDDEN_NAME
 from manager.core.planner import Transaction
 from manager.core.staged import Staged
 from manager.domains.routing.previews import guard_preview
+from pyswarm.identity.stack_names import stack_of
+from pyswarm.identity.workloads import is_project_service
 from pyswarm.objects import Object, PreviewSettings, Reason, Service, StackPreviews
-from pyswarm.risks.database_ports import find_new_ports
-from pyswarm.risks.private_domains import describe_openings
-from pyswarm.risks.traefik_labels import list_ignored_guards
-from pyswarm.rules.exposure import Specs
+from pyswarm.rules.databases.database_ports import find_new_ports
+from pyswarm.rules.domains.exposure import Specs
+from pyswarm.rules.domains.private_domains import describe_openings
+from pyswarm.rules.domains.traefik_labels import list_ignored_guards
 from pyswarm.specs import ServiceSpec
-from pyswarm.stack_names import stack_of
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
 from pyswarm.status.risks import RiskCode, new_risk
-from pyswarm.workloads import is_project_service
 
 
 def find_shown(staged: Staged) -> Iterator[Reason]:

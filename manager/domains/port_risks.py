@@ -6,8 +6,8 @@ from collections.abc import Iterator
 
 from manager.core.staged import Staged
 from pyswarm.objects import Reason, Service
-from pyswarm.rules.readiness import OpenPorts, describe_ports, find_open_ports, list_retargeted_ports
-from pyswarm.rules.route_ports import image_port, resolve_routes
+from pyswarm.rules.tasks.readiness import OpenPorts, describe_ports, find_open_ports, list_retargeted_ports
+from pyswarm.rules.tasks.route_ports import image_port, resolve_routes
 from pyswarm.specs import ServiceSpec
 from pyswarm.status.risks import RiskCode, new_risk
 

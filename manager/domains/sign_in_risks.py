@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from manager.core.staged import Staged
 from manager.domains.routing.previews import read_routed_specs
 from pyswarm.objects import Cluster, Reason
-from pyswarm.rules.sign_in import CALLBACK_PATH
+from pyswarm.rules.domains.sign_in import CALLBACK_PATH
 from pyswarm.status.risks import RiskCode, new_risk
 
 

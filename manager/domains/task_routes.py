@@ -5,8 +5,8 @@ from dataclasses import replace
 
 from manager.core.state import Changed, Key, Plan, View
 from pyswarm.objects import Service, TaskState
-from pyswarm.rules.route_ports import resolve_routes
-from pyswarm.rules.up_to_date import up_to_date
+from pyswarm.rules.tasks.route_ports import resolve_routes
+from pyswarm.rules.tasks.up_to_date import up_to_date
 
 
 class TaskRoutesReconciler:

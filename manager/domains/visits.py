@@ -1,4 +1,4 @@
-"""The Control method that lets a signed-in browser into a domain with `sign_in`. See `pyswarm.rules.sign_in`."""
+"""The Control method that lets a signed-in browser into a domain with `sign_in`. See `pyswarm.rules.domains.sign_in`."""
 
 from __future__ import annotations
 
@@ -13,11 +13,11 @@ from manager.core.controller import Controller
 from manager.core.state import View
 from manager.domains.routing.previews import served_route
 from pyswarm.api import RedirectResponse, VisitRequest
-from pyswarm.clock import Clock
 from pyswarm.errors import Invalid, NotFound
-from pyswarm.rules import sign_in
+from pyswarm.plumbing.clock import Clock
+from pyswarm.rules.domains import sign_in
+from pyswarm.rules.domains.syntax import hosts_overlap, is_plain_host
 from pyswarm.transport.rpc import Peer
-from pyswarm.validation.domains import hosts_overlap, is_plain_host
 
 _STATE = re.compile(r"[0-9A-F]{64}")
 _PATH = re.compile(rf"/[!-~]{{0,{sign_in.MAX_RETURN_PATH - 2}}}")

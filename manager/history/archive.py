@@ -12,9 +12,9 @@ from itertools import islice
 from manager.history.index import BUDGETS, MIB, OVERHEAD, Record, Series
 from manager.store import Blobs
 from pyswarm.api import HISTORY_SECONDS
-from pyswarm.clock import Clock
-from pyswarm.concurrency import within
 from pyswarm.errors import PyswarmError
+from pyswarm.plumbing.clock import Clock
+from pyswarm.plumbing.concurrency import within
 
 log = logging.getLogger(__name__)
 

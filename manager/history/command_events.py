@@ -14,8 +14,8 @@ from pyswarm.api import Demand, EventMessage
 from pyswarm.api.control import CommandAction
 from pyswarm.api.node_commands import DumpDatabase, PruneImages, ReadFiles, RemoveImages, WriteFiles
 from pyswarm.errors import Invalid
+from pyswarm.identity.stack_names import stack_of
 from pyswarm.objects import Task
-from pyswarm.stack_names import stack_of
 from pyswarm.transport.packed_tasks import unpacked
 
 COMMAND_KINDS = ("container", "image")

@@ -27,8 +27,8 @@ from pyswarm.api import (
     ListResponse,
 )
 from pyswarm.api.control import unbox
-from pyswarm.clock import Clock
 from pyswarm.errors import Invalid, Unavailable
+from pyswarm.identity.stack_names import stack_of
 from pyswarm.objects import (
     KINDS,
     Cluster,
@@ -39,8 +39,8 @@ from pyswarm.objects import (
     Task,
     kind_of,
 )
+from pyswarm.plumbing.clock import Clock
 from pyswarm.specs import TaskSpec
-from pyswarm.stack_names import stack_of
 from pyswarm.transport.rpc import Peer
 from pyswarm.transport.wire import to_bytes
 

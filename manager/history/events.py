@@ -14,10 +14,10 @@ from manager.history.archive import Archive
 from manager.history.failures import new_failure
 from manager.history.index import Record
 from manager.history.owners import owner_of
-from pyswarm.abridged import abridged
 from pyswarm.api import EventMessage, ObjectBox, StoredEvents
-from pyswarm.concurrency import within
 from pyswarm.objects import Task
+from pyswarm.objects.abridged import abridged
+from pyswarm.plumbing.concurrency import within
 from pyswarm.transport.wire import from_bytes, to_bytes
 
 log = logging.getLogger(__name__)

@@ -17,11 +17,11 @@ from manager.history.index import Record
 from manager.history.owners import owner_of
 from manager.logs.node_log import read_node
 from manager.logs.selection import NodePart
-from pyswarm.abridged import abridged_task
 from pyswarm.api import FailuresRequest, LogMessage, LogsRequest, StoredFailure
 from pyswarm.logs.batches import unpacked
 from pyswarm.objects import Task, TaskState
-from pyswarm.rules.tasks import WENT_WRONG, ended_at
+from pyswarm.objects.abridged import abridged_task
+from pyswarm.rules.tasks.states import WENT_WRONG, ended_at
 from pyswarm.specs import keeps_logs
 from pyswarm.transport.wire import from_bytes, to_bytes
 

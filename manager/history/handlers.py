@@ -28,9 +28,9 @@ from pyswarm.api import (
     StoredFailure,
 )
 from pyswarm.api.history import MAX_FAILURES
-from pyswarm.clock import Clock
 from pyswarm.errors import PyswarmError
 from pyswarm.objects import Node, Task
+from pyswarm.plumbing.clock import Clock
 from pyswarm.transport.rpc import Peer
 
 log = logging.getLogger(__name__)

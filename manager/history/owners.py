@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
+from pyswarm.identity.stack_names import read_stack_label, stack_of
+from pyswarm.identity.workloads import ONE_OFF, RUN, workload_of
 from pyswarm.objects import Node, Object, Service, Task, Volume, kind_of
-from pyswarm.stack_names import read_stack_label, stack_of
-from pyswarm.workloads import ONE_OFF, RUN, workload_of
 
 
 def owner_of(obj: Object) -> str:

@@ -7,9 +7,9 @@ from collections.abc import Sequence
 from manager.core.state import Changed
 from manager.history.archive import Archive
 from pyswarm.api import ReleaseLogRequest
-from pyswarm.clock import Clock
 from pyswarm.objects import GitSource, StackRevision
-from pyswarm.rules.revisions import with_broken_commits
+from pyswarm.plumbing.clock import Clock
+from pyswarm.rules.stacks.revisions import with_broken_commits
 
 
 class ReleaseHistory:

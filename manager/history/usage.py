@@ -14,7 +14,7 @@ from dataclasses import dataclass
 from manager.history.archive import Archive
 from manager.history.index import Record
 from pyswarm.api import FiguresResponse, UsagePeriod, Use
-from pyswarm.clock import Clock, in_step
+from pyswarm.plumbing.clock import Clock, in_step
 
 PERIOD, ROWS_PER_PERIOD = 600.0, 50
 """A period lasts `PERIOD` seconds for every `ROWS_PER_PERIOD` services and machines."""

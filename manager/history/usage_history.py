@@ -10,8 +10,8 @@ from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass, replace
 
 from pyswarm.api import FiguresResponse, MachineStats, Use
-from pyswarm.clock import Clock
 from pyswarm.objects import ContainerStats, Node, Task
+from pyswarm.plumbing.clock import Clock
 
 MINUTE = 60.0
 HISTORY_MINUTES = 60

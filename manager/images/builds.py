@@ -13,9 +13,9 @@ from manager.auth.rbac import access_of
 from manager.core.controller import Controller
 from pyswarm.api import BuildsResponse, Empty, NodeCommand, NodeReply, RunningBuild
 from pyswarm.api.node_commands import BuildImage, BuildInSandbox, BuildSubject, read
-from pyswarm.clock import Clock, RandomIds
 from pyswarm.images.build_lines import format_heading
 from pyswarm.images.current_step import MAX_LINE, CurrentStep
+from pyswarm.plumbing.clock import Clock, RandomIds
 from pyswarm.transport.rpc import Peer
 
 

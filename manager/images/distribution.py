@@ -24,9 +24,9 @@ from manager.tasks.records import preflight_successors
 from manager.volumes.users import users
 from pyswarm.api import Demand, ImagePiece
 from pyswarm.api.node_commands import SendImage
-from pyswarm.concurrency import within
 from pyswarm.errors import NotFound, PermissionDenied, PyswarmError, Unavailable
 from pyswarm.objects import Node, Service, Task, TaskState
+from pyswarm.plumbing.concurrency import within
 
 MAX_TRANSFERS = 32
 """The most concurrent transfers that this manager arranges. Further transfers wait."""

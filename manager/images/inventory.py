@@ -12,9 +12,9 @@ from manager.core.planner import Transaction
 from manager.images.lookup import BUILT_TIMEOUT, RESOLVE_TIMEOUT, Images
 from manager.images.plan import added_images, lasting_images, refuse_lost_images
 from pyswarm.api.node_commands import DescribeImage, Located
-from pyswarm.backups.image_rules import service_images
 from pyswarm.errors import PyswarmError
-from pyswarm.remote.image_sources import locate
+from pyswarm.images.image_sources import locate
+from pyswarm.rules.backups.image_rules import service_images
 from pyswarm.specs import ServiceSpec
 
 T = TypeVar("T")

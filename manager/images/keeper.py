@@ -17,8 +17,8 @@ from manager.images.distribution import ImageRelay
 from manager.images.inventory import Inventory, Survey
 from pyswarm.api import HeldImagesResponse
 from pyswarm.api.node_commands import EnsureImage
-from pyswarm.concurrency import within
 from pyswarm.errors import PyswarmError
+from pyswarm.plumbing.concurrency import within
 
 log = logging.getLogger(__name__)
 

@@ -24,18 +24,18 @@ from pyswarm.api.node_commands import (
     ResolveImage,
     Struct,
 )
-from pyswarm.concurrency import run_concurrently
-from pyswarm.data.contents import server_contents
-from pyswarm.data.versions import select_variables
 from pyswarm.docker.labels import IMAGE_ID_LABEL
 from pyswarm.errors import Invalid, NotFound, PyswarmError, Unavailable
 from pyswarm.images.references import registry_of
 from pyswarm.objects import Node, Reason, Service, TaskState
+from pyswarm.plumbing.concurrency import run_concurrently
+from pyswarm.rules.data.contents import server_contents
+from pyswarm.rules.data.versions import select_variables
+from pyswarm.rules.tasks.constraints import has_platform, node_matches, normal_architecture, platform_name
 from pyswarm.specs import Platform, ServiceSpec, with_container
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
 from pyswarm.transport.rpc import Peer
-from pyswarm.validation.constraints import has_platform, node_matches, normal_architecture, platform_name
 
 OUTAGE = "outage"
 """The `cause` in the warning about a lookup that may succeed later."""

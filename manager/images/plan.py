@@ -6,13 +6,13 @@ from collections.abc import Collection, Iterable, Mapping
 
 from manager.core.state import Changed, View
 from pyswarm.api.node_commands import CollectImages
-from pyswarm.backups.image_rules import images_of, service_images
 from pyswarm.errors import Invalid
+from pyswarm.identity.stack_kinds import KEEPS_IMAGE_COPIES
+from pyswarm.identity.workloads import recorded_stack
 from pyswarm.objects import Node, Service, StackRevision, alive
-from pyswarm.rules.revisions import current, in_progress, last_good, rollback_target
+from pyswarm.rules.backups.image_rules import images_of, service_images
+from pyswarm.rules.stacks.revisions import current, in_progress, last_good, rollback_target
 from pyswarm.specs import ServiceSpec
-from pyswarm.stack_kinds import KEEPS_IMAGE_COPIES
-from pyswarm.workloads import recorded_stack
 
 COPIES = 2
 

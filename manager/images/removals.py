@@ -8,10 +8,10 @@ from manager.core.state import View
 from manager.images.inventory import Inventory
 from manager.images.lookup import BUILT_TIMEOUT
 from pyswarm.api.node_commands import IdentifyImages, RemoveImages
-from pyswarm.backups.image_rules import images_of
 from pyswarm.errors import Invalid, PyswarmError
 from pyswarm.images.references import parse
-from pyswarm.rules.tasks import live, running
+from pyswarm.rules.backups.image_rules import images_of
+from pyswarm.rules.tasks.states import live, running
 from pyswarm.specs import ServiceSpec
 
 Aliases = Mapping[str, Sequence[str]]

@@ -27,13 +27,13 @@ from manager.raft.addresses import voters
 from manager.raft.roles import versions
 from manager.raft.versions import check_group
 from manager.store import Put, Records, StaleWrite
-from pyswarm import node_addresses
 from pyswarm.api import Empty, IssueRequest, IssueResponse, RenewRequest, RootCAResponse, RotateCARequest
 from pyswarm.api.dispatcher import ManagerHosts
-from pyswarm.clock import Clock, base36
 from pyswarm.errors import Conflict, Invalid, NotFound, PermissionDenied
-from pyswarm.hostport import host_of
 from pyswarm.objects import Cluster, JoinTokens, Meta, Node, NodeStatus, RootCA, RootRotation
+from pyswarm.plumbing.clock import Clock, base36
+from pyswarm.plumbing.hostport import host_of
+from pyswarm.rules.networks import node_addresses
 from pyswarm.specs import ClusterSpec, ExternalCA, NodeSpec
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason, with_node_reason

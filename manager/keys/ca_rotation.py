@@ -17,7 +17,7 @@ from dataclasses import replace
 from manager.core.state import Changed, Key, Plan, View
 from manager.keys.trust import signer_of
 from pyswarm.objects import Cluster, Node, NodeState
-from pyswarm.rules.root_rotation import settled
+from pyswarm.rules.nodes.root_rotation import settled
 from pyswarm.transport import pki
 
 BATCH = 30

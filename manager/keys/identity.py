@@ -9,9 +9,9 @@ from typing import Protocol, cast
 
 import grpc
 
-from pyswarm.clock import in_step
 from pyswarm.errors import Fatal, PyswarmError, Unavailable
 from pyswarm.host.nodeconfig import NodeConfig
+from pyswarm.plumbing.clock import in_step
 from pyswarm.transport import pki
 from pyswarm.transport.rpc import TLS
 

@@ -6,12 +6,17 @@ from collections.abc import Sequence
 from ipaddress import ip_address
 
 from manager.raft import addresses
-from pyswarm import hostport
 from pyswarm.api import IssueRequest
-from pyswarm.data_path import is_private_address
 from pyswarm.errors import Conflict, Invalid
-from pyswarm.node_addresses import MAX_EXTERNAL, advertises_nat_address, hosts_of, nat_addresses
 from pyswarm.objects import Node
+from pyswarm.plumbing import hostport
+from pyswarm.rules.networks.data_path import is_private_address
+from pyswarm.rules.networks.node_addresses import (
+    MAX_EXTERNAL,
+    advertises_nat_address,
+    hosts_of,
+    nat_addresses,
+)
 from pyswarm.transport import callback
 
 

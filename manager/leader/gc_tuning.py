@@ -12,7 +12,7 @@ import gc
 from collections.abc import Sequence
 
 from manager.core.state import Changed
-from pyswarm.clock import in_step
+from pyswarm.plumbing.clock import in_step
 
 CHANGES_PER_COLLECTION = 5_000
 """The number of object changes between two garbage collections."""

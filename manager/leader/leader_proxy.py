@@ -17,8 +17,8 @@ from manager.raft.liveness import ProbeResult, probe
 from manager.store import NOT_LEADING, Deposed
 from pyswarm.api import GetRequest, InfoResponse, ListRequest, NodeCommand
 from pyswarm.api.methods import AnyMethod, Duplex, RequestT, ResponseT, ServerStream, Unary
-from pyswarm.concurrency import Background, run_concurrently, until_cut, until_first, within
 from pyswarm.errors import Outage, Unavailable
+from pyswarm.plumbing.concurrency import Background, run_concurrently, until_cut, until_first, within
 from pyswarm.transport.leader_search import turn_to
 from pyswarm.transport.rpc import Peer, Servicer, Stub
 

@@ -37,10 +37,10 @@ from manager.raft.membership import Membership
 from manager.raft.role_manager import Resign, RoleManager
 from manager.store import Change, Deposed, Fence, Leadership, Listing, Put, Records, StaleWrite, Store
 from manager.store.schema import check_joining_manager
-from pyswarm.clock import Clock, IdSource
 from pyswarm.errors import Unavailable
 from pyswarm.host.spans import timed
 from pyswarm.objects import KINDS, Kind, ManagerStatus, Node, Object, kind_of
+from pyswarm.plumbing.clock import Clock, IdSource
 
 log = logging.getLogger(__name__)
 

@@ -30,10 +30,10 @@ from manager.releases.git.follower import GitFollower, Workspace
 from manager.releases.history import trim_histories
 from manager.releases.supervisor import RevisionSupervisor
 from manager.scheduler.scheduler import Scheduler
-from pyswarm.clock import Clock, IdSource
 from pyswarm.host import clones
 from pyswarm.host.spans import timed
 from pyswarm.objects import ProxyReport
+from pyswarm.plumbing.clock import Clock, IdSource
 
 
 def all_reconcilers(

@@ -1,7 +1,7 @@
 """Lists the leader's workers, which run beside the control loop.
 
 To add a worker, add it to `workers`. If the API needs it too, build it in `manager.leader.parts`. A worker that
-contacts outside services by itself must respect `pyswarm.backups.rehearsal`."""
+contacts outside services by itself must respect `pyswarm.rules.backups.rehearsal`."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ from manager.volumes.mover import VolumeMover
 from manager.volumes.remover import VolumeRemover
 from manager.volumes.replicator import VolumeReplicator
 from manager.volumes.work import wait_for_reconnects
-from pyswarm.backups.rehearsal import is_rehearsal
+from pyswarm.rules.backups.rehearsal import is_rehearsal
 
 Worker = Callable[[], Coroutine[None, None, None]]
 """Runs until it is cancelled at the end of the leader's term. If it raises Unavailable, the term ends; any

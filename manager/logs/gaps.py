@@ -9,7 +9,7 @@ from manager.logs.selection import NodePart
 from pyswarm.api import LogMessage
 from pyswarm.errors import PyswarmError
 from pyswarm.objects import NodeState, alive
-from pyswarm.rules.tasks import ended_at
+from pyswarm.rules.tasks.states import ended_at
 
 
 def deleted(service_name: str, node_name: str, nanos: int) -> LogMessage:

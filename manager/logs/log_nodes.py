@@ -7,9 +7,9 @@ from collections.abc import Collection, Iterable
 from dataclasses import replace
 
 from manager.core.state import Changed, Key, Plan, View
+from pyswarm.identity.workloads import KEEPS_ENDED_LOGS
 from pyswarm.objects import Node, Service, Task, TaskState
 from pyswarm.specs import keeps_logs
-from pyswarm.workloads import KEEPS_ENDED_LOGS
 
 
 class LogRecorder:

@@ -9,10 +9,10 @@ from manager.core.broker import LogBroker
 from manager.logs import gaps
 from manager.logs.selection import NodePart
 from pyswarm.api import Demand, LogMessage, LogsRequest
-from pyswarm.clock import Clock
 from pyswarm.errors import Outage, Unavailable
 from pyswarm.logs.following import MAX_QUEUED_BATCHES, Log
 from pyswarm.objects import Task
+from pyswarm.plumbing.clock import Clock
 
 MAX_QUEUED_LINES = 1_000
 """The number of single lines that are buffered for a slow client."""

@@ -18,13 +18,13 @@ from manager.logs import gaps
 from manager.logs.node_log import labelled, read_node
 from manager.logs.selection import NodePart, Sees, Selection, check, select, selected_tasks
 from pyswarm.api import LogMessage, LogsRequest, StoredFailure
-from pyswarm.concurrency import within
-from pyswarm.grouping import group_by
 from pyswarm.logs.batches import merged, unpacked
 from pyswarm.logs.following import LIVE, Log, interleaved, until_live
 from pyswarm.logs.retention import MAX_AGE
 from pyswarm.logs.tails import Tails, replica_of
 from pyswarm.objects import Task
+from pyswarm.plumbing.concurrency import within
+from pyswarm.plumbing.grouping import group_by
 
 
 @dataclass(eq=False)

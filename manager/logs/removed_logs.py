@@ -6,11 +6,11 @@ from collections.abc import Collection, Iterable
 from dataclasses import replace
 
 from manager.core.state import Changed, Key, Plan, View
+from pyswarm.identity.stack_names import stack_of
+from pyswarm.identity.workloads import KEEPS_ENDED_LOGS
 from pyswarm.logs.retention import MAX_AGE, MAX_REMOVED_SERVICES
 from pyswarm.objects import RemovedService, Service, StackOrder
 from pyswarm.specs import keeps_logs
-from pyswarm.stack_names import stack_of
-from pyswarm.workloads import KEEPS_ENDED_LOGS
 
 
 class RemovalRecorder:

@@ -13,10 +13,10 @@ from manager.core.state import Changed, View
 from manager.logs.selection import removed_services
 from manager.volumes.transfer import ask_node
 from pyswarm.api.node_commands import ForgetLogs
-from pyswarm.concurrency import run_all, within
 from pyswarm.errors import PyswarmError
+from pyswarm.identity.workloads import KEEPS_ENDED_LOGS
 from pyswarm.objects import Service, StackOrder
-from pyswarm.workloads import KEEPS_ENDED_LOGS
+from pyswarm.plumbing.concurrency import run_all, within
 
 log = logging.getLogger(__name__)
 

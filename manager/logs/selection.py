@@ -8,11 +8,11 @@ from dataclasses import dataclass
 from manager.core.state import View
 from pyswarm.api import LogsRequest
 from pyswarm.errors import NoSuchObject
-from pyswarm.grouping import group_by
+from pyswarm.identity.stack_names import stack_labels, stack_of
+from pyswarm.identity.workloads import KEEPS_ENDED_LOGS
 from pyswarm.objects import Node, Object, RemovedService, Service, StackOrder, Task, TaskState
+from pyswarm.plumbing.grouping import group_by
 from pyswarm.specs import ServiceSpec
-from pyswarm.stack_names import stack_labels, stack_of
-from pyswarm.workloads import KEEPS_ENDED_LOGS
 
 Sees = Callable[[Object], bool]
 """Returns whether the caller may see an object."""

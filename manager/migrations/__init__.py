@@ -32,8 +32,8 @@ from manager.migrations.old_state import OldState
 from manager.store import Change, Delete, Fence, Put, Records
 from manager.store.etcd import Seal
 from manager.store.layout import in_parts
-from pyswarm.clock import RandomIds
 from pyswarm.objects import Cluster, Node, Object, kind_of
+from pyswarm.plumbing.clock import RandomIds
 from pyswarm.protocol import PROTOCOL, number_of
 from pyswarm.transport.wire import with_version
 

@@ -6,9 +6,9 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from manager.migrations.old_state import OldState
-from pyswarm.data.contents import declared_place
 from pyswarm.objects import DatabaseFiles, MountContent, Task, Volume
 from pyswarm.objects.anonymous_volumes import clean_path
+from pyswarm.rules.data.contents import declared_place
 
 
 def describe_databases(old: OldState) -> Iterator[Task | Volume]:

@@ -15,10 +15,10 @@ from manager.releases.scope import Specs, rescalings
 from manager.stacks.previews import own_settings
 from pyswarm.api import RevisionContent
 from pyswarm.errors import Fatal
+from pyswarm.identity.stack_names import member_key
+from pyswarm.identity.workloads import recorded_stack
 from pyswarm.objects import Meta, ServiceCount, StackRevision
-from pyswarm.rules.revisions import current
-from pyswarm.stack_names import member_key
-from pyswarm.workloads import recorded_stack
+from pyswarm.rules.stacks.revisions import current
 
 
 def start_histories(old: OldState) -> Iterator[StackRevision]:

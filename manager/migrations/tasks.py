@@ -7,10 +7,10 @@ from dataclasses import replace
 
 from manager.migrations.old_state import OldState
 from pyswarm.objects import Service, Task, TaskState
-from pyswarm.rules.route_ports import resolve_routes
-from pyswarm.rules.stopping import configured_grace_period
-from pyswarm.rules.tasks import alive
-from pyswarm.rules.up_to_date import up_to_date
+from pyswarm.rules.tasks.route_ports import resolve_routes
+from pyswarm.rules.tasks.states import alive
+from pyswarm.rules.tasks.stopping import configured_grace_period
+from pyswarm.rules.tasks.up_to_date import up_to_date
 from pyswarm.specs import Route
 
 _KILLED = 137

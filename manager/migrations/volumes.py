@@ -10,6 +10,7 @@ from manager.migrations.old_state import OldState
 from manager.mounts import replica_volumes
 from manager.mounts.mounted_volumes import is_only_for
 from manager.scheduler.usage import volumes_of
+from pyswarm.identity.stack_names import has_stack_label, stack_labels, stack_of
 from pyswarm.objects import SLOT_OF_LABEL, Service, Task, Volume, VolumeOwner, volume_name
 from pyswarm.objects.anonymous_volumes import (
     GENERATED_NAME,
@@ -18,9 +19,8 @@ from pyswarm.objects.anonymous_volumes import (
     PATH_LABEL,
     renewal_count,
 )
+from pyswarm.rules.volumes.volume_owners import with_owner
 from pyswarm.specs import Driver
-from pyswarm.stack_names import has_stack_label, stack_labels, stack_of
-from pyswarm.volume_owners import with_owner
 
 
 def complete_backups(old: OldState) -> Iterator[Volume]:

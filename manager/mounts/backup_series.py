@@ -7,11 +7,11 @@ from dataclasses import replace
 
 from manager.core.planner import Transaction
 from manager.core.state import View
-from pyswarm.backups.reference import BackupReference
-from pyswarm.backups.series import copy_of, descends_from, is_copy, same_writer, taken_over
-from pyswarm.backups.volume_rules import backup_settings, in_data_repository
 from pyswarm.errors import Conflict
 from pyswarm.objects import Cluster, Object, Verification, Volume, VolumeBackups, VolumeCopy, VolumeMove
+from pyswarm.rules.backups.reference import BackupReference
+from pyswarm.rules.backups.series import copy_of, descends_from, is_copy, same_writer, taken_over
+from pyswarm.rules.volumes.backup_rules import backup_settings, in_data_repository
 
 PROVISIONAL_PERIOD = 48 * 3600.0
 """Seconds after a volume's creation during which its scheduled backups are marked as provisional.

@@ -7,20 +7,20 @@ from dataclasses import replace
 
 from manager.core.planner import Transaction
 from manager.core.state import View
-from pyswarm.data.contents import (
+from pyswarm.identity.stack_names import stack_of
+from pyswarm.objects import DatabaseFiles, MountContent, Service, Task, Volume, volume_name
+from pyswarm.objects.anonymous_volumes import mounts_of, writable_paths
+from pyswarm.objects.contents import PastContent
+from pyswarm.rules.data.contents import (
     database_in,
     is_mounted,
     place_of,
     server_contents,
 )
-from pyswarm.data.mounts import is_written
-from pyswarm.data.versions import Series, series_of
-from pyswarm.objects import DatabaseFiles, MountContent, Service, Task, Volume, volume_name
-from pyswarm.objects.anonymous_volumes import mounts_of, writable_paths
-from pyswarm.objects.contents import PastContent
-from pyswarm.risks.database_versions import find_opening_image
+from pyswarm.rules.data.mounts import is_written
+from pyswarm.rules.data.versions import Series, series_of
+from pyswarm.rules.databases.database_versions import find_opening_image
 from pyswarm.specs import Mount, ServiceSpec
-from pyswarm.stack_names import stack_of
 
 _KEPT_VERSIONS = 10
 """The most entries of `Volume.past_contents`."""

@@ -5,10 +5,10 @@ from __future__ import annotations
 from manager.core.planner import Transaction
 from manager.core.state import View
 from pyswarm.docker.labels import ANONYMOUS
+from pyswarm.identity.stack_names import has_stack_label, is_member_name, stack_labels, stack_of
 from pyswarm.objects import Service, Volume
-from pyswarm.rules.previews import restricted_volume
+from pyswarm.rules.stacks.previews import restricted_volume
 from pyswarm.specs import Driver, Mount, ServiceSpec, VolumeSpec
-from pyswarm.stack_names import has_stack_label, is_member_name, stack_labels, stack_of
 
 _LOCAL = Driver(name="local")
 

@@ -4,6 +4,9 @@ from __future__ import annotations
 
 from manager.core.state import View
 from manager.mounts import replica_volumes, shared_volumes
+from pyswarm.identity.one_off import ONE_OFF_LABEL
+from pyswarm.identity.stack_names import stack_of
+from pyswarm.identity.workloads import keeps_anonymous_volumes
 from pyswarm.objects import Service, Task
 from pyswarm.objects.anonymous_volumes import (
     HAND_OVER_LABEL,
@@ -12,11 +15,8 @@ from pyswarm.objects.anonymous_volumes import (
     is_anonymous,
     renewal_count,
 )
-from pyswarm.one_off import ONE_OFF_LABEL
-from pyswarm.rules.tasks import live
+from pyswarm.rules.tasks.states import live
 from pyswarm.specs import Mount, ServiceSpec, with_container
-from pyswarm.stack_names import stack_of
-from pyswarm.workloads import keeps_anonymous_volumes
 
 
 def origin_of(view: View, spec: ServiceSpec) -> Service | None:

@@ -8,7 +8,7 @@ from manager.core.planner import Transaction
 from manager.core.state import View
 from pyswarm.objects import Node, Volume
 from pyswarm.objects.nodes import RemovedVolume
-from pyswarm.rules.generations import generation_of
+from pyswarm.rules.volumes.generations import generation_of
 
 
 def record_removal(tx: Transaction, volume: Volume) -> None:

@@ -1,5 +1,5 @@
 """Records the anonymous volumes and shipped files that replicas have written to, and finds those volumes again for the
-replicas' next tasks. See `pyswarm.objects.anonymous_volumes` and `pyswarm.changed_files`."""
+replicas' next tasks. See `pyswarm.objects.anonymous_volumes` and `pyswarm.rules.volumes.changed_files`."""
 
 from __future__ import annotations
 
@@ -8,7 +8,8 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from manager.core.state import View
-from pyswarm.changed_files import UNTIL_CHANGED_LABEL
+from pyswarm.identity.stack_names import stack_of
+from pyswarm.identity.workloads import heir_of, is_project_service, keeps_anonymous_volumes
 from pyswarm.objects import Service, Task, Volume, VolumeOwner, volume_name
 from pyswarm.objects.anonymous_volumes import (
     clean_path,
@@ -18,12 +19,11 @@ from pyswarm.objects.anonymous_volumes import (
     mounts_of,
     renewal_count,
 )
-from pyswarm.project_volumes import project_volumes
-from pyswarm.rules.node_paths import pinned_node
-from pyswarm.rules.tasks import age_order, ended_at, holds_resources, live, lost, slot_key
-from pyswarm.stack_names import stack_of
-from pyswarm.volume_owners import answers_to, display_name, inherited_volume, with_owner
-from pyswarm.workloads import heir_of, is_project_service, keeps_anonymous_volumes
+from pyswarm.rules.tasks.node_paths import pinned_node
+from pyswarm.rules.tasks.states import age_order, ended_at, holds_resources, live, lost, slot_key
+from pyswarm.rules.volumes.changed_files import UNTIL_CHANGED_LABEL
+from pyswarm.rules.volumes.project_volumes import project_volumes
+from pyswarm.rules.volumes.volume_owners import answers_to, display_name, inherited_volume, with_owner
 
 
 def new_records(view: View, task: Task) -> Iterator[Volume]:

@@ -9,6 +9,8 @@ from collections.abc import Iterator
 
 from manager.core.state import View
 from manager.mounts import replica_volumes
+from pyswarm.identity.stack_names import stack_of
+from pyswarm.identity.workloads import keeps_anonymous_volumes
 from pyswarm.objects import Service, Volume
 from pyswarm.objects.anonymous_volumes import (
     SHARED_SLOT,
@@ -17,10 +19,8 @@ from pyswarm.objects.anonymous_volumes import (
     unwritten_paths,
     writable_paths,
 )
-from pyswarm.rules.tasks import live
+from pyswarm.rules.tasks.states import live
 from pyswarm.specs import Mount, VolumeSource
-from pyswarm.stack_names import stack_of
-from pyswarm.workloads import keeps_anonymous_volumes
 
 
 def sources(view: View, service: Service) -> Iterator[tuple[VolumeSource, Service]]:

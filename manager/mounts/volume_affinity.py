@@ -25,9 +25,9 @@ from manager.core.state import View
 from manager.mounts import mounted_volumes, replica_volumes, shared_volumes
 from manager.mounts.removed_volumes import awaits_removal
 from manager.mounts.volume_generations import with_home
-from pyswarm.changed_files import holds_changed_file
-from pyswarm.data.mounts import database_sources
 from pyswarm.docker.labels import ANONYMOUS
+from pyswarm.identity.stack_names import stack_of
+from pyswarm.identity.workloads import ONE_OFF, RUN, workload_of
 from pyswarm.objects import (
     SLOT_OF_LABEL,
     Node,
@@ -41,15 +41,15 @@ from pyswarm.objects import (
 )
 from pyswarm.objects.anonymous_volumes import is_inherited, mounts_of
 from pyswarm.objects.volumes import only_reads
-from pyswarm.risks.left_data import left_on, with_left_on
-from pyswarm.rules.tasks import live
+from pyswarm.rules.data.mounts import database_sources
+from pyswarm.rules.tasks.constraints import meets_placement
+from pyswarm.rules.tasks.states import live
+from pyswarm.rules.volumes.changed_files import holds_changed_file
+from pyswarm.rules.volumes.group_settings import own_spec
+from pyswarm.rules.volumes.left_data import left_on, with_left_on
 from pyswarm.specs import Driver, Mount, TaskSpec, VolumeSpec
-from pyswarm.stack_names import stack_of
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
-from pyswarm.validation.constraints import meets_placement
-from pyswarm.validation.group_settings import own_spec
-from pyswarm.workloads import ONE_OFF, RUN, workload_of
 
 
 class Homes:

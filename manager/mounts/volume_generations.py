@@ -10,10 +10,10 @@ from dataclasses import replace
 
 from manager.mounts.backup_series import after_failover, after_restore, with_new_series
 from pyswarm.docker.labels import KEPT_OF
+from pyswarm.identity.stack_names import stack_labels, stack_of
 from pyswarm.objects import Generation, GenerationOrigin, Volume, VolumeCopy, VolumeMove
-from pyswarm.rules.generations import continues, generation_of, has_data
+from pyswarm.rules.volumes.generations import continues, generation_of, has_data
 from pyswarm.specs import VolumeSpec
-from pyswarm.stack_names import stack_labels, stack_of
 
 _KEPT_TIMES = 20
 """The most entries of `Volume.replaced_at`."""

@@ -14,6 +14,14 @@ from pyswarm.docker.gotemplate.executor import Allowance, Template
 from pyswarm.docker.labels import project_of
 from pyswarm.docker.replica_names import numbered_name
 from pyswarm.errors import Invalid
+from pyswarm.identity.stack_names import stack_of
+from pyswarm.identity.workloads import (
+    DEPENDS_ON_HEALTH,
+    HAS_COMPOSE_NAMES,
+    OWNS_SERVICE_NAME,
+    REACHABLE_WHILE_STARTING,
+    RESOLVES_TO_CONTAINERS,
+)
 from pyswarm.objects import (
     IngressTarget,
     Member,
@@ -26,18 +34,10 @@ from pyswarm.objects import (
     Task,
     TaskState,
 )
-from pyswarm.rules import readiness, startup
-from pyswarm.rules.tasks import holds_resources, running, wanted
-from pyswarm.stack_names import stack_of
-from pyswarm.validation.constraints import node_matches
-from pyswarm.validation.templating import task_context
-from pyswarm.workloads import (
-    DEPENDS_ON_HEALTH,
-    HAS_COMPOSE_NAMES,
-    OWNS_SERVICE_NAME,
-    REACHABLE_WHILE_STARTING,
-    RESOLVES_TO_CONTAINERS,
-)
+from pyswarm.rules.containers.templating import task_context
+from pyswarm.rules.tasks import readiness, startup
+from pyswarm.rules.tasks.constraints import node_matches
+from pyswarm.rules.tasks.states import holds_resources, running, wanted
 
 
 def healthy(task: Task) -> bool:

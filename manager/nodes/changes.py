@@ -15,11 +15,11 @@ from manager.raft.addresses import check_promotion, voters
 from pyswarm import protocol
 from pyswarm.api import HeldVolumesResponse
 from pyswarm.errors import Conflict, Invalid, NotFound
-from pyswarm.node_addresses import MAX_EXTERNAL
 from pyswarm.objects import Node, NodeState, RemovedNode, TaskState
-from pyswarm.risks.held_volumes import check_removal, held_volumes
+from pyswarm.rules import validate
+from pyswarm.rules.networks.node_addresses import MAX_EXTERNAL
+from pyswarm.rules.volumes.held_volumes import check_removal, held_volumes
 from pyswarm.specs import NodeSpec
-from pyswarm.validation import validate
 
 
 def update_node(tx: Transaction, node: Node, spec: NodeSpec) -> Node:

@@ -13,7 +13,7 @@ from manager.history.usage_history import UsageHistory
 from manager.images.inventory import Inventory
 from pyswarm.api.node_commands import MeasureVolume
 from pyswarm.objects import Node
-from pyswarm.risks.held_volumes import services_needing
+from pyswarm.rules.volumes.held_volumes import services_needing
 
 TIMEOUT = 8.0
 """Seconds for which a user waits for the nodes. What they have not said by then is not checked."""

@@ -10,12 +10,12 @@ from dataclasses import replace
 
 from manager.core.state import Changed, Key, Plan, View
 from manager.services.rollouts.replacement import patience
-from pyswarm.diagnosis.convergence.progress import monitor
-from pyswarm.diagnosis.convergence.replacements import has_taken_over, moves_with_drain, serves, worked
 from pyswarm.objects import DrainedReplica, DrainedState, Node, NodeDrain, Reason, Service, Task, TaskState
-from pyswarm.rules.configured_waits import waits_end
-from pyswarm.rules.pending_reasons import pending_reason
-from pyswarm.rules.tasks import (
+from pyswarm.rules.services.convergence.progress import monitor
+from pyswarm.rules.services.convergence.replacements import has_taken_over, moves_with_drain, serves, worked
+from pyswarm.rules.tasks.configured_waits import waits_end
+from pyswarm.rules.tasks.pending_reasons import pending_reason
+from pyswarm.rules.tasks.states import (
     age_order,
     awaits_data,
     by_slot,

@@ -14,10 +14,10 @@ from manager.scheduler.usage import Usage
 from manager.tasks.depends import unmet
 from manager.volumes.users import eligible_targets, move_group, volumes_moving_with
 from pyswarm.docker.human import decimal_size
-from pyswarm.grouping import group_by
 from pyswarm.objects import Node, Reason, Service, Task, Volume
-from pyswarm.risks.held_volumes import tasks_to_drain, title
-from pyswarm.rules.tasks import age_order, live, lost, running
+from pyswarm.plumbing.grouping import group_by
+from pyswarm.rules.tasks.states import age_order, live, lost, running
+from pyswarm.rules.volumes.held_volumes import tasks_to_drain, title
 from pyswarm.status.reasons import no_suitable_node
 from pyswarm.status.risks import RiskCode, new_risk
 

@@ -19,8 +19,10 @@ from manager.scheduler.filters import same_for_placement
 from manager.services.rollouts import shutdowns
 from manager.services.rollouts.drain import mark_leaving
 from manager.volumes.moves import move_with_tasks
+from pyswarm.identity.workloads import FOLLOWS_AVAILABILITY
 from pyswarm.objects import Node, NodeState, Service, Task, TaskState, Volume, alive
-from pyswarm.rules.tasks import (
+from pyswarm.rules.tasks.constraints import node_matches
+from pyswarm.rules.tasks.states import (
     ACTIVE_UPDATE,
     PAUSED_UPDATE,
     holds_resources,
@@ -30,12 +32,10 @@ from pyswarm.rules.tasks import (
     running,
     wanted,
 )
-from pyswarm.rules.up_to_date import same_work
+from pyswarm.rules.tasks.up_to_date import same_work
 from pyswarm.specs import GenericResource
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason, with_error
-from pyswarm.validation.constraints import node_matches
-from pyswarm.workloads import FOLLOWS_AVAILABILITY
 
 ORPHAN_AFTER = 86_400.0
 """Seconds a node has to be down before its tasks count as lost."""

@@ -27,10 +27,10 @@ from manager.tasks.slots import ServiceContext, Slot, create, group, release
 from manager.volumes.moves import with_new_move
 from manager.volumes.users import eligible_targets, volumes_moving_with
 from pyswarm.objects import Cluster, Node, Service, Task, TaskState, Volume
-from pyswarm.rules import startup
-from pyswarm.rules.configured_waits import waits_end
-from pyswarm.rules.tasks import running, updating
-from pyswarm.validation.constraints import takes_new_tasks
+from pyswarm.rules.tasks import startup
+from pyswarm.rules.tasks.configured_waits import waits_end
+from pyswarm.rules.tasks.constraints import takes_new_tasks
+from pyswarm.rules.tasks.states import running, updating
 
 KEY: Key = ("cluster", "rebalance")
 MOVES_PER_SERVICE = 1

@@ -12,8 +12,8 @@ from pyswarm.api import RebootNodesRequest
 from pyswarm.diagnosis import health
 from pyswarm.errors import Conflict, NoSuchObject
 from pyswarm.objects import Node, NodeReboot
-from pyswarm.rules.reboots import find_obstacle
-from pyswarm.rules.up_to_date import Known
+from pyswarm.rules.nodes.reboots import find_obstacle
+from pyswarm.rules.tasks.up_to_date import Known
 
 
 def stage_reboots(tx: Transaction, request: RebootNodesRequest) -> list[Node]:

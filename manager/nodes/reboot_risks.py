@@ -9,9 +9,9 @@ from manager.core.state import View
 from manager.nodes.reboot_waits import can_move
 from pyswarm.docker import human
 from pyswarm.objects import Node, NodeReboot, Reason, Service
-from pyswarm.rules.reboots import sort_for_reboot
-from pyswarm.rules.rollouts import update_settings
-from pyswarm.rules.tasks import is_job, live, running
+from pyswarm.rules.nodes.reboots import sort_for_reboot
+from pyswarm.rules.services.rollouts import update_settings
+from pyswarm.rules.tasks.states import is_job, live, running
 from pyswarm.status.risks import RiskCode, new_risk
 
 RECENT = 3600.0

@@ -15,7 +15,7 @@ from manager.nodes.reboots import enter
 from pyswarm.api.node_commands import Reboot
 from pyswarm.errors import Busy, Conflict, PyswarmError, Unavailable
 from pyswarm.objects import Node, Reason
-from pyswarm.rules.reboots import awaits_program, find_obstacle
+from pyswarm.rules.nodes.reboots import awaits_program, find_obstacle
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
 

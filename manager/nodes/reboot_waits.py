@@ -12,12 +12,11 @@ from manager.scheduler.filters import reason_against, request_of
 from manager.scheduler.usage import Usage
 from manager.services.rollouts import drain
 from manager.tasks.depends import unmet
-from pyswarm.diagnosis.dns import withdrawal
 from pyswarm.objects import DnsAddress, DnsName, Node, NodeReboot, Reason, Service, Task
-from pyswarm.rules.reboots import awaits_program, is_present
-from pyswarm.rules.rollouts import update_settings
-from pyswarm.rules.stopping import has_long_stop, shutdown_time
-from pyswarm.rules.tasks import (
+from pyswarm.rules.domains.dns_status import withdrawal
+from pyswarm.rules.nodes.reboots import awaits_program, is_present
+from pyswarm.rules.services.rollouts import update_settings
+from pyswarm.rules.tasks.states import (
     WENT_WRONG,
     age_order,
     by_slot,
@@ -27,6 +26,7 @@ from pyswarm.rules.tasks import (
     live,
     wanted,
 )
+from pyswarm.rules.tasks.stopping import has_long_stop, shutdown_time
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
 

@@ -11,8 +11,8 @@ from dataclasses import replace
 from manager.core.state import Changed, Key, Plan, View
 from manager.nodes import reboot_waits
 from pyswarm.objects import Node, NodeReboot, Reason, RebootPhase
-from pyswarm.rules.reboots import find_obstacle, sort_for_reboot
-from pyswarm.rules.tasks import live
+from pyswarm.rules.nodes.reboots import find_obstacle, sort_for_reboot
+from pyswarm.rules.tasks.states import live
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
 

@@ -6,10 +6,10 @@ from collections.abc import Iterator
 
 from manager.core.staged import Staged
 from pyswarm.objects import Node, Reason, Task
-from pyswarm.risks.data_loss import removal_warnings
-from pyswarm.risks.held_images import name_images
-from pyswarm.rules.jobs import overlap_warnings
-from pyswarm.rules.tasks import lost
+from pyswarm.rules.nodes.held_images import name_images
+from pyswarm.rules.services.jobs import overlap_warnings
+from pyswarm.rules.tasks.states import lost
+from pyswarm.rules.volumes.data_loss import removal_warnings
 from pyswarm.status.risks import RiskCode, new_risk
 
 

@@ -17,7 +17,7 @@ from manager.core.planner import Transaction
 from manager.core.state import View
 from manager.tasks.jobs_state import free_slots
 from pyswarm.objects import Service, Task, TaskState, alive
-from pyswarm.rules.tasks import age_order, is_job, iteration_of, live, of_service, slot_key
+from pyswarm.rules.tasks.states import age_order, is_job, iteration_of, live, of_service, slot_key
 
 
 def keep_survivors(tx: Transaction, node_id: str, running: Collection[str]) -> None:

@@ -19,11 +19,11 @@ from manager.core.planner import Transaction
 from manager.core.state import Changed
 from manager.notifications import attempts, heartbeat, undelivered
 from manager.notifications.outcome import Outcome
-from pyswarm.clock import Clock
-from pyswarm.diagnosis.domains import utc
 from pyswarm.errors import Conflict, Invalid, PyswarmError, Unavailable
 from pyswarm.objects import Channel, Notice
-from pyswarm.retrying import retry
+from pyswarm.plumbing.clock import Clock
+from pyswarm.plumbing.retrying import retry
+from pyswarm.rules.domains.descriptions import utc
 
 log = logging.getLogger(__name__)
 

@@ -7,19 +7,20 @@ from collections.abc import Iterator, Sequence
 from manager.core.state import View
 from manager.notifications.quoting import body_of
 from manager.volumes.data_warnings import anonymous_volume_notes
-from pyswarm.diagnosis.failed_releases import (
+from pyswarm.docker import human
+from pyswarm.identity.stack_kinds import REPORTS_PROBLEMS
+from pyswarm.objects import GitSource, Notice, Service, StackRevision
+from pyswarm.rules.domains.exposure import list_guards
+from pyswarm.rules.services.jobs import has_replicas
+from pyswarm.rules.stacks.failed_releases import (
     advice_for,
     failure_text,
     output_origin,
     rollback_hint,
     skip_hint,
 )
-from pyswarm.diagnosis.repositories import describe_retry
-from pyswarm.docker import human
-from pyswarm.objects import GitSource, Notice, Service, StackRevision
-from pyswarm.rules.exposure import list_guards
-from pyswarm.rules.jobs import has_replicas
-from pyswarm.rules.revisions import (
+from pyswarm.rules.stacks.repositories import describe_retry
+from pyswarm.rules.stacks.revisions import (
     author_of,
     describe_image_changes,
     description,
@@ -27,7 +28,6 @@ from pyswarm.rules.revisions import (
     is_unattended,
     short_commit,
 )
-from pyswarm.stack_kinds import REPORTS_PROBLEMS
 
 LOG_LINES = 5
 

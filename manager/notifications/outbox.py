@@ -12,9 +12,9 @@ from dataclasses import replace
 
 from manager.core.planner import Transaction
 from manager.notifications import undelivered
+from pyswarm.identity.stack_kinds import REPORTS_PROBLEMS
 from pyswarm.objects import Channel, Notice
-from pyswarm.stack_kinds import REPORTS_PROBLEMS
-from pyswarm.url_passwords import mask_passwords
+from pyswarm.plumbing.url_passwords import mask_passwords
 
 MAX_WAITING = 50
 """The most messages that wait for one channel. Past that, the oldest are dropped."""

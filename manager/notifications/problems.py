@@ -16,10 +16,8 @@ from manager.notifications.alarms.domains import dns_alarms, domain_alarms
 from manager.notifications.alarms.nodes import node_alarms
 from manager.notifications.alarms.services import is_switched_off, service_alarms
 from pyswarm.api import DnsResponse, StateBackup
-from pyswarm.backups.volume_state import with_settings
 from pyswarm.diagnosis.explanations import Snapshot
-from pyswarm.diagnosis.peer_paths import PathMap
-from pyswarm.grouping import group_by
+from pyswarm.identity.stack_names import stack_of
 from pyswarm.objects import (
     Channel,
     DnsAddress,
@@ -31,8 +29,10 @@ from pyswarm.objects import (
     Service,
     Volume,
 )
-from pyswarm.rules.up_to_date import Known
-from pyswarm.stack_names import stack_of
+from pyswarm.plumbing.grouping import group_by
+from pyswarm.rules.networks.peer_paths import PathMap
+from pyswarm.rules.tasks.up_to_date import Known
+from pyswarm.rules.volumes.volume_state import with_settings
 
 
 def find(

@@ -8,8 +8,8 @@ from manager.core.planner import Transaction
 from manager.domains import openings
 from manager.notifications import outbox
 from manager.notifications.quoting import body_of
+from pyswarm.identity.stack_names import stack_of
 from pyswarm.objects import Channel, Notice, Reason, Service, StackPreviews
-from pyswarm.stack_names import stack_of
 
 
 def report_openings(tx: Transaction) -> None:

@@ -6,7 +6,7 @@ from __future__ import annotations
 
 import re
 
-from pyswarm.printable import plain, plain_lines
+from pyswarm.plumbing.printable import plain, plain_lines
 
 _LITERAL = ("E-Mail", "JSON", "XML", "Form")
 """Apprise's names of the services that interpret nothing. Every other service counts as a chat."""

@@ -18,10 +18,10 @@ from manager.networks.data_path.paths import list_paths
 from manager.notifications import deploys, incidents, outbox, problems
 from manager.notifications.alarms.alarm import Alarm
 from pyswarm.api import StateBackup
-from pyswarm.clock import Clock
-from pyswarm.concurrency import within
 from pyswarm.errors import Conflict, Unavailable
 from pyswarm.objects import Channel, Incident, Notice, PathReport, ProxyReport, StackRevision
+from pyswarm.plumbing.clock import Clock
+from pyswarm.plumbing.concurrency import within
 
 log = logging.getLogger(__name__)
 

@@ -7,10 +7,10 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 
-from pyswarm.data_path import is_private_address
 from pyswarm.errors import Conflict
-from pyswarm.node_addresses import advertises_nat_address, is_outbound_only, nat_addresses
 from pyswarm.objects import Node
+from pyswarm.rules.networks.data_path import is_private_address
+from pyswarm.rules.networks.node_addresses import advertises_nat_address, is_outbound_only, nat_addresses
 
 RULE = "managers must reach each other directly"
 

@@ -8,7 +8,7 @@ from pathlib import Path
 
 from manager.raft import log_settings
 from manager.raft.versions import Version
-from pyswarm import hostport
+from pyswarm.plumbing import hostport
 from pyswarm.specs import RaftSettings
 from pyswarm.transport.pki import ETCD_NAME
 

@@ -26,13 +26,13 @@ from manager.raft.etcd_errors import PeersUnreachable, damaged, diagnose
 from manager.raft.versions import Version, check_data, check_version, parse_version, version_text
 from manager.raft.write_ahead_log import impossible_record
 from manager.store.etcd_client import EtcdClient
-from pyswarm.concurrency import unbroken, within
 from pyswarm.errors import Fatal, Unavailable
 from pyswarm.host import full_disk
 from pyswarm.host.deadline import IdleDeadline, any_busy
 from pyswarm.host.descriptors import closing_fd
 from pyswarm.host.nodeconfig import write_private
 from pyswarm.host.subprocesses import DIE_WITH_PARENT, require_program, spawn
+from pyswarm.plumbing.concurrency import unbroken, within
 from pyswarm.transport.pki import KeyPair, revocation_list
 from pyswarm.transport.rpc import TLS
 

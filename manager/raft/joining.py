@@ -23,13 +23,13 @@ from manager.raft.versions import version_text
 from manager.store.etcd_client import EtcdClient
 from pyswarm.api import JoinRaftRequest, JoinRaftResponse, methods
 from pyswarm.api.methods import RequestT, ResponseT, Unary
-from pyswarm.clock import in_step
-from pyswarm.concurrency import run_concurrently, until_first
 from pyswarm.errors import Conflict, PermissionDenied, Unavailable
 from pyswarm.host import durable
 from pyswarm.host.nodeconfig import write_private
 from pyswarm.objects import SCHEMA_VERSION
-from pyswarm.retrying import retry
+from pyswarm.plumbing.clock import in_step
+from pyswarm.plumbing.concurrency import run_concurrently, until_first
+from pyswarm.plumbing.retrying import retry
 from pyswarm.transport.rpc import TLS
 
 log = logging.getLogger(__name__)

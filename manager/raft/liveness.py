@@ -24,10 +24,10 @@ import socket
 from collections.abc import Awaitable, Callable, Collection
 from contextlib import ExitStack
 
-from pyswarm import hostport
-from pyswarm.concurrency import run_concurrently
 from pyswarm.host.nodeconfig import Ports
 from pyswarm.host.tcp_connections import list_connections
+from pyswarm.plumbing import hostport
+from pyswarm.plumbing.concurrency import run_concurrently
 
 PERIOD = 0.5
 """Seconds between two probes."""

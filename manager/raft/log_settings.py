@@ -11,7 +11,7 @@ from typing import Any
 
 from manager.raft.versions import Version
 from pyswarm.host.nodeconfig import write_private
-from pyswarm.message import own_fields
+from pyswarm.plumbing.message import own_fields
 from pyswarm.specs import RaftSettings
 
 _FILE = "log-settings.json"

@@ -30,10 +30,10 @@ from manager.store.etcd_client import (
     EtcdClient,
 )
 from manager.store.etcd_pb import rpc_pb2 as pb
-from pyswarm import hostport
-from pyswarm.clock import in_step
-from pyswarm.concurrency import within
 from pyswarm.errors import Conflict, NotFound, PyswarmError, Unavailable
+from pyswarm.plumbing import hostport
+from pyswarm.plumbing.clock import in_step
+from pyswarm.plumbing.concurrency import within
 
 log = logging.getLogger(__name__)
 _DEFRAGMENT_TIMEOUT = 300.0

@@ -28,10 +28,10 @@ from manager.raft.roles import (
 from manager.raft.versions import check_group
 from pyswarm import previous_release
 from pyswarm.api import JoinRaftRequest, JoinRaftResponse, RaftMember
-from pyswarm.clock import Clock
-from pyswarm.concurrency import within
 from pyswarm.errors import Conflict, Invalid, NotFound, PermissionDenied, Unavailable
 from pyswarm.objects import Node
+from pyswarm.plumbing.clock import Clock
+from pyswarm.plumbing.concurrency import within
 from pyswarm.transport.rpc import Peer
 
 log = logging.getLogger(__name__)

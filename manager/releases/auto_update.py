@@ -27,15 +27,15 @@ from manager.releases.digests import choose_digests, image_of, mention_newer_ima
 from manager.releases.rejected_images import SKIPPED, find_fallbacks, tracked_services, watch_of
 from manager.services.desired import changed_service
 from pyswarm.api import DeployRequest, Release
-from pyswarm.clock import Clock
-from pyswarm.concurrency import within
 from pyswarm.errors import Conflict, PyswarmError, Unavailable, Unconfirmed, accept_flags
-from pyswarm.grouping import group_by
+from pyswarm.identity.workloads import recorded_stack
 from pyswarm.objects import GitSource, Grant, ImageWatch, Service, StackRevision
-from pyswarm.rules.revisions import in_progress
+from pyswarm.plumbing.clock import Clock
+from pyswarm.plumbing.concurrency import within
+from pyswarm.plumbing.grouping import group_by
+from pyswarm.rules.stacks.revisions import in_progress
 from pyswarm.specs import ServiceSpec
 from pyswarm.status.risks import require_accepted
-from pyswarm.workloads import recorded_stack
 
 log = logging.getLogger(__name__)
 

@@ -15,6 +15,7 @@ from manager.stacks.previews import own_settings
 from pyswarm.api import DeployAction, DeployRequest, RevisionContent, SourceFile, StackSources
 from pyswarm.docker.labels import BACKUP_LABEL, KEPT_OF
 from pyswarm.errors import Invalid
+from pyswarm.identity.workloads import recorded_stack
 from pyswarm.images.access import without_password
 from pyswarm.objects import (
     SLOT_OF_LABEL,
@@ -27,10 +28,9 @@ from pyswarm.objects import (
     ServiceCount,
     Volume,
 )
+from pyswarm.rules.volumes.group_settings import own_spec
 from pyswarm.specs import ServiceSpec, VolumeSpec, domain_secrets, with_container, with_replicas
 from pyswarm.transport.wire import canonical_bytes, to_bytes
-from pyswarm.validation.group_settings import own_spec
-from pyswarm.workloads import recorded_stack
 
 MAX_SOURCES = 1 << 20
 """The most bytes of Compose files, environment files and variables that a revision keeps."""

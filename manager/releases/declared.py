@@ -1,4 +1,4 @@
-"""A stack's services as its files declare them. See `pyswarm.rules.outside_changes`."""
+"""A stack's services as its files declare them. See `pyswarm.rules.stacks.outside_changes`."""
 
 from __future__ import annotations
 
@@ -10,8 +10,8 @@ from manager.core.sealed import unpack
 from manager.core.state import View
 from manager.releases import content as contents
 from pyswarm.api import RevisionContent
-from pyswarm.rules.outside_changes import Specs, merged
-from pyswarm.rules.revisions import current, files_revision, live_commit
+from pyswarm.rules.stacks.outside_changes import Specs, merged
+from pyswarm.rules.stacks.revisions import current, files_revision, live_commit
 from pyswarm.specs import ServiceSpec, with_replicas
 
 

@@ -35,17 +35,17 @@ from manager.stacks import leftovers
 from manager.stacks import notes as lasting_notes
 from pyswarm.api import KEPT_SECRET, DeployRequest, DeployResponse, Release, RevisionContent
 from pyswarm.errors import Conflict, Invalid
+from pyswarm.identity.stack_names import stack_of
+from pyswarm.identity.workloads import recorded_stack
 from pyswarm.objects import Config, Network, PreviewSettings, Reason, Secret, StackRevision, Volume
-from pyswarm.printable import plain
-from pyswarm.rules import outside_changes
-from pyswarm.rules.jobs import overlap_warnings
-from pyswarm.rules.revisions import current, dns_names, in_progress, live_commit, warnings
-from pyswarm.rules.tasks import may_be_cut_off
+from pyswarm.plumbing.printable import plain
+from pyswarm.plumbing.url_passwords import mask_passwords
+from pyswarm.rules.services.jobs import overlap_warnings
+from pyswarm.rules.stacks import outside_changes
+from pyswarm.rules.stacks.revisions import current, dns_names, in_progress, live_commit, warnings
+from pyswarm.rules.tasks.states import may_be_cut_off
 from pyswarm.specs import SecretSpec, ServiceSpec
-from pyswarm.stack_names import stack_of
 from pyswarm.status.risks import name_refusing
-from pyswarm.url_passwords import mask_passwords
-from pyswarm.workloads import recorded_stack
 
 MAX_MESSAGE = 200
 """The maximum length of a revision's commit id and of its description."""

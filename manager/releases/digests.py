@@ -8,11 +8,11 @@ from typing import Literal
 
 from manager.core.state import View
 from manager.mounts.mount_contents import find_contents
-from pyswarm.data.contents import place_of, server_contents
+from pyswarm.identity.workloads import recorded_stack
 from pyswarm.images.references import tagged
 from pyswarm.objects import MountContent, Service
+from pyswarm.rules.data.contents import place_of, server_contents
 from pyswarm.specs import ServiceSpec
-from pyswarm.workloads import recorded_stack
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -10,13 +10,12 @@ from dataclasses import dataclass
 
 from manager.core.state import View
 from manager.tasks.serving.trials import ERROR_PATIENCE
-from pyswarm.data.mounts import is_worth_keeping, may_hold_data, written_sources
-from pyswarm.diagnosis import serving
-from pyswarm.diagnosis.convergence.progress import Progress, Verb, monitor, progress_deadline
-from pyswarm.diagnosis.serving import RouteFailure
 from pyswarm.objects import Reason, Service, StackRevision, Task
-from pyswarm.rules import route_checks
-from pyswarm.rules.tasks import ended_at, lost
+from pyswarm.rules.data.mounts import is_worth_keeping, may_hold_data, written_sources
+from pyswarm.rules.services.convergence.progress import Progress, Verb, monitor, progress_deadline
+from pyswarm.rules.tasks import route_checks, serving
+from pyswarm.rules.tasks.serving import RouteFailure
+from pyswarm.rules.tasks.states import ended_at, lost
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
 

@@ -10,12 +10,12 @@ from manager.core.planner import Transaction
 from manager.releases import content as contents
 from manager.releases import history, order, scope
 from manager.releases.views import RevisionScope, updated
+from pyswarm.identity.workloads import recorded_stack
 from pyswarm.objects import (
     Service,
     StackRevision,
 )
 from pyswarm.status.risks import name_refusing
-from pyswarm.workloads import recorded_stack
 
 SAME_DEPLOY_WINDOW = 30.0
 """Changes by one user to different services of a stack are merged into one revision if they are at most this many

@@ -20,7 +20,7 @@ from manager.releases.views import RevisionScope
 from pyswarm.api import RevisionContent
 from pyswarm.errors import NoSuchObject, NotFound
 from pyswarm.objects import Service, StackRevision
-from pyswarm.rules.revisions import current, files_revision, in_progress, last_good, live_commit
+from pyswarm.rules.stacks.revisions import current, files_revision, in_progress, last_good, live_commit
 
 KEPT_ROUNDS = 3
 """How many revisions made by `deploy --watch` (one for each round) a stack keeps."""

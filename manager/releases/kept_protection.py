@@ -12,12 +12,12 @@ from manager.stacks.previews import own_settings
 from manager.volumes.kept_protection import keep_volume_protection
 from pyswarm.api import DeployRequest
 from pyswarm.docker.labels import CONFIG_HASH_LABEL
+from pyswarm.identity.stack_names import stack_of
 from pyswarm.objects import Reason, Volume
-from pyswarm.risks.private_domains import describe_kept_guards, describe_kept_preview_guards
-from pyswarm.rules.exposure import keep_in_deploy, keep_in_previews
+from pyswarm.rules.domains.exposure import keep_in_deploy, keep_in_previews
+from pyswarm.rules.domains.private_domains import describe_kept_guards, describe_kept_preview_guards
+from pyswarm.rules.volumes.volume_groups import declared_followers
 from pyswarm.specs import ServiceSpec, VolumeSpec
-from pyswarm.stack_names import stack_of
-from pyswarm.validation.volume_groups import declared_followers
 
 
 def complete(

@@ -12,8 +12,8 @@ from manager.core.factory import ObjectFactory
 from pyswarm.api import LogSection, ReleaseLog
 from pyswarm.logs.bounded import GAP, MAX_BYTES, shortened
 from pyswarm.objects import StackRevision
+from pyswarm.plumbing.url_passwords import mask_passwords
 from pyswarm.transport.wire import from_bytes, to_bytes
-from pyswarm.url_passwords import mask_passwords
 
 MAX_STORED = 128 << 10
 """The most bytes of one release's log after compression."""

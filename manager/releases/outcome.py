@@ -9,15 +9,14 @@ from manager.core.state import View
 from manager.releases.domains import DomainCheck, list_serving_tasks
 from manager.releases.scope import Health
 from manager.releases.views import RevisionProgress, RevisionScope, views
-from pyswarm.diagnosis import serving
-from pyswarm.diagnosis.convergence.deadline import ProgressDeadline
-from pyswarm.diagnosis.convergence.progress import Progress, Verb, assess, batch_time, monitor
 from pyswarm.diagnosis.health import update_wait
 from pyswarm.objects import Reason, Service, StackRevision, Task
-from pyswarm.rules import startup
-from pyswarm.rules.restarts import STABLE
-from pyswarm.rules.tasks import running, running_since
-from pyswarm.rules.up_to_date import Known
+from pyswarm.rules.services.convergence.deadline import ProgressDeadline
+from pyswarm.rules.services.convergence.progress import Progress, Verb, assess, batch_time, monitor
+from pyswarm.rules.tasks import serving, startup
+from pyswarm.rules.tasks.restarts import STABLE
+from pyswarm.rules.tasks.states import running, running_since
+from pyswarm.rules.tasks.up_to_date import Known
 from pyswarm.specs import update_config
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason

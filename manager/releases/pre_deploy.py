@@ -12,10 +12,10 @@ from manager.mounts import one_offs
 from manager.releases.views import RevisionProgress, updated
 from manager.services.desired import new_service
 from manager.stacks import leftovers
+from pyswarm.identity.one_off import ONE_OFF_LABEL, one_off
+from pyswarm.identity.workloads import recorded_stack
 from pyswarm.objects import Service, StackRevision
-from pyswarm.one_off import ONE_OFF_LABEL, one_off
 from pyswarm.specs import Dependency, ServiceSpec
-from pyswarm.workloads import recorded_stack
 
 
 def due(changes: Iterable[Changed], specs: Sequence[ServiceSpec]) -> tuple[str, ...]:

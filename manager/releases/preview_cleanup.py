@@ -19,13 +19,13 @@ from manager.stacks import changes as stack_changes
 from manager.stacks import previews
 from manager.volumes.changes import forget_copies
 from pyswarm.api.node_commands import ForgetPreview
-from pyswarm.clock import Clock
-from pyswarm.concurrency import within
 from pyswarm.errors import Conflict, NotFound, PyswarmError, Unavailable
+from pyswarm.identity.stack_names import stack_of
 from pyswarm.objects import Preview, Service, StackOrder, StackPreviews, StackVariables, Volume
-from pyswarm.rules.previews import sandbox_of
-from pyswarm.rules.revisions import in_progress
-from pyswarm.stack_names import stack_of
+from pyswarm.plumbing.clock import Clock
+from pyswarm.plumbing.concurrency import within
+from pyswarm.rules.stacks.previews import sandbox_of
+from pyswarm.rules.stacks.revisions import in_progress
 
 log = logging.getLogger(__name__)
 

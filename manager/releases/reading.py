@@ -27,8 +27,8 @@ from pyswarm.api import (
 )
 from pyswarm.api.node_commands import PruneImages, read
 from pyswarm.errors import NoSuchObject, PermissionDenied
-from pyswarm.generated_values import hide_values
 from pyswarm.objects import Config, ImageWatch, Secret, StackRevision
+from pyswarm.rules.stacks.generated_values import hide_values
 
 
 def revisions(view: View, stack: str, access: Access) -> tuple[StackRevision, ...]:

@@ -12,10 +12,10 @@ from manager.releases.content import hash_settings, services_of
 from manager.releases.digests import image_of, tag_of
 from manager.releases.retries import is_outage
 from pyswarm.api import DeployRequest
+from pyswarm.identity.workloads import recorded_stack
 from pyswarm.objects import ImageWatch, Service, StackRevision
-from pyswarm.rules.revisions import in_progress
+from pyswarm.rules.stacks.revisions import in_progress
 from pyswarm.specs import ConfigSpec, ServiceSpec
-from pyswarm.workloads import recorded_stack
 
 MAX_REJECTED = 100
 SKIPPED = (

@@ -26,13 +26,16 @@ from manager.stacks import notes as lasting_notes
 from manager.stacks.changes import remove_unused_networks
 from pyswarm.api import DeployAction, DeployRequest, DeployResponse, RevisionContent
 from pyswarm.errors import Invalid, NoSuchObject
+from pyswarm.identity.stack_names import has_stack_label
+from pyswarm.identity.workloads import recorded_stack
 from pyswarm.objects import Reason, StackRevision, UpdateStatus, Volume
-from pyswarm.risks.database_versions import find_unreadable
-from pyswarm.risks.private_domains import describe_kept_guards
-from pyswarm.rules.change_sentences import sentences
-from pyswarm.rules.exposure import keep_in_rollback
-from pyswarm.rules.outside_changes import differences
-from pyswarm.rules.revisions import (
+from pyswarm.rules.databases.database_versions import find_unreadable
+from pyswarm.rules.domains.exposure import keep_in_rollback
+from pyswarm.rules.domains.private_domains import describe_kept_guards
+from pyswarm.rules.services.change_sentences import sentences
+from pyswarm.rules.services.steps import find_steps
+from pyswarm.rules.stacks.outside_changes import differences
+from pyswarm.rules.stacks.revisions import (
     current,
     failure_is_undone,
     good_services,
@@ -41,14 +44,11 @@ from pyswarm.rules.revisions import (
     rollback_target,
     warnings,
 )
-from pyswarm.rules.rollback import Change, restored_spec, same_version
-from pyswarm.rules.steps import find_steps
+from pyswarm.rules.stacks.rollback import Change, restored_spec, same_version
 from pyswarm.specs import ServiceSpec, domain_secrets, with_replicas
-from pyswarm.stack_names import has_stack_label
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason, with_update_reason
 from pyswarm.status.risks import LEFT_DATA, RiskCode, name_refusing, require_accepted, risk_name
-from pyswarm.workloads import recorded_stack
 
 _History = list[tuple[bool, Specs]]
 """For each of several revisions: whether it is an edit of single services, and the stack's services."""

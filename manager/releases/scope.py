@@ -10,12 +10,12 @@ from dataclasses import dataclass, replace
 
 from manager.releases.content import comparable_spec, hash_settings
 from manager.releases.views import RevisionScope, RevisionViews, updated, views
+from pyswarm.identity.stack_names import member_key
 from pyswarm.objects import ImageChange, InheritedChanges, Rescaling, StackRevision
-from pyswarm.rules.change_sentences import summarize_service
-from pyswarm.rules.revisions import SHOWN_HEADLINES, good_services, is_unattended
-from pyswarm.rules.steps import find_steps
+from pyswarm.rules.services.change_sentences import summarize_service
+from pyswarm.rules.services.steps import find_steps
+from pyswarm.rules.stacks.revisions import SHOWN_HEADLINES, good_services, is_unattended
 from pyswarm.specs import ServiceSpec
-from pyswarm.stack_names import member_key
 
 Specs = Mapping[str, ServiceSpec]
 """A stack's services by name."""

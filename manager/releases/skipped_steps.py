@@ -11,11 +11,11 @@ from manager.core.planner import Transaction
 from manager.tasks.slots import ServiceContext, Slot, create, group
 from pyswarm.api import DeployResponse
 from pyswarm.errors import Invalid
+from pyswarm.identity.stack_names import member_key, member_name
 from pyswarm.objects import Service, TaskState
-from pyswarm.rules.steps import find_completion
-from pyswarm.rules.tasks import holds_resources, is_global, is_job, of_service
-from pyswarm.stack_names import member_key, member_name
-from pyswarm.validation.constraints import takes_new_tasks
+from pyswarm.rules.services.steps import find_completion
+from pyswarm.rules.tasks.constraints import takes_new_tasks
+from pyswarm.rules.tasks.states import holds_resources, is_global, is_job, of_service
 
 
 def resolve_names(stack: str, names: Iterable[str], steps: Collection[str]) -> list[str]:

@@ -13,14 +13,14 @@ from manager.secrets.backup_secrets import backup_secret
 from manager.stacks import previews
 from manager.volumes.kept_protection import keep_volume_protection
 from pyswarm.api import RevisionContent
-from pyswarm.backups.retention import combine_keeps
 from pyswarm.docker.labels import BACKUP_LABEL
 from pyswarm.objects import PreviewSettings, Reason, Volume
-from pyswarm.risks.private_domains import describe_kept_preview_guards
-from pyswarm.rules.exposure import keep_in_rollback
-from pyswarm.rules.outside_changes import merged
+from pyswarm.rules.backups.retention import combine_keeps
+from pyswarm.rules.domains.exposure import keep_in_rollback
+from pyswarm.rules.domains.private_domains import describe_kept_preview_guards
+from pyswarm.rules.stacks.outside_changes import merged
+from pyswarm.rules.volumes.group_settings import own_spec
 from pyswarm.specs import ServiceSpec, VolumeSpec
-from pyswarm.validation.group_settings import own_spec
 
 
 def apply_previews(tx: Transaction, stack: str, settings: PreviewSettings | None) -> None:

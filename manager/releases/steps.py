@@ -18,7 +18,7 @@ from manager.releases.views import RevisionOutcome, RevisionProgress, RevisionSc
 from pyswarm.api import DeployResponse
 from pyswarm.errors import NotFound, PyswarmError
 from pyswarm.objects import Reason, Service, StackRevision
-from pyswarm.rules.revisions import (
+from pyswarm.rules.stacks.revisions import (
     in_progress,
 )
 from pyswarm.status.codes import Code

@@ -27,13 +27,13 @@ from manager.releases import steps
 from manager.releases.outcome import Outcome, decide, list_tasks_to_ask, size
 from manager.store import Deposed
 from pyswarm.api import LogMessage, LogSection, LogsRequest
-from pyswarm.clock import Clock
-from pyswarm.diagnosis.convergence.deadline import ProgressDeadline
 from pyswarm.errors import PyswarmError
 from pyswarm.logs.batches import unpacked
 from pyswarm.logs.bounded import BoundedLog
 from pyswarm.objects import StackRevision, Task
-from pyswarm.rules.revisions import in_progress
+from pyswarm.plumbing.clock import Clock
+from pyswarm.rules.services.convergence.deadline import ProgressDeadline
+from pyswarm.rules.stacks.revisions import in_progress
 from pyswarm.transport.rpc import Peer, author_peer
 
 log = logging.getLogger(__name__)

@@ -13,7 +13,7 @@ from manager.notifications.deploys import mended_commit, warnings_notice
 from manager.releases import history
 from pyswarm.api import DeployRequest, DeployResponse
 from pyswarm.objects import GitSource
-from pyswarm.rules.revisions import in_progress
+from pyswarm.rules.stacks.revisions import in_progress
 
 MAX_WARNINGS, MAX_WARNING_LENGTH = 50, 500
 

@@ -16,15 +16,13 @@ from manager.core.state import Changed, View
 from manager.mounts.volume_affinity import Homes, exclusive_volume
 from manager.scheduler.path_affinity import required_nodes
 from manager.scheduler.usage import HostPort, Load, Usage, host_ports, volumes_of
-from pyswarm.data_path import needs_tunnel
 from pyswarm.errors import Invalid
+from pyswarm.identity.workloads import FOLLOWS_AVAILABILITY
 from pyswarm.objects import Network, Node, NodeState, Reason, Service, Task, TaskState
-from pyswarm.rules.tasks import holds_resources, wanted
-from pyswarm.specs import EncryptionMode, GenericResource, Placement, Platform
-from pyswarm.status.codes import Code
-from pyswarm.status.reasons import reason
-from pyswarm.validation import docker_socket
-from pyswarm.validation.constraints import (
+from pyswarm.rules.containers import docker_socket
+from pyswarm.rules.containers.devices import is_name, kind_of, serves
+from pyswarm.rules.networks.data_path import needs_tunnel
+from pyswarm.rules.tasks.constraints import (
     Constraint,
     has_platform,
     parse_all,
@@ -32,9 +30,11 @@ from pyswarm.validation.constraints import (
     required_platforms,
     unmatched,
 )
-from pyswarm.validation.devices import is_name, kind_of, serves
-from pyswarm.validation.volume_groups import namespace_owners
-from pyswarm.workloads import FOLLOWS_AVAILABILITY
+from pyswarm.rules.tasks.states import holds_resources, wanted
+from pyswarm.rules.volumes.volume_groups import namespace_owners
+from pyswarm.specs import EncryptionMode, GenericResource, Placement, Platform
+from pyswarm.status.codes import Code
+from pyswarm.status.reasons import reason
 
 BUILT_IN_DRIVERS = {
     "Volume": frozenset({"", "local"}),

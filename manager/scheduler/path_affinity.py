@@ -10,13 +10,13 @@ from collections.abc import Collection, Iterable
 from dataclasses import replace
 
 from manager.core.state import Changed, Key, Plan, View
+from pyswarm.identity.one_off import ONE_OFF_LABEL
+from pyswarm.identity.workloads import STAYS_WITH_NODE_PATHS
 from pyswarm.objects import Service, Task, TaskState, Volume
-from pyswarm.one_off import ONE_OFF_LABEL
-from pyswarm.risks.data_loss import tying_paths
-from pyswarm.rules.tasks import age_order, live, running
+from pyswarm.rules.tasks.constraints import node_matches, parse_all
+from pyswarm.rules.tasks.states import age_order, live, running
+from pyswarm.rules.volumes.data_loss import tying_paths
 from pyswarm.specs import TaskSpec
-from pyswarm.validation.constraints import node_matches, parse_all
-from pyswarm.workloads import STAYS_WITH_NODE_PATHS
 
 
 class PathRecorder:

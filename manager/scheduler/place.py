@@ -24,13 +24,13 @@ from typing import Protocol
 from manager.core.state import View
 from manager.scheduler.filters import Request, dynamic_reason
 from manager.scheduler.usage import MAX_FAILURES, Usage
-from pyswarm.grouping import group_by
 from pyswarm.objects import Node, NodeState, Reason, Service, Task, TaskState
-from pyswarm.rules.tasks import live
+from pyswarm.plumbing.grouping import group_by
+from pyswarm.rules.tasks.constraints import label_of
+from pyswarm.rules.tasks.states import live
 from pyswarm.specs import Placement
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
-from pyswarm.validation.constraints import label_of
 
 Rank = tuple[float, ...]
 

@@ -31,9 +31,9 @@ from manager.scheduler.place import Placer, spread_descriptors
 from manager.scheduler.usage import Usage, is_waiting
 from manager.scheduler.volume_group import VolumeGroups
 from pyswarm.objects import Cluster, Node, Reason, Service, Task, TaskState, Volume
-from pyswarm.rules.generations import outdated_replicas
-from pyswarm.rules.node_paths import only_node, recorded_nodes
-from pyswarm.rules.tasks import holds_resources, lost, running, wanted
+from pyswarm.rules.tasks.node_paths import only_node, recorded_nodes
+from pyswarm.rules.tasks.states import holds_resources, lost, running, wanted
+from pyswarm.rules.volumes.generations import outdated_replicas
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import no_suitable_node, reason, same, task_error, with_error
 

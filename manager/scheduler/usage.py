@@ -17,7 +17,7 @@ from dataclasses import dataclass, field
 from manager.core.state import View
 from pyswarm.objects import Task, TaskState, alive, volume_name
 from pyswarm.objects.anonymous_volumes import mounts_of
-from pyswarm.rules.tasks import wanted
+from pyswarm.rules.tasks.states import wanted
 from pyswarm.specs import GenericResource, PortConfig
 
 HostPort = tuple[int, str, str]

@@ -14,12 +14,12 @@ from manager.core.state import View
 from manager.mounts.volume_affinity import Homes, is_unbound, spread_out, writers
 from manager.scheduler.filters import Request, dynamic_reason, ports, request_of, resources, static_reason
 from manager.scheduler.usage import Usage
+from pyswarm.identity.workloads import WAITS_FOR_SHARED_TMPFS
 from pyswarm.objects import Node, Service, Task
 from pyswarm.objects.anonymous_volumes import sharing_partners
-from pyswarm.rules.tasks import live
-from pyswarm.validation.constraints import meets_placement
-from pyswarm.validation.volume_groups import namespace_owners, needs_several_nodes
-from pyswarm.workloads import WAITS_FOR_SHARED_TMPFS
+from pyswarm.rules.tasks.constraints import meets_placement
+from pyswarm.rules.tasks.states import live
+from pyswarm.rules.volumes.volume_groups import namespace_owners, needs_several_nodes
 
 
 class VolumeGroups:

@@ -5,9 +5,9 @@ from __future__ import annotations
 from manager.core.state import View
 from manager.secrets.collector import versions
 from pyswarm.errors import Invalid
+from pyswarm.identity.stack_names import has_stack_label, member_name, stack_of
 from pyswarm.objects import Secret, Volume
 from pyswarm.specs import VERSION_OF_LABEL
-from pyswarm.stack_names import has_stack_label, member_name, stack_of
 
 
 def cluster_backup_secret(view: View, name: str) -> Secret:

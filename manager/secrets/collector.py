@@ -11,9 +11,9 @@ from collections.abc import Collection, Iterable
 from typing import TypeVar
 
 from manager.core.state import Changed, Key, Plan, View, base_name
+from pyswarm.identity.stack_names import has_stack_label, stack_of
 from pyswarm.objects import Config, Secret, Service, StackRevision, Task, alive
 from pyswarm.specs import VERSION_OF_LABEL, ServiceSpec, domain_secrets
-from pyswarm.stack_names import has_stack_label, stack_of
 
 _File = TypeVar("_File", bound=Secret | Config)
 

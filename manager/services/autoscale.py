@@ -16,7 +16,7 @@ from dataclasses import dataclass, field, replace
 
 from manager.core.state import Changed, Key, Plan, View
 from pyswarm.objects import AutoscaleStatus, ContainerStats, Service, Task
-from pyswarm.rules.tasks import running, wanted
+from pyswarm.rules.tasks.states import running, wanted
 from pyswarm.specs import AUTOSCALE_METRICS, AUTOSCALE_TOLERANCE, Autoscale, ServiceSpec
 
 PERIOD = 15.0

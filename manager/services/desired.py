@@ -24,6 +24,12 @@ from manager.services.rollouts.canary import promoted
 from manager.tasks.jobs_state import only_retrying
 from manager.tasks.retry import retry_failed
 from pyswarm.errors import Conflict, Invalid, NotFound
+from pyswarm.identity.stack_names import stack_of
+from pyswarm.identity.workloads import (
+    CAN_BE_RENAMED,
+    is_project_service,
+    keeps_replica_containers,
+)
 from pyswarm.images.references import registry_of
 from pyswarm.objects import (
     Config,
@@ -33,10 +39,11 @@ from pyswarm.objects import (
     Service,
     UpdateStatus,
 )
-from pyswarm.risks.private_domains import describe_kept_guards
-from pyswarm.rules import canary
-from pyswarm.rules.exposure import keep_in_rollback, keep_in_service
-from pyswarm.rules.rollback import restored_spec
+from pyswarm.rules import validate
+from pyswarm.rules.domains.exposure import keep_in_rollback, keep_in_service
+from pyswarm.rules.domains.private_domains import describe_kept_guards
+from pyswarm.rules.services import canary
+from pyswarm.rules.stacks.rollback import restored_spec
 from pyswarm.specs import (
     JOB_KINDS,
     FileReference,
@@ -44,15 +51,8 @@ from pyswarm.specs import (
     ServiceSpec,
     domain_secrets,
 )
-from pyswarm.stack_names import stack_of
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason, with_update_reason
-from pyswarm.validation import validate
-from pyswarm.workloads import (
-    CAN_BE_RENAMED,
-    is_project_service,
-    keeps_replica_containers,
-)
 
 # ---------------------------------------------------------------------------------------------- services
 

@@ -10,9 +10,9 @@ from manager.core.planner import Transaction
 from manager.services.modes.replicated import new_slots
 from manager.tasks.slots import ServiceContext, Slot, create, fill, group
 from pyswarm.errors import Conflict, Invalid, NotFound
+from pyswarm.identity.workloads import STAYS_STOPPED, is_project_service
 from pyswarm.objects import Service, Task
-from pyswarm.rules.tasks import is_job, slot_key, updating
-from pyswarm.workloads import STAYS_STOPPED, is_project_service
+from pyswarm.rules.tasks.states import is_job, slot_key, updating
 
 
 def hold(tx: Transaction, service: Service, task_id: str) -> None:

@@ -19,8 +19,8 @@ from manager.tasks.depends import dependent_ids
 from manager.tasks.records import node_lost
 from manager.tasks.slots import ServiceContext, Slot, group, settle
 from pyswarm.objects import Cluster, Node, Service, Task, TaskState, Volume
-from pyswarm.rules import startup
-from pyswarm.rules.tasks import (
+from pyswarm.rules.tasks import startup
+from pyswarm.rules.tasks.states import (
     fits_nowhere,
     held_up,
     holds_resources,
@@ -30,7 +30,7 @@ from pyswarm.rules.tasks import (
     updating,
     wanted,
 )
-from pyswarm.rules.up_to_date import up_to_date
+from pyswarm.rules.tasks.up_to_date import up_to_date
 
 
 class ServiceOrchestrator:

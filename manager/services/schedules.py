@@ -7,14 +7,14 @@ from dataclasses import replace
 
 from manager.core.planner import Transaction
 from manager.core.state import View
-from pyswarm.backups import rehearsal
-from pyswarm.diagnosis.schedule_summary import resume_command
 from pyswarm.errors import Conflict, Invalid
+from pyswarm.identity.workloads import recorded_stack
 from pyswarm.objects import Service
-from pyswarm.rules.jobs import cannot_run
-from pyswarm.rules.up_to_date import Known
+from pyswarm.rules.backups import rehearsal
+from pyswarm.rules.services.jobs import cannot_run
+from pyswarm.rules.services.schedule_summary import resume_command
+from pyswarm.rules.tasks.up_to_date import Known
 from pyswarm.status.wording import advice
-from pyswarm.workloads import recorded_stack
 
 
 def set_paused(tx: Transaction, service: Service, paused: bool) -> Service:

@@ -11,8 +11,8 @@ import socket
 import sys
 from collections.abc import Mapping, Sequence
 
-from pyswarm.concurrency import readable, within
 from pyswarm.host.subprocesses import DIE_WITH_PARENT, spawn
+from pyswarm.plumbing.concurrency import readable, within
 
 log = logging.getLogger(__name__)
 

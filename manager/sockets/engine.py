@@ -14,10 +14,10 @@ import socket
 from pathlib import Path
 
 from manager.sockets.activation import serve
-from pyswarm import hostport
-from pyswarm.concurrency import Background
 from pyswarm.host import addresses
 from pyswarm.host.nodeconfig import RUN_DIR, SOCKET_GROUP, NodeConfig
+from pyswarm.plumbing import hostport
+from pyswarm.plumbing.concurrency import Background
 from pyswarm.transport.local_socket import gid_of, listen
 from pyswarm.transport.revision import SharedRevision
 

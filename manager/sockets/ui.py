@@ -9,10 +9,10 @@ from collections.abc import Callable
 from typing import NamedTuple
 
 from manager.sockets.activation import serve
-from pyswarm.concurrency import run_concurrently
 from pyswarm.host.nodeconfig import NodeConfig, write_private
 from pyswarm.objects import Cluster, UiLink
-from pyswarm.validation.domains import UI_LINK_PORT
+from pyswarm.plumbing.concurrency import run_concurrently
+from pyswarm.rules.domains.syntax import UI_LINK_PORT
 
 log = logging.getLogger(__name__)
 

@@ -34,6 +34,8 @@ from manager.volumes.notes import volume_warnings
 from pyswarm.api import DeployAction, DeployRequest, DeployResponse
 from pyswarm.docker.labels import BACKUP_LABEL
 from pyswarm.errors import Conflict, Invalid, NotFound, PyswarmError
+from pyswarm.identity.stack_names import stack_labels, stack_of
+from pyswarm.identity.workloads import ONE_OFF, is_project_service, keeps_replica_containers, workload_of
 from pyswarm.objects import (
     KINDS,
     SLOT_OF_LABEL,
@@ -47,8 +49,12 @@ from pyswarm.objects import (
     StoredBundle,
     Volume,
 )
-from pyswarm.rules.tasks import live
-from pyswarm.rules.up_to_date import up_to_date
+from pyswarm.rules import validate
+from pyswarm.rules.tasks.states import live
+from pyswarm.rules.tasks.up_to_date import up_to_date
+from pyswarm.rules.volumes import volume_groups
+from pyswarm.rules.volumes.group_settings import own_spec, with_own_spec
+from pyswarm.rules.volumes.volume_titles import describe_volume
 from pyswarm.specs import (
     PROJECT_LABEL,
     VERSION_OF_LABEL,
@@ -61,13 +67,8 @@ from pyswarm.specs import (
     domain_secrets,
     with_container,
 )
-from pyswarm.stack_names import stack_labels, stack_of
 from pyswarm.status.notes import select_new
 from pyswarm.status.risks import OPENINGS
-from pyswarm.validation import validate, volume_groups
-from pyswarm.validation.group_settings import own_spec, with_own_spec
-from pyswarm.volume_titles import describe_volume
-from pyswarm.workloads import ONE_OFF, is_project_service, keeps_replica_containers, workload_of
 
 
 def deploy(tx: Transaction, factory: ObjectFactory, request: DeployRequest) -> DeployResponse:

@@ -7,11 +7,11 @@ from dataclasses import replace
 
 from manager.core.planner import Transaction
 from pyswarm.api import DeployRequest
-from pyswarm.data.mounts import share_data, written_sources
 from pyswarm.errors import Invalid
+from pyswarm.identity.workloads import recorded_stack
 from pyswarm.objects import Service
+from pyswarm.rules.data.mounts import share_data, written_sources
 from pyswarm.specs import ServiceSpec
-from pyswarm.workloads import recorded_stack
 
 
 def refuse_shared_volumes(

@@ -12,22 +12,22 @@ from manager.domains.routing.targets import chosen_port
 from manager.volumes.data_warnings import anonymous_volume_notes, data_warnings
 from manager.volumes.notes import notes_on_followers, notes_on_protection, notes_on_spread_volumes
 from pyswarm.api import StackNotes
+from pyswarm.identity.workloads import ONE_OFF, workload_of
 from pyswarm.objects import SLOT_OF_LABEL, Reason, Service, StackOrder, Volume
-from pyswarm.risks import domain_choices
-from pyswarm.risks.database_ports import database_warnings
-from pyswarm.risks.encryption import plain_text_warnings
-from pyswarm.risks.host_firewalls import firewall_warnings
-from pyswarm.risks.ignored_limits import limit_warnings
-from pyswarm.risks.private_domains import describe_bypasses
-from pyswarm.risks.skipped_workers import notes_on_platforms, notes_on_sockets
-from pyswarm.risks.traefik_labels import traefik_warnings
+from pyswarm.rules.databases.database_ports import database_warnings
+from pyswarm.rules.domains import domain_choices
+from pyswarm.rules.domains.private_domains import describe_bypasses
+from pyswarm.rules.domains.traefik_labels import traefik_warnings
+from pyswarm.rules.networks.encryption import plain_text_warnings
+from pyswarm.rules.nodes.host_firewalls import firewall_warnings
+from pyswarm.rules.services.ignored_limits import limit_warnings
+from pyswarm.rules.services.skipped_workers import notes_on_platforms, notes_on_sockets
+from pyswarm.rules.tasks.constraints import platform_name, required_platforms
+from pyswarm.rules.volumes.group_settings import own_spec
 from pyswarm.specs import VolumeSpec
 from pyswarm.status.note_codes import NoteCode
 from pyswarm.status.notes import lasting_note, select_new
 from pyswarm.transport.wire import to_bytes
-from pyswarm.validation.constraints import platform_name, required_platforms
-from pyswarm.validation.group_settings import own_spec
-from pyswarm.workloads import ONE_OFF, workload_of
 
 MAX_STORED = 32 << 10
 """The most bytes in each of a stack's two lists of notes. A note that does not fit is shown by every deploy."""

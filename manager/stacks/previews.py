@@ -12,6 +12,7 @@ from manager.core.state import View
 from manager.stacks import changes
 from pyswarm.api import DeployResponse
 from pyswarm.errors import Conflict, Invalid, NotFound
+from pyswarm.identity.stack_names import preview_stack_name, stack_of
 from pyswarm.objects import (
     IdleBranch,
     Preview,
@@ -20,9 +21,8 @@ from pyswarm.objects import (
     StackPreviews,
     unique_name,
 )
-from pyswarm.rules.previews import LABEL_LENGTH, NAME_LENGTH, slug
-from pyswarm.stack_names import preview_stack_name, stack_of
-from pyswarm.validation.previews import settings_problems
+from pyswarm.rules.stacks.preview_settings import settings_problems
+from pyswarm.rules.stacks.previews import LABEL_LENGTH, NAME_LENGTH, slug
 
 MAX_NAME = 255
 

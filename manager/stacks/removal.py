@@ -27,7 +27,7 @@ from pyswarm.objects import (
     Task,
     Volume,
 )
-from pyswarm.risks.data_loss import node_to_remove
+from pyswarm.rules.volumes.data_loss import node_to_remove
 from pyswarm.specs import NetworkSpec
 
 

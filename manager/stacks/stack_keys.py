@@ -11,12 +11,12 @@ from manager.core.planner import Transaction
 from manager.core.state import View
 from manager.stacks.variables import check_stack_name
 from pyswarm.api import StackKeyRequest, StackKeyResponse
-from pyswarm.clock import Clock
 from pyswarm.errors import Invalid, PermissionDenied
+from pyswarm.identity.stack_kinds import HAS_OWN_KEY
+from pyswarm.identity.stack_names import owner_of
 from pyswarm.objects import StackVariables
+from pyswarm.plumbing.clock import Clock
 from pyswarm.sops import age
-from pyswarm.stack_kinds import HAS_OWN_KEY
-from pyswarm.stack_names import owner_of
 from pyswarm.transport.rpc import Peer
 
 

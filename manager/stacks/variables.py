@@ -36,11 +36,11 @@ from pyswarm.api import (
     VariablesRequest,
     VariableValues,
 )
-from pyswarm.clock import Clock
 from pyswarm.errors import Invalid, NoSuchObject, NotFound, PermissionDenied
-from pyswarm.generated_values import is_value, make_value, refuse_placeholders
+from pyswarm.identity.stack_names import owner_of, stack_of
 from pyswarm.objects import GitSource, PersonRole, StackVariables, Volume
-from pyswarm.stack_names import owner_of, stack_of
+from pyswarm.plumbing.clock import Clock
+from pyswarm.rules.stacks.generated_values import is_value, make_value, refuse_placeholders
 from pyswarm.status.risks import require_accepted
 from pyswarm.transport.rpc import Peer
 from pyswarm.transport.wire import to_bytes

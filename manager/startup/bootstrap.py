@@ -18,7 +18,6 @@ from manager.mounts.backup_series import as_copy
 from manager.mounts.volume_generations import from_backup
 from manager.store import Put, Records
 from manager.store.backup import Backup
-from pyswarm.clock import Clock, IdSource
 from pyswarm.errors import Invalid
 from pyswarm.host import nodeconfig
 from pyswarm.host.nodeconfig import SEAL_KEY, NodeConfig, write_private
@@ -36,7 +35,8 @@ from pyswarm.objects import (
     Volume,
     kind_of,
 )
-from pyswarm.risks.encryption import mode_of
+from pyswarm.plumbing.clock import Clock, IdSource
+from pyswarm.rules.networks.encryption import mode_of
 from pyswarm.specs import ClusterSpec, NodeSpec
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason, with_node_reason

@@ -14,9 +14,9 @@ from manager.keys.lock import Vault
 from manager.keys.sealer import Sealer
 from manager.sockets.engine import EngineSockets
 from pyswarm.api import Empty, SealKeysResponse, UnlockRequest, methods
-from pyswarm.concurrency import first_result
 from pyswarm.errors import Conflict, Locked
 from pyswarm.host.nodeconfig import SOCKET_GROUP, NodeConfig
+from pyswarm.plumbing.concurrency import first_result
 from pyswarm.transport.handlers import Handlers, bind
 from pyswarm.transport.local_socket import LocalSocket
 from pyswarm.transport.rpc import (

@@ -14,11 +14,11 @@ from manager.raft.etcd_process import EtcdProcess
 from manager.startup import bootstrap
 from pyswarm.api import JoinRaftResponse
 from pyswarm.api.methods import RequestT, ResponseT, Unary
-from pyswarm.clock import RandomIds
 from pyswarm.errors import Conflict, PermissionDenied, PyswarmError, Unavailable
 from pyswarm.host import manager_findings, nodeconfig
 from pyswarm.host.addresses import can_listen, is_local
 from pyswarm.host.nodeconfig import SEAL_KEY, NodeConfig
+from pyswarm.plumbing.clock import RandomIds
 from pyswarm.transport.rpc import Stub, channel
 
 log = logging.getLogger(__name__)

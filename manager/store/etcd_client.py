@@ -20,7 +20,6 @@ from google.protobuf.message import Message
 from manager.store import Compacted
 from manager.store.etcd_lease import Renewals
 from manager.store.etcd_pb import rpc_pb2 as pb
-from pyswarm.concurrency import run_concurrently, until_first
 from pyswarm.errors import (
     Conflict,
     Fatal,
@@ -30,6 +29,7 @@ from pyswarm.errors import (
     PyswarmError,
     Unavailable,
 )
+from pyswarm.plumbing.concurrency import run_concurrently, until_first
 from pyswarm.transport.pki import ETCD_NAME
 from pyswarm.transport.rpc import FIXED_WINDOW, TLS
 

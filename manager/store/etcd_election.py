@@ -25,11 +25,18 @@ from manager.store.layout import (
     Keys,
     prefix_end,
 )
-from pyswarm import hostport
-from pyswarm.concurrency import Background, SingleFlight, run_concurrently, unbroken, until_first, within
 from pyswarm.errors import NotFound, Unavailable
 from pyswarm.host.tcp_connections import list_connections
-from pyswarm.retrying import retry
+from pyswarm.plumbing import hostport
+from pyswarm.plumbing.concurrency import (
+    Background,
+    SingleFlight,
+    run_concurrently,
+    unbroken,
+    until_first,
+    within,
+)
+from pyswarm.plumbing.retrying import retry
 
 log = logging.getLogger(__name__)
 

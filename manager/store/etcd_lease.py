@@ -18,7 +18,7 @@ from typing import cast
 import grpc
 
 from manager.store.etcd_pb import rpc_pb2 as pb
-from pyswarm.clock import in_step
+from pyswarm.plumbing.clock import in_step
 
 HUNG_AFTER = 15.0
 """Seconds without a response from the event loop after which renewals stop."""

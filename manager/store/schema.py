@@ -2,7 +2,7 @@
 cluster record. Does no I/O.
 
 New fields and kinds of object do not need a new schema number: missing fields read as their defaults, and unknown
-fields are preserved (`pyswarm.message`). A new number is needed only when an older pyswarm would do harm with
+fields are preserved (`pyswarm.plumbing.message`). A new number is needed only when an older pyswarm would do harm with
 a newer one's data. The leader may store a new number only once all managers support it."""
 
 from __future__ import annotations

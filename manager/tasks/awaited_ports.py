@@ -9,18 +9,18 @@ from dataclasses import replace
 from functools import cached_property
 
 from manager.core.state import View
-from pyswarm.diagnosis.convergence.progress import progress_deadline
+from pyswarm.identity.workloads import AWAITS_PUBLISHED_PORT, PROVES_IT_SERVES
 from pyswarm.objects import Service, Task
-from pyswarm.rules.readiness import (
+from pyswarm.rules.services.convergence.progress import progress_deadline
+from pyswarm.rules.tasks.readiness import (
     BUSY_FACTOR,
     FIRST_RANDOM_PORT,
     declared_ports,
     list_retargeted_ports,
     serving_ports,
 )
-from pyswarm.rules.tasks import is_job, live, running, running_since
-from pyswarm.rules.up_to_date import up_to_date
-from pyswarm.workloads import AWAITS_PUBLISHED_PORT, PROVES_IT_SERVES
+from pyswarm.rules.tasks.states import is_job, live, running, running_since
+from pyswarm.rules.tasks.up_to_date import up_to_date
 
 MIN_PATIENCE = 60.0
 """Seconds that a new task gets to start serving, unless its predecessor needed more than half of them."""

@@ -23,10 +23,11 @@ from manager.core.state import View
 from manager.mounts import shared_volumes
 from manager.tasks.jobs_state import job_complete, tasks_of_iteration
 from manager.tasks.records import node_lost, paused
-from pyswarm.grouping import group_by
+from pyswarm.identity.workloads import DEPENDS_ON_HEALTH, is_project_service
 from pyswarm.objects import Reason, Service, Task, TaskState
-from pyswarm.rules.steps import find_completion
-from pyswarm.rules.tasks import (
+from pyswarm.plumbing.grouping import group_by
+from pyswarm.rules.services.steps import find_completion
+from pyswarm.rules.tasks.states import (
     age_order,
     fits_nowhere,
     holds_resources,
@@ -38,12 +39,11 @@ from pyswarm.rules.tasks import (
     slot_key,
     wanted,
 )
-from pyswarm.rules.up_to_date import Matcher
+from pyswarm.rules.tasks.up_to_date import Matcher
+from pyswarm.rules.volumes.volume_groups import namespace_owners
 from pyswarm.specs import Dependency
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
-from pyswarm.validation.volume_groups import namespace_owners
-from pyswarm.workloads import DEPENDS_ON_HEALTH, is_project_service
 
 _CONDITIONS = {
     "service_started": "started",

@@ -5,10 +5,10 @@ never stops such a container, so Compose files rarely set a `start_period` that 
 
 from __future__ import annotations
 
-from pyswarm.diagnosis.convergence.progress import progress_deadline
+from pyswarm.identity.workloads import HAS_FIRST_START_GRACE
 from pyswarm.objects import Service, Task
-from pyswarm.rules.tasks import is_job, ran_for
-from pyswarm.workloads import HAS_FIRST_START_GRACE
+from pyswarm.rules.services.convergence.progress import progress_deadline
+from pyswarm.rules.tasks.states import is_job, ran_for
 
 
 def deadline(service: Service) -> float | None:

@@ -6,9 +6,9 @@ from collections.abc import Collection, Iterable, Sequence
 
 from manager.core.state import View
 from pyswarm.objects import Service, Task, TaskState
-from pyswarm.rules.restarts import should_restart
-from pyswarm.rules.tasks import age_order, by_slot, is_global, iteration_of, live, slot_key
-from pyswarm.validation.constraints import takes_new_tasks
+from pyswarm.rules.tasks.constraints import takes_new_tasks
+from pyswarm.rules.tasks.restarts import should_restart
+from pyswarm.rules.tasks.states import age_order, by_slot, is_global, iteration_of, live, slot_key
 
 
 def due(service: Service) -> bool:

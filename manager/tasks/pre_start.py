@@ -11,7 +11,7 @@ from manager.core.state import View
 from manager.tasks.records import node_lost
 from pyswarm.docker.container_state import began
 from pyswarm.objects import Task
-from pyswarm.rules.tasks import age_order, holds_resources, live
+from pyswarm.rules.tasks.states import age_order, holds_resources, live
 from pyswarm.specs import TaskSpec
 from pyswarm.status.codes import Code
 

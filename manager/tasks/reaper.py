@@ -19,12 +19,12 @@ from dataclasses import replace
 from manager.core.state import Changed, Key, Plan, View
 from manager.tasks import stop_order
 from manager.tasks.records import node_lost
+from pyswarm.identity.one_off import REMOVE_ON_EXIT_LABEL
+from pyswarm.identity.workloads import ONE_OFF, workload_of
 from pyswarm.objects import Cluster, Node, Service, Task, TaskState, alive
-from pyswarm.one_off import REMOVE_ON_EXIT_LABEL
-from pyswarm.rules.stopping import LINGER, describe_kill
-from pyswarm.rules.tasks import age_order, ended_at, lost, slot_key, wanted
-from pyswarm.rules.up_to_date import up_to_date
-from pyswarm.workloads import ONE_OFF, workload_of
+from pyswarm.rules.tasks.states import age_order, ended_at, lost, slot_key, wanted
+from pyswarm.rules.tasks.stopping import LINGER, describe_kill
+from pyswarm.rules.tasks.up_to_date import up_to_date
 
 KILL_LINGER = 1.0
 """Seconds for which a task that was killed at its stop stays on record. Otherwise one commit would hold both its end

@@ -8,12 +8,12 @@ from dataclasses import replace
 
 from manager.core.state import View
 from manager.mounts import replica_volumes, shared_volumes
-from pyswarm.container_ids import hexadecimal
+from pyswarm.identity.container_ids import hexadecimal
+from pyswarm.identity.workloads import HAS_DOCKER_ID, KEEPS_HOSTNAME, OUTLIVES_SLOW_CHECKS, RUN, workload_of
 from pyswarm.objects import Meta, Node, Service, Task, TaskState, TaskStatus
-from pyswarm.rules import route_ports
-from pyswarm.rules.tasks import PAUSED_UPDATE, live, lost
+from pyswarm.rules.tasks import route_ports
+from pyswarm.rules.tasks.states import PAUSED_UPDATE, live, lost
 from pyswarm.specs import TaskSpec, ports_of_slot
-from pyswarm.workloads import HAS_DOCKER_ID, KEEPS_HOSTNAME, OUTLIVES_SLOW_CHECKS, RUN, workload_of
 
 
 def paused(service: Service) -> bool:

@@ -7,11 +7,11 @@ from collections.abc import Collection, Iterable
 from dataclasses import replace
 
 from manager.core.state import Changed, Key, Plan, View
+from pyswarm.identity.stack_names import stack_of
+from pyswarm.identity.workloads import recorded_stack
 from pyswarm.objects import Network, Service, StackRevision, Task, alive
-from pyswarm.rules.revisions import current, dns_names
-from pyswarm.rules.up_to_date import up_to_date
-from pyswarm.stack_names import stack_of
-from pyswarm.workloads import recorded_stack
+from pyswarm.rules.stacks.revisions import current, dns_names
+from pyswarm.rules.tasks.up_to_date import up_to_date
 
 
 class NameReserver:

@@ -10,9 +10,9 @@ from manager.core.state import View
 from manager.tasks.records import node_lost
 from pyswarm.objects import Config, Network, NodeState, Secret, Service, Task
 from pyswarm.objects.tasks import Interruption
-from pyswarm.rules.restarts import is_step
-from pyswarm.rules.tasks import SELF_ENDED, age_order, ended_at, live, lost_in_reboot, running_since
-from pyswarm.rules.up_to_date import same_work
+from pyswarm.rules.tasks.restarts import is_step
+from pyswarm.rules.tasks.states import SELF_ENDED, age_order, ended_at, live, lost_in_reboot, running_since
+from pyswarm.rules.tasks.up_to_date import same_work
 from pyswarm.specs import ServiceSpec
 
 

@@ -14,10 +14,18 @@ from manager.tasks.jobs_state import free_slots
 from manager.tasks.records import paused
 from manager.tasks.slots import ServiceContext, Slot, completed, create, group, release
 from pyswarm.objects import Service, Task, TaskState, UpdateStatus
-from pyswarm.rules.tasks import WENT_WRONG, fits_nowhere, held_up, is_global, is_job, of_service, updating
+from pyswarm.rules.tasks.constraints import takes_new_tasks
+from pyswarm.rules.tasks.states import (
+    WENT_WRONG,
+    fits_nowhere,
+    held_up,
+    is_global,
+    is_job,
+    of_service,
+    updating,
+)
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason, with_update_reason
-from pyswarm.validation.constraints import takes_new_tasks
 
 
 def retry_failed(tx: Transaction, service: Service) -> bool:

@@ -20,13 +20,14 @@ from manager.tasks import first_start, pre_start, resumption
 from manager.tasks.awaited_ports import PortEvidence
 from manager.tasks.depends import dependency_ids, find_pause, unmet
 from manager.tasks.records import new_task, node_lost, paused
-from pyswarm.container_ids import hexadecimal
 from pyswarm.docker import container_state
+from pyswarm.identity.container_ids import hexadecimal
+from pyswarm.identity.workloads import keeps_replica_containers
 from pyswarm.objects import Reason, Service, Task, TaskState, Volume, alive
-from pyswarm.rules import canary, restarts
-from pyswarm.rules.rollouts import rollout_config, update_settings
-from pyswarm.rules.stopping import KILL_MARGIN, configured_grace_period, stop_time
-from pyswarm.rules.tasks import (
+from pyswarm.rules.services import canary
+from pyswarm.rules.services.rollouts import rollout_config, update_settings
+from pyswarm.rules.tasks import restarts
+from pyswarm.rules.tasks.states import (
     SELF_ENDED,
     age_order,
     holds_resources,
@@ -42,11 +43,11 @@ from pyswarm.rules.tasks import (
     updating,
     wanted,
 )
-from pyswarm.rules.up_to_date import Matcher, up_to_date
+from pyswarm.rules.tasks.stopping import KILL_MARGIN, configured_grace_period, stop_time
+from pyswarm.rules.tasks.up_to_date import Matcher, up_to_date
 from pyswarm.specs import Canary
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason, same, task_waiting, with_waiting
-from pyswarm.workloads import keeps_replica_containers
 
 STOP_TIMEOUT = 60.0
 """Seconds that a replacement task waits for the old task to stop, unless the old task's stop grace period is longer."""

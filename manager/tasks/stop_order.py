@@ -6,10 +6,10 @@ import math
 
 from manager.core.state import View
 from manager.tasks.records import node_lost
+from pyswarm.identity.workloads import STOPS_AFTER_DEPENDENTS
 from pyswarm.objects import Service, Task, TaskState
-from pyswarm.rules.stopping import stop_deadline
-from pyswarm.rules.tasks import holds_resources
-from pyswarm.workloads import STOPS_AFTER_DEPENDENTS
+from pyswarm.rules.tasks.states import holds_resources
+from pyswarm.rules.tasks.stopping import stop_deadline
 
 
 def waits_until(view: View, service: Service) -> float:

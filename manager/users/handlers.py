@@ -29,13 +29,13 @@ from pyswarm.api import (
     SignInResponse,
     UsersResponse,
 )
-from pyswarm.clock import Clock
 from pyswarm.docker.names import did_you_mean
 from pyswarm.errors import Conflict, Invalid, NoSuchObject, NotFound, PermissionDenied, Unavailable
 from pyswarm.objects import Cluster, SignedIn, User
+from pyswarm.plumbing.clock import Clock
+from pyswarm.rules.domains.syntax import USER_NAME
+from pyswarm.rules.users.roles import check_grants
 from pyswarm.transport.rpc import Peer
-from pyswarm.validation.domains import USER_NAME
-from pyswarm.validation.roles import check_grants
 
 log = logging.getLogger(__name__)
 T = TypeVar("T")

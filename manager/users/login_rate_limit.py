@@ -18,9 +18,9 @@ from collections.abc import Generator
 from contextlib import contextmanager
 from dataclasses import dataclass
 
-from pyswarm.clock import Clock
 from pyswarm.errors import PermissionDenied, Unavailable
-from pyswarm.hostport import parse_ip
+from pyswarm.plumbing.clock import Clock
+from pyswarm.plumbing.hostport import parse_ip
 
 MAX_ENTRIES = 10_000
 """The maximum number of failure counters, and of remembered sign-in addresses."""

@@ -21,11 +21,11 @@ from joserfc.errors import JoseError
 from pyswarm.errors import Invalid, PermissionDenied
 from pyswarm.host.http_client import FORM, HttpClient, RequestFailed, UntrustedServer
 from pyswarm.objects import SsoAccount
+from pyswarm.rules.domains.syntax import is_group_name
+from pyswarm.rules.users.sso import MAX_TEXT, check_url
 from pyswarm.specs import SsoProvider
 from pyswarm.transport import node_proxy
 from pyswarm.transport.tls_trust import create_client_context
-from pyswarm.validation.domains import is_group_name
-from pyswarm.validation.sso import MAX_TEXT, check_url
 
 TIMEOUT, MAX_RESPONSE = 10.0, 1 << 20
 LEEWAY = 60

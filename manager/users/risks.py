@@ -8,8 +8,8 @@ from manager.core.sealed import inputs_of
 from manager.core.staged import Staged
 from manager.core.state import View, base_name
 from pyswarm.docker.labels import is_lent_to
+from pyswarm.identity.stack_names import stack_of
 from pyswarm.objects import Cluster, GitSource, Object, PersonRole, Reason, StackVariables, User
-from pyswarm.stack_names import stack_of
 from pyswarm.status.risks import RiskCode, new_risk
 
 MAX_LISTED = 10

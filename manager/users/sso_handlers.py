@@ -23,13 +23,13 @@ from manager.secrets.changes import remove_if_unused
 from manager.secrets.setting_secrets import SSO_SECRET, secret_with
 from manager.users import handlers, sso_users
 from pyswarm.api import RedirectResponse, SetUpSsoRequest, SignInResponse, SsoRequest, UsersResponse
-from pyswarm.clock import Clock
 from pyswarm.errors import Conflict, Invalid, PermissionDenied
 from pyswarm.objects import Issuer, Secret, SsoAccount, User
-from pyswarm.rules.sign_in import CALLBACK_PATH
+from pyswarm.plumbing.clock import Clock
+from pyswarm.rules.domains.sign_in import CALLBACK_PATH
+from pyswarm.rules.users.sso import MAX_TEXT, check_settings
 from pyswarm.specs import ClusterSpec, SecretSpec, SsoProvider, SsoSettings
 from pyswarm.transport.rpc import Peer
-from pyswarm.validation.sso import MAX_TEXT, check_settings
 
 if TYPE_CHECKING:
     from manager.users.oidc import OidcClient

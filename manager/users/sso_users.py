@@ -9,9 +9,9 @@ from dataclasses import replace
 
 from manager.core.state import View
 from pyswarm.objects import SsoAccount, StackPreviews, User
+from pyswarm.rules.domains.syntax import USER_NAME
+from pyswarm.rules.users.roles import grants
 from pyswarm.specs import GROUP_PREFIX, SsoSettings
-from pyswarm.validation.domains import USER_NAME
-from pyswarm.validation.roles import grants
 
 GROUP_BYTES = 1000
 """The room for those of a person's groups that neither a mapping nor a domain names. Apps get them in headers."""

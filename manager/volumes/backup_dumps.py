@@ -12,12 +12,12 @@ from manager.core.planner import Transaction
 from manager.core.state import View
 from manager.volumes.copies import writing_services, writing_tasks
 from pyswarm.api.node_commands import DumpDatabase
-from pyswarm.clock import Clock
-from pyswarm.dumps.tools import SUPPORTED, dumpable
 from pyswarm.errors import Conflict, Unavailable
 from pyswarm.objects import Service, Task, Volume, volume_name
 from pyswarm.objects.anonymous_volumes import clean_path, mounts_of
-from pyswarm.rules.tasks import running
+from pyswarm.plumbing.clock import Clock
+from pyswarm.rules.databases.dumps.tools import SUPPORTED, dumpable
+from pyswarm.rules.tasks.states import running
 
 REPORT_WAIT = 60.0
 """Seconds after a task's start for which a backup waits until its node has reported a database."""

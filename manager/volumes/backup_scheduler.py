@@ -33,12 +33,12 @@ from pyswarm.api.node_commands import (
     VerifyBackup,
     read,
 )
-from pyswarm.backups.reference import LATEST, BackupReference
-from pyswarm.backups.volume_rules import choose_backup
-from pyswarm.clock import rfc3339
 from pyswarm.errors import NoSuchObject, NotFound, PermissionDenied, PyswarmError
 from pyswarm.objects import Volume, VolumeBackups
-from pyswarm.rules.generations import generation_of
+from pyswarm.plumbing.clock import rfc3339
+from pyswarm.rules.backups.reference import LATEST, BackupReference
+from pyswarm.rules.volumes.backup_rules import choose_backup
+from pyswarm.rules.volumes.generations import generation_of
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason, with_backup_failure
 

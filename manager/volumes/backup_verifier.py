@@ -20,9 +20,9 @@ from manager.volumes.transfer import ask_node
 from manager.volumes.work import ScheduledWork
 from pyswarm.api import NodeCommand, NodeReply
 from pyswarm.api.node_commands import VerifyBackup, read
-from pyswarm.backups.volume_rules import LATEST, backup_settings
 from pyswarm.errors import Conflict, Fatal, NoSpace, PyswarmError, Unavailable
 from pyswarm.objects import Verification, Volume
+from pyswarm.rules.volumes.backup_rules import LATEST, backup_settings
 from pyswarm.specs import BackupSpec
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason, started

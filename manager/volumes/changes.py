@@ -34,20 +34,20 @@ from manager.volumes.users import (
     stranded_service,
     users,
 )
-from pyswarm.backups.reference import LATEST, BackupReference
-from pyswarm.backups.series import is_copy
-from pyswarm.backups.volume_rules import OPTED_OUT, exclusion
-from pyswarm.changed_files import UNTIL_CHANGED_LABEL, holds_changed_file
 from pyswarm.errors import Conflict, Invalid
 from pyswarm.objects import Node, OtherData, Volume, VolumeMove
-from pyswarm.risks.left_data import left_on, with_left_on
-from pyswarm.rules.generations import generation_of, has_data
-from pyswarm.rules.tasks import live, lost
+from pyswarm.rules import validate
+from pyswarm.rules.backups.reference import LATEST, BackupReference
+from pyswarm.rules.backups.series import is_copy
+from pyswarm.rules.tasks.states import live, lost
+from pyswarm.rules.volumes.backup_rules import OPTED_OUT, exclusion
+from pyswarm.rules.volumes.changed_files import UNTIL_CHANGED_LABEL, holds_changed_file
+from pyswarm.rules.volumes.generations import generation_of, has_data
+from pyswarm.rules.volumes.group_settings import with_own_spec
+from pyswarm.rules.volumes.left_data import left_on, with_left_on
+from pyswarm.rules.volumes.volume_owners import display_name
 from pyswarm.specs import VolumeSpec
 from pyswarm.status import reasons
-from pyswarm.validation import validate
-from pyswarm.validation.group_settings import with_own_spec
-from pyswarm.volume_owners import display_name
 
 
 def bind_volume(tx: Transaction, volume: Volume, node: str) -> Volume:

@@ -12,14 +12,14 @@ from manager.core.state import View
 from manager.mounts import replica_volumes, shared_volumes
 from manager.mounts.volume_affinity import writers
 from pyswarm.api.node_commands import CloneVolume
-from pyswarm.backups.reference import BackupReference
 from pyswarm.docker.labels import KEPT_OF
 from pyswarm.objects import SLOT_OF_LABEL, Task, Volume, VolumeMove
 from pyswarm.objects.anonymous_volumes import clean_path
 from pyswarm.objects.volumes import writes_to
-from pyswarm.rules.tasks import holds_resources
+from pyswarm.rules.backups.reference import BackupReference
+from pyswarm.rules.tasks.states import holds_resources
+from pyswarm.rules.volumes.volume_owners import display_name
 from pyswarm.specs import Mount
-from pyswarm.volume_owners import display_name
 
 
 def writing_services(view: View, volume: Volume) -> list[str]:

@@ -16,12 +16,12 @@ from manager.volumes.groups import restore_group, staged_group
 from manager.volumes.operations import Operation, admit_operation
 from pyswarm.docker.labels import KEPT_OF
 from pyswarm.errors import Conflict, NotFound
+from pyswarm.identity.stack_names import stack_of
+from pyswarm.identity.workloads import keeps_anonymous_volumes
 from pyswarm.objects import Object, Volume, VolumeOwner
 from pyswarm.objects.anonymous_volumes import clean_path, renewal_count, unwritten_paths
-from pyswarm.rules.tasks import age_order
-from pyswarm.stack_names import stack_of
-from pyswarm.volume_owners import display_name, inherited_volume
-from pyswarm.workloads import keeps_anonymous_volumes
+from pyswarm.rules.tasks.states import age_order
+from pyswarm.rules.volumes.volume_owners import display_name, inherited_volume
 
 
 def copy_volume(tx: Transaction, source: Volume, ref: str, visible: Callable[[Object], bool]) -> Volume:

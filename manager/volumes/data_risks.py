@@ -8,15 +8,15 @@ from manager.core.staged import Staged, list_drained, list_queued
 from manager.core.state import View
 from manager.mounts.mount_contents import find_contents
 from manager.volumes.users import users
-from pyswarm.data.mounts import is_worth_keeping, written_sources
+from pyswarm.identity.stack_names import read_stack_label, stack_of
+from pyswarm.identity.workloads import SWARM, workload_of
 from pyswarm.objects import Reason, Service, Task, Volume
 from pyswarm.objects.anonymous_volumes import DISCARD_LABEL, unwritten_paths
-from pyswarm.rules.tasks import is_job, live
-from pyswarm.rules.up_to_date import Matcher
+from pyswarm.rules.data.mounts import is_worth_keeping, written_sources
+from pyswarm.rules.tasks.states import is_job, live
+from pyswarm.rules.tasks.up_to_date import Matcher
 from pyswarm.specs import ServiceSpec
-from pyswarm.stack_names import read_stack_label, stack_of
 from pyswarm.status.risks import RiskCode, new_risk
-from pyswarm.workloads import SWARM, workload_of
 
 
 def find_discarded_data(staged: Staged) -> Iterator[Reason]:

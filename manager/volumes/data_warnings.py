@@ -12,12 +12,12 @@ from manager.scheduler import path_affinity
 from manager.scheduler.volume_group import tmpfs_obstacles
 from manager.volumes.left_data import review
 from pyswarm.objects import Reason, Service
-from pyswarm.risks.data_loss import anonymous_volume_warning, bound_paths, device_paths
+from pyswarm.rules.tasks.constraints import meets_placement
+from pyswarm.rules.volumes.data_loss import anonymous_volume_warning, bound_paths, device_paths
+from pyswarm.rules.volumes.volume_owners import display_name, inherited_at
+from pyswarm.rules.volumes.volume_titles import describe_volume
 from pyswarm.status.note_codes import NoteCode
 from pyswarm.status.notes import lasting_note
-from pyswarm.validation.constraints import meets_placement
-from pyswarm.volume_owners import display_name, inherited_at
-from pyswarm.volume_titles import describe_volume
 
 
 def data_warnings(view: View, services: Iterable[Service]) -> Iterator[Reason]:

@@ -21,7 +21,7 @@ from manager.mounts.volume_generations import kept_volume, with_kept_data
 from manager.scheduler.usage import volumes_of
 from pyswarm.objects import Node, Service, Task, TaskState, Volume, volume_name
 from pyswarm.objects.volumes import writes_to
-from pyswarm.rules.tasks import age_order, ended_at, live, slot_key
+from pyswarm.rules.tasks.states import age_order, ended_at, live, slot_key
 
 _KEPT_NAME = re.compile(r"(?P<original>.+)\.kept-[0-9a-z-]{1,20}")
 

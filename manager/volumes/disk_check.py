@@ -23,7 +23,7 @@ from manager.volumes.stored_data import read_disk
 from manager.volumes.work import ScheduledWork
 from pyswarm.errors import PyswarmError
 from pyswarm.objects import Generation, OtherData, Volume, VolumeCopy
-from pyswarm.rules.generations import StoredData, continues, generation_of, may_serve
+from pyswarm.rules.volumes.generations import StoredData, continues, generation_of, may_serve
 
 RETRY_DELAY = 1.0
 ANSWER_TIMEOUT = 15.0

@@ -17,7 +17,7 @@ from manager.mounts.volume_affinity import local_volumes
 from manager.volumes.moves import drain_target, with_new_move
 from manager.volumes.users import future_tasks, move_group, users
 from pyswarm.objects import Node, Service, Task, Volume
-from pyswarm.rules.tasks import holds_resources
+from pyswarm.rules.tasks.states import holds_resources
 
 _KEY: Key = ("idle-volumes", "")
 

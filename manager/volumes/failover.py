@@ -23,9 +23,9 @@ from manager.volumes.replication import snapshot_time, specs_with_volume
 from manager.volumes.stale_replicas import mark_stale_replicas
 from manager.volumes.users import eligible_targets, is_data_missing, users
 from pyswarm.objects import Node, NodeState, OtherData, Service, Task, Volume
-from pyswarm.rules.tasks import lost, running
+from pyswarm.rules.tasks.states import lost, running
+from pyswarm.rules.volumes.volume_groups import unfenced
 from pyswarm.status.codes import Code
-from pyswarm.validation.volume_groups import unfenced
 
 FAILOVER_POLL = 10.0
 """Seconds between checks of whether a node with a replica can run the volume's services by now."""

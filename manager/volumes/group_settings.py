@@ -1,4 +1,4 @@
-"""Stores the settings that volumes take from their consistency groups. See `pyswarm.validation.group_settings`.
+"""Stores the settings that volumes take from their consistency groups. See `pyswarm.rules.volumes.group_settings`.
 
 A deploy cannot do this, because anonymous and per-slot volumes get their records later."""
 
@@ -9,7 +9,7 @@ from collections.abc import Collection, Iterable
 from manager.core.state import Changed, Key, Plan, View
 from manager.volumes.groups import consistency_group
 from pyswarm.objects import Service, Task, Volume
-from pyswarm.validation.group_settings import extend_settings, follow, is_source
+from pyswarm.rules.volumes.group_settings import extend_settings, follow, is_source
 
 
 class GroupSettings:

@@ -23,11 +23,11 @@ from manager.volumes.transfer import (
 from manager.volumes.work import KeptData
 from pyswarm.api import AnswerInput, NodeCommand
 from pyswarm.api.node_commands import SettleVolumes, SnapshotVolumes
-from pyswarm.clock import Clock, IdSource
-from pyswarm.concurrency import within
 from pyswarm.errors import PyswarmError
 from pyswarm.objects import VolumeCopy
-from pyswarm.rules.generations import generation_of, to_json
+from pyswarm.plumbing.clock import Clock, IdSource
+from pyswarm.plumbing.concurrency import within
+from pyswarm.rules.volumes.generations import generation_of, to_json
 
 CLEANUP_TIMEOUT = 5.0
 """Seconds to wait for the target to remove the partial data of a failed copy."""

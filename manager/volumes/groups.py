@@ -10,10 +10,10 @@ from dataclasses import replace
 
 from manager.core.state import Changed, Key, Plan, View, named_volumes
 from manager.mounts import replica_volumes, shared_volumes
+from pyswarm.identity.stack_names import stack_of
 from pyswarm.objects import SLOT_OF_LABEL, GroupMembership, Service, Task, Volume
-from pyswarm.rules.tasks import lost
-from pyswarm.stack_names import stack_of
-from pyswarm.validation.volume_groups import connected, forms_groups, grouping_mounts
+from pyswarm.rules.tasks.states import lost
+from pyswarm.rules.volumes.volume_groups import connected, forms_groups, grouping_mounts
 
 
 def consistency_group(view: View, volume: Volume, *, readers: bool = True) -> Sequence[Volume]:

@@ -9,9 +9,9 @@ from manager.volumes.copy_requests import copy_volume
 from pyswarm.api import (
     UpdateRequest,
 )
-from pyswarm.backups.reference import BackupReference
 from pyswarm.errors import Invalid
 from pyswarm.objects import Volume
+from pyswarm.rules.backups.reference import BackupReference
 
 
 def stage_update(tx: Transaction, volume: Volume, request: UpdateRequest, access: Access) -> Volume:

@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from pyswarm.backups.volume_rules import backup_settings, exclusion
 from pyswarm.docker.labels import BACKUP_LABEL
 from pyswarm.objects import Reason, Volume
+from pyswarm.rules.volumes.backup_rules import backup_settings, exclusion
+from pyswarm.rules.volumes.group_settings import own_spec
+from pyswarm.rules.volumes.volume_owners import display_name
 from pyswarm.specs import BackupSpec, ClusterSpec, VolumeSpec
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
-from pyswarm.validation.group_settings import own_spec
-from pyswarm.volume_owners import display_name
 
 Kept = dict[str, str]
 """For each protection that stays, as a user calls it: the value that ends it."""

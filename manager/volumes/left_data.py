@@ -19,19 +19,19 @@ from manager.mounts.volume_affinity import Homes, is_unbound
 from manager.scheduler.filters import node_reason
 from manager.tasks.records import blank_task
 from manager.volumes import copies as volume_copies
-from pyswarm.changed_files import UNTIL_CHANGED_LABEL
-from pyswarm.data.contents import database_in, server_contents
+from pyswarm.identity.stack_names import has_stack_label, stack_of
+from pyswarm.identity.workloads import HAS_REVISIONS, keeps_anonymous_volumes, recorded_stack
 from pyswarm.objects import MountContent, Reason, Service, Task, TaskState, Volume, VolumeUse, volume_name
 from pyswarm.objects.anonymous_volumes import clean_path, is_anonymous, mounts_of, renewal_count
-from pyswarm.risks.database_versions import find_unreadable
-from pyswarm.risks.left_data import MountTable
-from pyswarm.rules.tasks import live
+from pyswarm.rules.data.contents import database_in, server_contents
+from pyswarm.rules.databases.database_versions import find_unreadable
+from pyswarm.rules.tasks.states import live
+from pyswarm.rules.volumes.changed_files import UNTIL_CHANGED_LABEL
+from pyswarm.rules.volumes.left_data import MountTable
+from pyswarm.rules.volumes.volume_owners import display_name
 from pyswarm.specs import Mount
-from pyswarm.stack_names import has_stack_label, stack_of
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
-from pyswarm.volume_owners import display_name
-from pyswarm.workloads import HAS_REVISIONS, keeps_anonymous_volumes, recorded_stack
 
 _NextTask = Callable[[str, str, int, str], tuple[Task, MountTable]]
 """Returns the task that a stack's service would get in a slot and on a node, and its mounts."""

@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from typing import Literal
 
 from pyswarm.objects import Volume
-from pyswarm.volume_owners import display_name
+from pyswarm.rules.volumes.volume_owners import display_name
 
 
 @dataclass(frozen=True, slots=True)

@@ -8,20 +8,20 @@ from dataclasses import replace
 from manager.core.staged import Staged
 from manager.mounts.mount_contents import find_contents
 from manager.volumes.left_data import review
-from pyswarm.data.contents import server_contents
-from pyswarm.data.mounts import is_worth_keeping
-from pyswarm.data.versions import list_data_directories
 from pyswarm.docker.labels import is_compose_run
+from pyswarm.identity.stack_names import stack_of
+from pyswarm.identity.workloads import HAS_REVISIONS, is_project_service, recorded_stack
 from pyswarm.objects import Reason, Service, Task, Volume
-from pyswarm.risks.left_data import MountTable, outside_volumes
-from pyswarm.risks.volume_writers import added_writers, lasting_specs
-from pyswarm.rules.tasks import running
+from pyswarm.rules.data.contents import server_contents
+from pyswarm.rules.data.mounts import is_worth_keeping
+from pyswarm.rules.data.versions import list_data_directories
+from pyswarm.rules.tasks.states import running
+from pyswarm.rules.volumes.left_data import MountTable, outside_volumes
+from pyswarm.rules.volumes.volume_writers import added_writers, lasting_specs
 from pyswarm.specs import ServiceSpec
-from pyswarm.stack_names import stack_of
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
 from pyswarm.status.risks import RiskCode
-from pyswarm.workloads import HAS_REVISIONS, is_project_service, recorded_stack
 
 _FIRST_WRITES = 60.0
 """Seconds for which a new task's empty mount proves nothing: it may be creating its data, and its node looks only every

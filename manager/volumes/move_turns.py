@@ -14,9 +14,9 @@ from manager.scheduler.usage import volumes_of
 from manager.services.rollouts.replacement import patience
 from manager.volumes.users import users
 from pyswarm.objects import Service, Task, Volume
-from pyswarm.rules.configured_waits import waits_end
-from pyswarm.rules.rollouts import update_settings
-from pyswarm.rules.tasks import by_slot, fits_nowhere, live, running, running_since
+from pyswarm.rules.services.rollouts import update_settings
+from pyswarm.rules.tasks.configured_waits import waits_end
+from pyswarm.rules.tasks.states import by_slot, fits_nowhere, live, running, running_since
 
 
 def may_stop_tasks(view: View, volumes: Sequence[Volume], stopping: Collection[str], now: float) -> bool:

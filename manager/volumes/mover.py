@@ -27,14 +27,14 @@ from manager.volumes.transfer import Copy, ask_node, backup_of, copy_between, li
 from manager.volumes.users import users
 from manager.volumes.work import VolumeWork, record_kept
 from pyswarm.api.node_commands import ListBackups, SettleVolumes
-from pyswarm.backups.reference import LATEST, BackupReference
-from pyswarm.backups.volume_rules import choose_group
-from pyswarm.concurrency import Background, within
 from pyswarm.errors import Conflict, PyswarmError, Unavailable
-from pyswarm.grouping import group_by
 from pyswarm.objects import Generation, Node, Task, Volume, VolumeMove
-from pyswarm.rules.generations import generation_of, to_json
-from pyswarm.rules.tasks import running
+from pyswarm.plumbing.concurrency import Background, within
+from pyswarm.plumbing.grouping import group_by
+from pyswarm.rules.backups.reference import LATEST, BackupReference
+from pyswarm.rules.tasks.states import running
+from pyswarm.rules.volumes.backup_rules import choose_group
+from pyswarm.rules.volumes.generations import generation_of, to_json
 
 log = logging.getLogger(__name__)
 

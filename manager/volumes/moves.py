@@ -49,8 +49,8 @@ from pyswarm.objects import (
     Volume,
     VolumeMove,
 )
-from pyswarm.risks.left_data import left_on, with_left_on
-from pyswarm.rules.tasks import holds_resources, live
+from pyswarm.rules.tasks.states import holds_resources, live
+from pyswarm.rules.volumes.left_data import left_on, with_left_on
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason, with_move_failure
 

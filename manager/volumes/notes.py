@@ -12,19 +12,19 @@ from manager.scheduler.filters import node_reason
 from manager.volumes.changes import eligible_nodes
 from manager.volumes.groups import staged_group
 from manager.volumes.replication import replica_shortfall
-from pyswarm.backups.volume_rules import exclusion
-from pyswarm.backups.volume_state import SLOW_FREEZE, lacks_reflinks
-from pyswarm.bundles import FILE_LABEL
 from pyswarm.objects import Node, Reason, Service, Volume
+from pyswarm.rules.bundles.names import FILE_LABEL
+from pyswarm.rules.volumes.backup_rules import exclusion
+from pyswarm.rules.volumes.group_settings import extend_settings, is_source
+from pyswarm.rules.volumes.volume_groups import advise_on_binds, declared_followers
+from pyswarm.rules.volumes.volume_state import SLOW_FREEZE, lacks_reflinks
+from pyswarm.rules.volumes.volume_titles import describe_volume, describe_volumes
 from pyswarm.specs import Mount, ServiceSpec, VolumeSpec
 from pyswarm.status.codes import Code
 from pyswarm.status.note_codes import NoteCode
 from pyswarm.status.notes import lasting_note, select_new
 from pyswarm.status.reasons import reason
 from pyswarm.status.wording import advice
-from pyswarm.validation.group_settings import extend_settings, is_source
-from pyswarm.validation.volume_groups import advise_on_binds, declared_followers
-from pyswarm.volume_titles import describe_volume, describe_volumes
 
 
 def volume_warnings(view: View, services: Iterable[Service]) -> Iterator[str]:

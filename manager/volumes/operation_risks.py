@@ -13,19 +13,19 @@ from manager.mounts.volume_generations import copy_on
 from manager.volumes.groups import restore_group, staged_group
 from manager.volumes.restore_sources import source_of
 from manager.volumes.users import is_data_missing, is_disk_awaited
-from pyswarm.backups.reference import LATEST, BackupReference
-from pyswarm.backups.volume_rules import exclusion
 from pyswarm.docker.labels import KEPT_OF
+from pyswarm.identity.stack_names import stack_of
 from pyswarm.objects import SLOT_OF_LABEL, Node, Reason, Volume, VolumeMove, volume_name
 from pyswarm.objects.anonymous_volumes import mounts_of
-from pyswarm.risks.data_loss import second_writer_warning
-from pyswarm.risks.held_volumes import title
-from pyswarm.risks.left_data import format_moment
-from pyswarm.rules.generations import generation_of, has_data
-from pyswarm.rules.tasks import running
-from pyswarm.stack_names import stack_of
+from pyswarm.rules.backups.reference import LATEST, BackupReference
+from pyswarm.rules.tasks.states import running
+from pyswarm.rules.volumes.backup_rules import exclusion
+from pyswarm.rules.volumes.data_loss import second_writer_warning
+from pyswarm.rules.volumes.generations import generation_of, has_data
+from pyswarm.rules.volumes.held_volumes import title
+from pyswarm.rules.volumes.left_data import format_moment
+from pyswarm.rules.volumes.volume_owners import display_name
 from pyswarm.status.risks import RiskCode, new_risk
-from pyswarm.volume_owners import display_name
 
 
 class ArrivingData(NamedTuple):

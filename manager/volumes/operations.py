@@ -10,7 +10,7 @@ from manager.core.planner import Transaction
 from manager.mounts.volume_generations import is_swapping, without_move
 from pyswarm.errors import Conflict
 from pyswarm.objects import Volume, VolumeMove
-from pyswarm.rules.tasks import lost
+from pyswarm.rules.tasks.states import lost
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason, with_move_failure
 

@@ -8,12 +8,12 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable
 
 from manager.core.state import Changed, Key, Plan, View
+from pyswarm.identity.stack_names import member_key, stack_of
+from pyswarm.identity.workloads import is_project_service
 from pyswarm.objects import Service, Volume, VolumeOwner
 from pyswarm.objects.anonymous_volumes import GENERATED_NAME
-from pyswarm.project_volumes import project_volumes
-from pyswarm.stack_names import member_key, stack_of
-from pyswarm.volume_owners import with_owner
-from pyswarm.workloads import is_project_service
+from pyswarm.rules.volumes.project_volumes import project_volumes
+from pyswarm.rules.volumes.volume_owners import with_owner
 
 
 class VolumeOwners:

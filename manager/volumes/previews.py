@@ -6,10 +6,10 @@ from collections.abc import Collection, Iterable
 from dataclasses import replace
 
 from manager.core.state import Changed, Key, Plan, View
+from pyswarm.identity.stack_kinds import IS_BACKED_UP
+from pyswarm.identity.stack_names import stack_of
 from pyswarm.objects import Volume
-from pyswarm.rules.previews import restricted_volume
-from pyswarm.stack_kinds import IS_BACKED_UP
-from pyswarm.stack_names import stack_of
+from pyswarm.rules.stacks.previews import restricted_volume
 
 
 class PreviewVolumes:

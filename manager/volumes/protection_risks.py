@@ -9,13 +9,13 @@ from collections.abc import Iterator
 
 from manager.core.staged import Staged
 from manager.volumes.groups import staged_group, with_memberships
-from pyswarm.backups.retention import STATE_KEEP, Keep, describe_keep, is_shortened
-from pyswarm.backups.volume_rules import backup_settings, data_settings, exclusion
 from pyswarm.objects import Cluster, Reason, Service, Volume
+from pyswarm.rules.backups.retention import STATE_KEEP, Keep, describe_keep, is_shortened
+from pyswarm.rules.volumes.backup_rules import backup_settings, data_settings, exclusion
+from pyswarm.rules.volumes.group_settings import follow
+from pyswarm.rules.volumes.volume_owners import display_name
 from pyswarm.specs import BackupSpec
 from pyswarm.status.risks import RiskCode, new_risk
-from pyswarm.validation.group_settings import follow
-from pyswarm.volume_owners import display_name
 
 
 def find_ended_replicas(staged: Staged) -> Iterator[Reason]:

@@ -14,7 +14,7 @@ from dataclasses import replace
 
 from manager.core.state import Changed, Key, Plan, View
 from pyswarm.objects import Node, NodeState, Volume
-from pyswarm.risks.left_data import left_on, with_left_on
+from pyswarm.rules.volumes.left_data import left_on, with_left_on
 
 MAX_OVERLAP = 600.0
 """Seconds for which a machine's old record may stay Ready after the machine has joined again."""

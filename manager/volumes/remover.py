@@ -18,10 +18,10 @@ from manager.core.planner import Transaction
 from manager.core.state import Changed, View
 from manager.volumes.transfer import ask_node
 from pyswarm.api.node_commands import TrashRemovedVolume
-from pyswarm.clock import Clock
 from pyswarm.errors import PyswarmError
 from pyswarm.objects import Node, Volume
 from pyswarm.objects.nodes import RemovedVolume
+from pyswarm.plumbing.clock import Clock
 
 log = logging.getLogger(__name__)
 

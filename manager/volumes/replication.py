@@ -15,7 +15,6 @@ from manager.mounts.volume_generations import copy_on
 from manager.scheduler.usage import volumes_of
 from manager.volumes.groups import consistency_group, groups
 from manager.volumes.users import eligible_targets, users
-from pyswarm.backups.volume_rules import backup_settings
 from pyswarm.objects import (
     Node,
     Reason,
@@ -25,14 +24,15 @@ from pyswarm.objects import (
     VolumeCopy,
 )
 from pyswarm.objects.volumes import writes_to
-from pyswarm.rules.generations import generation_of, has_data, outdated_replicas
-from pyswarm.rules.tasks import holds_resources
+from pyswarm.rules.tasks.states import holds_resources
+from pyswarm.rules.volumes.backup_rules import backup_settings
+from pyswarm.rules.volumes.generations import generation_of, has_data, outdated_replicas
+from pyswarm.rules.volumes.volume_groups import (
+    failover_obstacle,
+)
 from pyswarm.specs import COPY_EVERY, ServiceSpec
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import backup_failure, copy_failure, reason, same, with_copy_failure
-from pyswarm.validation.volume_groups import (
-    failover_obstacle,
-)
 
 RETRY_COPY = 60.0
 """The longest wait, in seconds, before a failed volume replication is retried."""

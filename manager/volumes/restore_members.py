@@ -11,9 +11,9 @@ from manager import query
 from manager.core.state import View
 from manager.volumes.groups import restore_group
 from manager.volumes.restore_sources import sources
+from pyswarm.identity.stack_names import stack_of
 from pyswarm.objects import Volume
-from pyswarm.rules.tasks import lost
-from pyswarm.stack_names import stack_of
+from pyswarm.rules.tasks.states import lost
 
 
 def group_to_record(view: View, volume: Volume, backed_up: Sequence[Volume]) -> tuple[str, ...]:

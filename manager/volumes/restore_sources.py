@@ -8,10 +8,10 @@ from dataclasses import replace
 from manager.core.state import View
 from manager.mounts import replica_volumes
 from manager.mounts.backup_series import destination_of
-from pyswarm.backups.reference import BackupReference
+from pyswarm.identity.stack_names import member_name, stack_of
 from pyswarm.objects import Volume, VolumeBackups
-from pyswarm.stack_names import member_name, stack_of
-from pyswarm.volume_owners import display_name
+from pyswarm.rules.backups.reference import BackupReference
+from pyswarm.rules.volumes.volume_owners import display_name
 
 
 def source_named(view: View, target: Volume, name: str) -> Volume:

@@ -10,8 +10,8 @@ import math
 from dataclasses import replace
 
 from manager.core.state import Key, Plan
-from pyswarm.backups.volume_state import allowed_copy_age
 from pyswarm.objects import Volume, VolumeCopy
+from pyswarm.rules.volumes.volume_state import allowed_copy_age
 from pyswarm.status.reasons import copy_failure
 
 CATCH_UP_TIME = 60.0

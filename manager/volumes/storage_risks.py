@@ -8,11 +8,11 @@ from manager.core.staged import Staged
 from manager.core.state import View
 from pyswarm.objects import Reason, Volume
 from pyswarm.objects.anonymous_volumes import clean_path
-from pyswarm.rules.generations import has_data
-from pyswarm.rules.node_paths import bound_device
+from pyswarm.rules.tasks.node_paths import bound_device
+from pyswarm.rules.volumes.generations import has_data
+from pyswarm.rules.volumes.volume_titles import describe_volume
 from pyswarm.specs import VolumeSpec
 from pyswarm.status.risks import RiskCode, new_risk
-from pyswarm.volume_titles import describe_volume
 
 
 def find_hidden_data(staged: Staged) -> Iterator[Reason]:

@@ -11,7 +11,7 @@ from pyswarm.api.node_commands import KeepReplica, VolumeCopies
 from pyswarm.docker.time_parsing import parse_rfc3339
 from pyswarm.errors import Invalid
 from pyswarm.objects import Generation, Node, Volume
-from pyswarm.rules.generations import StoredData, continues, from_json, has_data, may_serve
+from pyswarm.rules.volumes.generations import StoredData, continues, from_json, has_data, may_serve
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
 

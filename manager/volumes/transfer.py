@@ -36,9 +36,13 @@ from pyswarm.api.node_commands import (
     SettleVolume,
     Still,
 )
-from pyswarm.backups import secret_file
-from pyswarm.backups.restic import Repository
-from pyswarm.backups.volume_rules import (
+from pyswarm.errors import Conflict, Invalid, Unavailable
+from pyswarm.identity.stack_names import has_stack_label, stack_of
+from pyswarm.objects import Generation, Secret, Task, Volume
+from pyswarm.plumbing.concurrency import run_concurrently, until_first
+from pyswarm.restic.repository import Repository
+from pyswarm.rules.backups import secret_file
+from pyswarm.rules.volumes.backup_rules import (
     OPTED_OUT,
     backup_settings,
     data_location,
@@ -46,12 +50,8 @@ from pyswarm.backups.volume_rules import (
     exclusion,
     in_data_repository,
 )
-from pyswarm.concurrency import run_concurrently, until_first
-from pyswarm.errors import Conflict, Invalid, Unavailable
-from pyswarm.objects import Generation, Secret, Task, Volume
-from pyswarm.rules.generations import generation_of, to_json
+from pyswarm.rules.volumes.generations import generation_of, to_json
 from pyswarm.specs import BackupSpec, VolumeSpec
-from pyswarm.stack_names import has_stack_label, stack_of
 
 CAUSE_WAIT = 2.0
 """Seconds to wait, after a volume transfer broke, for the source node to report the cause."""

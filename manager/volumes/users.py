@@ -13,7 +13,7 @@ from manager.mounts.volume_affinity import is_standalone_reader, local_volumes
 from manager.scheduler.filters import node_reason, reason_against, request_of
 from manager.scheduler.usage import Usage, volumes_of
 from manager.tasks.records import blank_task
-from pyswarm.grouping import group_by
+from pyswarm.identity.workloads import RUN, workload_of
 from pyswarm.objects import (
     SLOT_OF_LABEL,
     Node,
@@ -22,12 +22,12 @@ from pyswarm.objects import (
     TaskState,
     Volume,
 )
-from pyswarm.rules.tasks import age_order, awaited_disk, holds_resources, live, lost
+from pyswarm.plumbing.grouping import group_by
+from pyswarm.rules.tasks.constraints import meets_placement
+from pyswarm.rules.tasks.states import age_order, awaited_disk, holds_resources, live, lost
+from pyswarm.rules.volumes.volume_groups import connected
 from pyswarm.status import reasons
 from pyswarm.status.codes import Code
-from pyswarm.validation.constraints import meets_placement
-from pyswarm.validation.volume_groups import connected
-from pyswarm.workloads import RUN, workload_of
 
 
 def move_group(view: View, volume: Volume) -> Sequence[Volume]:

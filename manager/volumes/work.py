@@ -15,11 +15,11 @@ from manager.core.planner import Transaction
 from manager.core.state import Changed, View
 from manager.mounts.volume_generations import kept_volume, moment_of_data, with_kept_data
 from manager.volumes.locks import Holder, Locks, Waiting
-from pyswarm.clock import Clock, IdSource
-from pyswarm.concurrency import within
 from pyswarm.docker.labels import KEPT_OF
 from pyswarm.errors import Conflict, PyswarmError, Unavailable
 from pyswarm.objects import Cluster, Node, NodeState, Volume
+from pyswarm.plumbing.clock import Clock, IdSource
+from pyswarm.plumbing.concurrency import within
 
 POLL = 60.0
 """Seconds between checks of what is due when nothing changes."""

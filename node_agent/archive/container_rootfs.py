@@ -22,12 +22,12 @@ from node_agent.task_storage.layers import DOCKERENV, MTAB
 from node_agent.threads import in_thread
 from node_agent.worker import Worker
 from pyswarm.api.node_commands import FilesRequest
-from pyswarm.concurrency import unbroken
 from pyswarm.errors import Conflict, Invalid, NotFound
+from pyswarm.identity.stack_names import stack_of
 from pyswarm.objects import Task
-from pyswarm.stack_names import stack_of
+from pyswarm.plumbing.concurrency import unbroken
+from pyswarm.rules.containers.templating import named_mounts
 from pyswarm.transport.packed_tasks import unpacked
-from pyswarm.validation.templating import named_mounts
 
 KERNELS = ("/proc", "/dev", "/sys", "/etc/hosts", "/etc/hostname", "/etc/resolv.conf")
 """The paths that are mount points in every container."""

@@ -15,9 +15,9 @@ from typing import Any
 from node_agent.archive import archive_helper
 from node_agent.archive.container_rootfs import ContainerFiles, RootPaths, Target
 from node_agent.runtime import users
-from pyswarm.concurrency import filled, within
 from pyswarm.errors import Invalid, named
 from pyswarm.host.subprocesses import spawn
+from pyswarm.plumbing.concurrency import filled, within
 
 CHUNK = 512 * 1024
 _PROGRAM = (

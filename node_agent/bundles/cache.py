@@ -20,12 +20,12 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from node_agent.bundles.unpacking import unpack
-from pyswarm import bundle_format
 from pyswarm.api import FetchBundleResponse
-from pyswarm.bundle_format import DIGEST, FETCH_BATCH, MAX_CHUNKS, Entry, Part
 from pyswarm.errors import Invalid
 from pyswarm.host import durable
 from pyswarm.host.boot import boot_id
+from pyswarm.rules.bundles import bundle_format
+from pyswarm.rules.bundles.bundle_format import DIGEST, FETCH_BATCH, MAX_CHUNKS, Entry, Part
 
 log = logging.getLogger(__name__)
 

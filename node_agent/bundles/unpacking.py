@@ -7,9 +7,9 @@ import itertools
 from collections.abc import Iterable, Iterator
 from pathlib import Path
 
-from pyswarm.bundle_format import Entry, Part
-from pyswarm.bundles import exceeded_limit
 from pyswarm.errors import Invalid
+from pyswarm.rules.bundles.bundle_format import Entry, Part
+from pyswarm.rules.bundles.names import exceeded_limit
 
 
 def unpack(parts: Iterable[tuple[Part, bytes]], root: Path) -> list[Entry]:

@@ -34,7 +34,7 @@ from node_agent.task_storage.storage import Storage
 from node_agent.volumes.docker_volumes import DockerVolumes
 from node_agent.volumes.moves import VolumeMoves
 from node_agent.worker import Worker
-from pyswarm.clock import Clock
+from pyswarm.plumbing.clock import Clock
 
 
 def node_commands(

@@ -15,13 +15,13 @@ from node_agent.threads import entered, in_thread
 from node_agent.volumes import disk
 from node_agent.volumes.store import check_name
 from pyswarm.api.node_commands import DumpDatabase, Dumped, read
-from pyswarm.backups.meter import Meter
-from pyswarm.clock import Clock
-from pyswarm.dumps.framing import Checksum, DumpHeader
-from pyswarm.dumps.scripts import ERROR_LIMIT, Tools, describe_failure
-from pyswarm.dumps.tools import SUPPORTED, TOOLS
 from pyswarm.errors import Invalid, NotFound, PyswarmError
 from pyswarm.objects import Task
+from pyswarm.plumbing.clock import Clock
+from pyswarm.restic.meter import Meter
+from pyswarm.rules.databases.dumps.framing import Checksum, DumpHeader
+from pyswarm.rules.databases.dumps.scripts import ERROR_LIMIT, Tools, describe_failure
+from pyswarm.rules.databases.dumps.tools import SUPPORTED, TOOLS
 
 CHUNK = 512 * 1024
 """The least bytes in a chunk of output. Each chunk has a cost in every process that relays it."""

@@ -22,9 +22,9 @@ from node_agent.storage import confined
 from node_agent.threads import entered, in_thread
 from node_agent.volumes.docker_volumes import DockerVolumes
 from pyswarm.api import node_commands as ask
+from pyswarm.docker import dockerd
 from pyswarm.errors import Conflict, Invalid
-from pyswarm.remote import dockerd
-from pyswarm.validation.validate import MAX_SECRET
+from pyswarm.rules.validate import MAX_SECRET
 
 
 class DockerCommands:

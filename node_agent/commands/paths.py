@@ -19,11 +19,11 @@ from node_agent.volumes.copy import TAR, clone_links, digest
 from node_agent.volumes.moves import VolumeMoves
 from node_agent.volumes.programs import output
 from pyswarm.api import node_commands as ask
-from pyswarm.bundles import CONTENT
-from pyswarm.concurrency import unbroken, within
 from pyswarm.errors import Conflict, Invalid, NotFound
 from pyswarm.host.path_status import path_status
 from pyswarm.objects.anonymous_volumes import clean_path
+from pyswarm.plumbing.concurrency import unbroken, within
+from pyswarm.rules.bundles.names import CONTENT
 
 
 class PathCommands:

@@ -9,8 +9,8 @@ from collections.abc import Awaitable, Callable
 from contextlib import ExitStack, suppress
 
 from node_agent.command_exchange import Exchange
-from pyswarm.concurrency import both
 from pyswarm.errors import Invalid, Unavailable
+from pyswarm.plumbing.concurrency import both
 
 CONNECT_TIMEOUT = 10.0
 _CHUNK = 64 * 1024

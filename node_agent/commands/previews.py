@@ -13,12 +13,12 @@ from node_agent.task_storage.storage import Storage
 from node_agent.volumes.store import remove_tree
 from node_agent.worker import Worker
 from pyswarm.api import node_commands as ask
-from pyswarm.concurrency import unbroken
 from pyswarm.errors import Conflict, Invalid
+from pyswarm.identity.stack_names import is_member_name, stack_of
 from pyswarm.images.references import HUB_DOMAIN
 from pyswarm.objects import PREVIEW_SEPARATOR
-from pyswarm.rules.previews import image_prefix
-from pyswarm.stack_names import is_member_name, stack_of
+from pyswarm.plumbing.concurrency import unbroken
+from pyswarm.rules.stacks.previews import image_prefix
 
 
 @dataclass(frozen=True, slots=True)

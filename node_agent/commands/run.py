@@ -8,8 +8,8 @@ from collections.abc import AsyncIterator
 from node_agent.command_exchange import Exchange, Handler, Handlers
 from pyswarm.api import NodeCommand, NodeReply
 from pyswarm.api.node_commands import NodeRequest, read
-from pyswarm.concurrency import run_concurrently
 from pyswarm.errors import Invalid, PyswarmError
+from pyswarm.plumbing.concurrency import run_concurrently
 
 
 class Commands:

@@ -12,11 +12,11 @@ from typing import Any
 
 from node_agent.description import generic_resource
 from node_agent.threads import in_thread
-from pyswarm import hostport
 from pyswarm.errors import Conflict, Invalid
 from pyswarm.host import addresses, nodeconfig, supervisor
 from pyswarm.host.nodeconfig import NodeConfig
 from pyswarm.images.access import check_mirror, check_proxy, without_password
+from pyswarm.plumbing import hostport
 
 LISTENERS = ("metrics_addr", "docker_addr")
 """The settings that hold the manager's listen addresses."""

@@ -17,10 +17,10 @@ from pathlib import Path
 from typing import Any
 
 from node_agent.threads import entered, in_thread
-from pyswarm.clock import SystemClock
 from pyswarm.errors import Conflict, Invalid, Unavailable
 from pyswarm.host import durable
 from pyswarm.host.nodeconfig import NodeConfig
+from pyswarm.plumbing.clock import SystemClock
 from pyswarm.self_update import installing, packing, standalone
 
 _PACKAGE_LIFETIME = 86_400.0

@@ -22,14 +22,14 @@ from node_agent.volumes.peer_transfer import Target
 from node_agent.volumes.store import LocalVolume
 from node_agent.volumes.uses import VolumeUse
 from pyswarm.api import node_commands as ask
-from pyswarm.backups.restic import Repository, check_repository, is_missing
-from pyswarm.clock import SystemClock, rfc3339
-from pyswarm.concurrency import unbroken
 from pyswarm.docker.labels import ANONYMOUS
 from pyswarm.errors import Invalid, NotFound
 from pyswarm.objects import Task
-from pyswarm.rules.generations import from_json
-from pyswarm.rules.tasks import running
+from pyswarm.plumbing.clock import SystemClock, rfc3339
+from pyswarm.plumbing.concurrency import unbroken
+from pyswarm.restic.repository import Repository, check_repository, is_missing
+from pyswarm.rules.tasks.states import running
+from pyswarm.rules.volumes.generations import from_json
 
 
 @dataclass(eq=False, repr=False)

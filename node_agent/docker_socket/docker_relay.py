@@ -14,9 +14,9 @@ import socket
 from collections.abc import AsyncGenerator, AsyncIterator, Callable
 from pathlib import Path
 
-from pyswarm.concurrency import first_result
 from pyswarm.errors import PyswarmError
 from pyswarm.host.nodeconfig import SOCKET_GROUP
+from pyswarm.plumbing.concurrency import first_result
 from pyswarm.transport.calling_task import calling_task
 from pyswarm.transport.local_socket import gid_of, lets_in, listen
 

@@ -16,8 +16,8 @@ from pathlib import Path
 from node_agent.interfaces import Paths
 from node_agent.storage import confined, mounts
 from pyswarm.objects import Task, TaskState
+from pyswarm.rules.containers import docker_socket
 from pyswarm.specs import Mount
-from pyswarm.validation import docker_socket
 
 log = logging.getLogger(__name__)
 

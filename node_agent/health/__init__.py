@@ -6,11 +6,11 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 from node_agent.health import checks, facts
-from pyswarm import hostport
 from pyswarm.api.node_commands import Examine, Way
 from pyswarm.host.nodeconfig import NodeConfig
 from pyswarm.host.tested_versions import TESTED, untested
 from pyswarm.objects import Finding
+from pyswarm.plumbing import hostport
 
 
 def examine(config: NodeConfig | None, now: float, request: Examine) -> Sequence[Mapping[str, Any]]:

@@ -10,12 +10,12 @@ from dataclasses import replace
 
 from node_agent.health.facts import ConnectionTest, Disk, MachineState
 from node_agent.health.store import SLOW
-from pyswarm.diagnosis.disks import finding_of
 from pyswarm.docker import human
 from pyswarm.host import full_disk
 from pyswarm.host.known_faults import faults
 from pyswarm.objects import DiskShortage, Finding
 from pyswarm.objects.nodes import RECORDS_CHECK
+from pyswarm.rules.nodes.disks import finding_of
 
 MIB, GIB = 1 << 20, 1 << 30
 FULL = 0.02, 512 * MIB

@@ -17,12 +17,12 @@ from node_agent.interfaces import Paths
 from node_agent.storage import mounts
 from node_agent.storage.mounts import MountEntry, MountTable
 from node_agent.threads import in_thread
-from pyswarm.clock import Clock
-from pyswarm.grouping import group_by
 from pyswarm.host import durable
-from pyswarm.message import own_fields
 from pyswarm.objects import DiskShortage, Task
-from pyswarm.printable import escaped
+from pyswarm.plumbing.clock import Clock
+from pyswarm.plumbing.grouping import group_by
+from pyswarm.plumbing.message import own_fields
+from pyswarm.plumbing.printable import escaped
 
 
 class DataDisks:

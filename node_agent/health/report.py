@@ -11,11 +11,11 @@ from typing import Any
 from node_agent import health
 from node_agent.health import checks, facts
 from pyswarm.api.node_commands import Examine
-from pyswarm.clock import Clock
 from pyswarm.host.nodeconfig import NodeConfig
 from pyswarm.host.tested_versions import UNTESTED
 from pyswarm.objects import Finding
 from pyswarm.objects.nodes import DATA_DISK_CHECK
+from pyswarm.plumbing.clock import Clock
 
 HEALTHY_PERIOD = 3600.0
 UNHEALTHY_PERIOD = 60.0

@@ -9,10 +9,10 @@ from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
 
-from pyswarm.clock import Clock, in_step
-from pyswarm.concurrency import SingleFlight, within
 from pyswarm.host.descriptors import closing_fd
 from pyswarm.objects import Finding
+from pyswarm.plumbing.clock import Clock, in_step
+from pyswarm.plumbing.concurrency import SingleFlight, within
 
 PERIOD = 10.0
 """Seconds between test writes."""

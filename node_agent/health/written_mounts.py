@@ -7,9 +7,9 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from node_agent.storage.mounts import MountEntry
-from pyswarm.grouping import group_by
 from pyswarm.objects import Task, TaskState, alive, volume_name
 from pyswarm.objects.anonymous_volumes import generated_name, mounts_of, unwritten_paths
+from pyswarm.plumbing.grouping import group_by
 
 FAILURE_COUNTS = 600.0
 """Seconds for which a failed task still counts as a writer, since a full disk may be why it has failed."""

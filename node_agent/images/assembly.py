@@ -37,9 +37,9 @@ from node_agent.images.transfer.push import Pushes
 from node_agent.interfaces import ImageConfig, Paths
 from node_agent.storage import mounts
 from node_agent.threads import in_thread
-from pyswarm.clock import Clock
 from pyswarm.errors import PyswarmError
 from pyswarm.images.access import RegistryAccess
+from pyswarm.plumbing.clock import Clock
 
 log = logging.getLogger(__name__)
 

@@ -9,9 +9,9 @@ from pyswarm.api import Filter
 from pyswarm.docker.labels import carries
 from pyswarm.docker.replica_names import listed_name
 from pyswarm.errors import Conflict, Invalid, NoSuchObject
+from pyswarm.identity.workloads import RUN, workload_of
 from pyswarm.objects import Network, Node, Service, Task, TaskState, TaskStatus, Volume, alive
 from pyswarm.specs import ServiceSpec
-from pyswarm.workloads import RUN, workload_of
 
 LocalObject = Task | Service | Node | Network | Volume
 _Object = TypeVar("_Object", bound=LocalObject)

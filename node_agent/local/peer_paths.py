@@ -6,9 +6,9 @@ from collections.abc import AsyncIterator, Callable
 from dataclasses import replace
 
 from pyswarm.api.local_agent import PathsDescription
-from pyswarm.data_path import encrypts
-from pyswarm.diagnosis.peer_paths import PathMap
 from pyswarm.objects import PathReport, PeerPath, PeerTable
+from pyswarm.rules.networks.data_path import encrypts
+from pyswarm.rules.networks.peer_paths import PathMap
 
 PathReports = Callable[[], AsyncIterator[PathReport]]
 

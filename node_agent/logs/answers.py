@@ -14,12 +14,12 @@ from node_agent.logs.kept_logs import KeptLogs
 from node_agent.logs.log_files import Locate, Logs, Point, tail_time
 from node_agent.threads import in_thread
 from pyswarm.api import LogMessage, LogsRequest
-from pyswarm.grouping import group_by
 from pyswarm.logs.batches import batch, merged, unpacked
 from pyswarm.logs.following import LIVE, interleaved, until_live
 from pyswarm.logs.position import Mark
 from pyswarm.logs.tails import LineStarts
 from pyswarm.objects import Task, terminal
+from pyswarm.plumbing.grouping import group_by
 
 TAIL_MARGIN = 200
 """The lines that are sent before a tail, for the leader to drop. The pieces of a long line can have the other stream's

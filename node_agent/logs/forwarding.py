@@ -19,13 +19,13 @@ from node_agent.logs.joining import LineJoiner
 from node_agent.logs.log_files import Logs
 from node_agent.logs.sinks import Origin, open_sink
 from node_agent.threads import in_thread
-from pyswarm.container_ids import container_id, container_name
 from pyswarm.docker import expressions, labels
 from pyswarm.errors import Invalid, PyswarmError
+from pyswarm.identity.container_ids import container_id, container_name
 from pyswarm.logs.position import Mark
 from pyswarm.objects import Node, Task
-from pyswarm.validation import log_tags
-from pyswarm.validation.log_drivers import FORWARDING
+from pyswarm.rules.containers import log_tags
+from pyswarm.rules.containers.log_drivers import FORWARDING
 
 log = logging.getLogger(__name__)
 

@@ -22,11 +22,11 @@ from node_agent.interfaces import Paths
 from node_agent.logs import cuts, rotation
 from node_agent.logs.log_format import time_range
 from node_agent.logs.rotation import held, numbered
-from pyswarm.clock import Clock
-from pyswarm.grouping import group_by
+from pyswarm.identity.workloads import KEEPS_ENDED_LOGS
 from pyswarm.logs.retention import DISK_SHARE, MAX_AGE, MAX_LOGS_PER_SERVICE
 from pyswarm.objects import Task
-from pyswarm.workloads import KEEPS_ENDED_LOGS
+from pyswarm.plumbing.clock import Clock
+from pyswarm.plumbing.grouping import group_by
 
 log = logging.getLogger(__name__)
 

@@ -21,10 +21,10 @@ from node_agent.logs.exact_times import LineTimes, with_time
 from node_agent.logs.log_format import Parser, end_at, last_time, lines_backward, tail_start, time_at
 from node_agent.logs.rotation import Limits, held, numbered
 from node_agent.threads import in_thread
-from pyswarm.clock import Clock, SystemClock
-from pyswarm.concurrency import within
 from pyswarm.errors import Unavailable
 from pyswarm.host import inotify
+from pyswarm.plumbing.clock import Clock, SystemClock
+from pyswarm.plumbing.concurrency import within
 
 _FLOAT_ERROR = 1000
 """Nanoseconds by which a Unix time in a float can be off."""

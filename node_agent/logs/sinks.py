@@ -21,8 +21,8 @@ from urllib.parse import urlsplit
 
 from node_agent.interfaces import LogLine
 from node_agent.logs.joining import Part
+from pyswarm.rules.containers.log_drivers import facility_number
 from pyswarm.transport.tls_trust import create_client_context
-from pyswarm.validation.log_drivers import facility_number
 
 JOURNAL = "/run/systemd/journal/socket"
 LOCAL_SYSLOG = "/dev/log"

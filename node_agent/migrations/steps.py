@@ -7,9 +7,9 @@ from collections.abc import Callable, Sequence
 from pathlib import Path
 
 from node_agent.volumes.store import remove_tree
-from pyswarm.clock import SystemClock
 from pyswarm.errors import Fatal
 from pyswarm.host import durable
+from pyswarm.plumbing.clock import SystemClock
 
 _WRITTEN_BACK = 24 * 3600.0
 """The age in seconds at which the kernel has certainly written a file to the disk."""

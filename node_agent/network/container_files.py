@@ -13,8 +13,8 @@ from node_agent.interfaces import BindMount, Paths
 from node_agent.network.plan import etc_hosts
 from node_agent.network.plan.interfaces import TaskPlan
 from node_agent.network.plan.resolv_conf import ResolvConf, host_resolv_file, parse_resolv, resolv_file
-from pyswarm.container_ids import container_id
 from pyswarm.host.descriptors import closing_fd
+from pyswarm.identity.container_ids import container_id
 from pyswarm.objects import Task
 from pyswarm.specs import ContainerSpec
 

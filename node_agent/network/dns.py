@@ -30,9 +30,9 @@ from node_agent.network import namespaces
 from node_agent.network.netlink import family_of
 from node_agent.network.plan.resolv_conf import RESOLVER
 from node_agent.network.plan.service_names import Zone, linked, lookup, reverse_lookup, seen_by
-from pyswarm.concurrency import Background, within
-from pyswarm.hostport import parse_ip
 from pyswarm.objects import Task
+from pyswarm.plumbing.concurrency import Background, within
+from pyswarm.plumbing.hostport import parse_ip
 
 _log = logging.getLogger(__name__)
 

@@ -23,8 +23,8 @@ from pathlib import Path
 from node_agent.interfaces import Paths
 from node_agent.network import dns
 from node_agent.socket_paths import short_address
-from pyswarm.concurrency import unbroken
 from pyswarm.host.descriptors import closing_fd
+from pyswarm.plumbing.concurrency import unbroken
 
 _log = logging.getLogger(__name__)
 

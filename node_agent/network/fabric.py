@@ -45,7 +45,7 @@ from node_agent.network.tunnel import Tunnel
 from node_agent.network.tunnel.echo import EchoSocket
 from node_agent.network.vxlan_devices import VxlanDevices
 from pyswarm.errors import Fatal, Invalid, PyswarmError
-from pyswarm.hostport import parse_ip
+from pyswarm.plumbing.hostport import parse_ip
 
 T = TypeVar("T")
 _MAX_PREFIX = 11

@@ -18,7 +18,7 @@ from node_agent.network import netlink
 from node_agent.network.link_messages import lan_link
 from node_agent.network.netlink import Link
 from pyswarm.host.limits import raise_sysctl
-from pyswarm.validation.lan_networks import MODES
+from pyswarm.rules.networks.lan_networks import MODES
 
 SYSCTLS = Path("/proc/sys/net")
 _ROUTED_KINDS = ("bridge", "tun", "wireguard")

@@ -21,7 +21,7 @@ from node_agent.network.plan.interfaces import Interface
 from node_agent.network.plan.published_ports import PortPlan
 from node_agent.network.plan.rules import TRANSIT, TRANSIT_MARK
 from pyswarm.errors import Unavailable
-from pyswarm.validation.lan_networks import MODES
+from pyswarm.rules.networks.lan_networks import MODES
 
 RULE_PRIORITY = 100
 DEFAULT_MTU = 1500

@@ -35,10 +35,10 @@ from node_agent.network.port_claims import port_in_use
 from node_agent.network.port_planner import PortPlanner
 from node_agent.network.probe import Peer, ProbeResult, probe
 from node_agent.network.relay import Relay
-from pyswarm.concurrency import Background, within
 from pyswarm.docker import labels
 from pyswarm.errors import PyswarmError, Unavailable
 from pyswarm.objects import IngressPort, NetworkTable, PathReport, PeerTable, Task
+from pyswarm.plumbing.concurrency import Background, within
 from pyswarm.specs import PortConfig
 
 _log = logging.getLogger(__name__)

@@ -16,7 +16,7 @@ from node_agent.network.plan.addresses import TRANSIT6_PREFIX, Node
 from node_agent.network.plan.rules import TO_HOST, TRANSIT, TRANSIT_MARK, Ruleset
 from node_agent.network.resets import MARK
 from pyswarm.errors import MissingProgram, PyswarmError
-from pyswarm.validation.domains import HTTP_PORT, HTTPS_PORT
+from pyswarm.rules.domains.syntax import HTTP_PORT, HTTPS_PORT
 
 
 class NftError(PyswarmError):

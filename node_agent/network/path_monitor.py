@@ -12,10 +12,10 @@ from node_agent.network.fabric import Fabric
 from node_agent.network.plain_paths import PROBE_INTERVAL, PlainPaths
 from node_agent.network.plan.probe_network import Target
 from node_agent.network.tunnel import CHECK_INTERVAL
-from pyswarm.clock import in_step
-from pyswarm.concurrency import Background, unbroken
 from pyswarm.errors import PyswarmError
 from pyswarm.objects import PathReport
+from pyswarm.plumbing.clock import in_step
+from pyswarm.plumbing.concurrency import Background, unbroken
 
 _log = logging.getLogger(__name__)
 

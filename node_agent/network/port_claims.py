@@ -15,10 +15,10 @@ from node_agent.network.attached_tasks import AttachedTask
 from node_agent.network.plan.addresses import is_v4
 from node_agent.network.plan.published_ports import bound_host, port_key
 from node_agent.network.relay import open_listener
-from pyswarm import hostport
 from pyswarm.errors import Conflict, Invalid
 from pyswarm.host.limits import is_scarce
 from pyswarm.objects import IngressPort, Task
+from pyswarm.plumbing import hostport
 from pyswarm.specs import PortConfig
 
 _log = logging.getLogger(__name__)

@@ -15,8 +15,8 @@ from node_agent.network.plan.managers import ManagerPorts, block_manager_ports
 from node_agent.network.plan.proxy_ports import Endpoint, with_proxy_ports
 from node_agent.network.port_claims import PortClaims
 from node_agent.network.proxy_ports import ProxyPorts
-from pyswarm.concurrency import unbroken
 from pyswarm.objects import IngressPort, Task, single_ports
+from pyswarm.plumbing.concurrency import unbroken
 from pyswarm.specs import PortConfig
 
 

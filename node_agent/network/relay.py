@@ -22,10 +22,10 @@ from contextlib import AsyncExitStack
 from ipaddress import IPv6Address
 
 from node_agent.network.tcp_proxy import SERVING, LocalPort, Target, TcpProxy, send_port
-from pyswarm import hostport
-from pyswarm.concurrency import Background
 from pyswarm.host.limits import is_scarce
 from pyswarm.host.subprocesses import DIE_WITH_PARENT, spawn
+from pyswarm.plumbing import hostport
+from pyswarm.plumbing.concurrency import Background
 
 _log = logging.getLogger(__name__)
 

@@ -18,7 +18,7 @@ from node_agent.network.plan.addresses import veth_name
 from node_agent.network.plan.interfaces import Interface, TaskPlan
 from node_agent.network.plan.resolv_conf import RESOLVER
 from pyswarm.errors import PyswarmError
-from pyswarm.validation.lan_networks import MODES
+from pyswarm.rules.networks.lan_networks import MODES
 
 _TASK_SYSCTLS = {
     "net/ipv4/ip_unprivileged_port_start": "0",

@@ -15,8 +15,8 @@ from collections.abc import Callable
 from contextlib import suppress
 from typing import cast
 
-from pyswarm.concurrency import Background, within
 from pyswarm.host.limits import raise_file_limit
+from pyswarm.plumbing.concurrency import Background, within
 
 IDLE = 60.0
 """Seconds without a connection after which the helper process exits, and the agent accepts connections itself again."""

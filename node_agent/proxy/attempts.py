@@ -17,8 +17,8 @@ from collections.abc import Iterator
 from node_agent.proxy import balancer, relay
 from node_agent.proxy.layout import RETRY_MAP, Backend, server_name
 from node_agent.proxy.syntax import address, bind, section
-from pyswarm import hostport
-from pyswarm.validation.domains import MAX_TIMEOUT
+from pyswarm.plumbing import hostport
+from pyswarm.rules.domains.syntax import MAX_TIMEOUT
 
 HOLD_SECONDS = 10
 """Seconds for which a request waits while its service has no task."""

@@ -5,8 +5,8 @@ from __future__ import annotations
 import ipaddress
 from collections.abc import Iterator
 
+from pyswarm.rules.domains.syntax import HEALTH_PATH
 from pyswarm.specs import ProxySettings
-from pyswarm.validation.domains import HEALTH_PATH
 
 _TRUSTED = "trusted_proxies.list"
 _BALANCERS = "proxy_protocol.list"

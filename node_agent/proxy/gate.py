@@ -1,6 +1,6 @@
 """Generates the rules that let only signed-in visitors through a route with `sign_in`. Does no I/O.
 
-`pyswarm.rules.sign_in` describes the exchange. A route's rules get the keys from process variables, so they admit
+`pyswarm.rules.domains.sign_in` describes the exchange. A route's rules get the keys from process variables, so they admit
 nobody while those are missing. The sessions are in a map, which changes without a reload."""
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ from urllib.parse import quote
 from node_agent.proxy import trailers
 from node_agent.proxy.syntax import quoted, section, substitute
 from pyswarm.objects import ProxyService, Visitor
-from pyswarm.rules import sign_in
+from pyswarm.rules.domains import sign_in
 from pyswarm.specs import EVERYONE, GROUP_PREFIX, Route
 
 VISITORS_MAP = "visitors.map"

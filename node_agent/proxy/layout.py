@@ -15,10 +15,10 @@ from node_agent.proxy import balancer, gate, rules, spellings, ui_link
 from node_agent.proxy.rules import Options
 from pyswarm.errors import Invalid
 from pyswarm.objects import ProxyCertificate, ProxyChallenge, ProxyService, ProxyTarget, Reason
+from pyswarm.rules.domains.syntax import basic_auth_users, route_id
 from pyswarm.specs import ProxySettings, Route
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
-from pyswarm.validation.domains import basic_auth_users, route_id
 
 SPARE_BACKENDS = 16
 MIN_SERVERS = 4

@@ -13,9 +13,9 @@ from dataclasses import dataclass, replace
 from typing import Literal, NamedTuple
 
 from node_agent.proxy.layout import Endpoint
-from pyswarm.concurrency import within
 from pyswarm.host.addresses import family
 from pyswarm.objects import ProbeResult, ProxyService, ProxyTable, TaskTraffic
+from pyswarm.plumbing.concurrency import within
 
 PERIOD = 10.0
 """Seconds between probes of one port."""

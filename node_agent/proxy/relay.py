@@ -21,7 +21,7 @@ from collections.abc import Iterator
 
 from node_agent.proxy import trailers
 from node_agent.proxy.syntax import IS_GRPC, address, bind, section
-from pyswarm.validation.domains import MAX_TIMEOUT
+from pyswarm.rules.domains.syntax import MAX_TIMEOUT
 
 _SCHEMES = ("http", "https")
 _FIRST_ID = 100

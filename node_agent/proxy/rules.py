@@ -17,8 +17,8 @@ from dataclasses import dataclass
 from node_agent.proxy import gate
 from node_agent.proxy.spellings import has_guard
 from node_agent.proxy.syntax import LENGTH_REQUIRED, quoted
+from pyswarm.rules.domains.syntax import parse_rate
 from pyswarm.specs import Route
-from pyswarm.validation.domains import parse_rate
 
 DEFAULT_TIMEOUT = 60.0
 CHALLENGE_PATH = "/.well-known/acme-challenge/"

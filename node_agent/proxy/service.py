@@ -16,13 +16,13 @@ from node_agent.proxy import probes, ui_link
 from node_agent.proxy.driver import Driver
 from node_agent.proxy.haproxy import HAProxy
 from node_agent.proxy.layout import Endpoint, task_endpoints
-from pyswarm.clock import SystemClock, in_step
-from pyswarm.concurrency import first_result, readable, unbroken, within
 from pyswarm.errors import PyswarmError
 from pyswarm.host import supervisor
 from pyswarm.host.descriptors import closing_fd
 from pyswarm.objects import ProxyReport, ProxyTable
-from pyswarm.validation.domains import HTTP_PORT, HTTPS_PORT
+from pyswarm.plumbing.clock import SystemClock, in_step
+from pyswarm.plumbing.concurrency import first_result, readable, unbroken, within
+from pyswarm.rules.domains.syntax import HTTP_PORT, HTTPS_PORT
 
 _log = logging.getLogger(__name__)
 

@@ -15,7 +15,7 @@ from node_agent.proxy.layout import Backend, Layout, Site, server_name
 from node_agent.proxy.pages import Pages
 from node_agent.proxy.recent import Reading, RecentRequests, Target
 from pyswarm.objects import RouteTraffic, TaskTraffic
-from pyswarm.validation.domains import route_id
+from pyswarm.rules.domains.syntax import route_id
 
 _ATTEMPTS = ("econ", "eresp", "wretr", "wredis")
 _ANSWERS = ("hrsp_1xx", "hrsp_2xx", "hrsp_3xx", "hrsp_4xx")

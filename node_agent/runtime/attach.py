@@ -16,8 +16,8 @@ from typing import Literal
 
 from node_agent.interfaces import ExecEvent, ExecInput
 from node_agent.socket_paths import short_address
-from pyswarm.concurrency import run_concurrently, until_first
 from pyswarm.host.descriptors import closing_fd
+from pyswarm.plumbing.concurrency import run_concurrently, until_first
 
 _PACKET = 1 << 16
 """Receive buffer size in bytes, larger than any packet from conmon."""

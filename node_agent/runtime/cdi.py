@@ -15,8 +15,8 @@ from pathlib import Path
 from node_agent.runtime.oci_spec.context import DeviceNode, Json
 from pyswarm.errors import Invalid
 from pyswarm.objects import Task
+from pyswarm.rules.containers.devices import is_name, kind_of, serves
 from pyswarm.specs import DeviceRequest, GenericResource
-from pyswarm.validation.devices import is_name, kind_of, serves
 
 log = logging.getLogger(__name__)
 

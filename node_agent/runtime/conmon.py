@@ -19,10 +19,10 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from node_agent.runtime.processes import read_pid, read_text
-from pyswarm.concurrency import readable
 from pyswarm.errors import Fatal, Invalid, Unavailable
 from pyswarm.host.deadline import IdleDeadline, any_busy
 from pyswarm.host.descriptors import closing_fd
+from pyswarm.plumbing.concurrency import readable
 
 CREATE_TIMEOUT = 120.0
 """Creating a container times out after conmon and the OCI runtime have been idle for this many seconds."""

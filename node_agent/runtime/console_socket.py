@@ -8,7 +8,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from node_agent.socket_paths import short_address
-from pyswarm.concurrency import readable
+from pyswarm.plumbing.concurrency import readable
 
 
 class ConsoleSocket:

@@ -21,8 +21,8 @@ from node_agent.runtime.execs import kill_session
 from node_agent.runtime.listeners import OpenPorts
 from node_agent.runtime.oci_spec.context import Json
 from node_agent.runtime.processes import alive, exits_within, open_process, read_pid, read_text, start_time
-from pyswarm.clock import Clock
 from pyswarm.errors import NotFound, Unavailable
+from pyswarm.plumbing.clock import Clock
 
 log = logging.getLogger(__name__)
 

@@ -11,7 +11,7 @@ from collections.abc import AsyncGenerator
 from contextlib import asynccontextmanager
 from pathlib import Path
 
-from pyswarm.concurrency import within
+from pyswarm.plumbing.concurrency import within
 
 START_TIMEOUT = 5.0
 """Seconds that a freeze waits for commands that the runtime is already starting."""

@@ -9,7 +9,7 @@ from node_agent.interfaces import ExecRequest
 from node_agent.runtime import users
 from node_agent.runtime.oci_spec.process import DEFAULT_COLS, DEFAULT_ROWS, capability_sets
 from pyswarm.errors import Invalid
-from pyswarm.validation import capabilities
+from pyswarm.rules.containers import capabilities
 
 Json = dict[str, Any]
 

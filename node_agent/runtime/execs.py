@@ -32,11 +32,11 @@ from node_agent.runtime.oci_spec.process import DEFAULT_COLS, DEFAULT_ROWS
 from node_agent.runtime.processes import kill_and_reap
 from node_agent.runtime.runc_exit import RuncExit
 from pyswarm.api import FOLLOWED
-from pyswarm.concurrency import first_result, run_concurrently, within, writable
 from pyswarm.docker.container_state import not_started
 from pyswarm.docker.time_parsing import duration_text
 from pyswarm.errors import Invalid
 from pyswarm.host.descriptors import closing_fd
+from pyswarm.plumbing.concurrency import first_result, run_concurrently, within, writable
 from pyswarm.status.codes import CHECK_TIMED_OUT
 
 _CHUNK = 1 << 16

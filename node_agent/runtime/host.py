@@ -19,7 +19,7 @@ from node_agent.runtime.oci_spec.context import DEFAULT_SYSCTLS, DeviceNode, Hos
 from node_agent.runtime.oci_spec.process import INFINITY, RLIMITS
 from pyswarm.errors import MissingProgram
 from pyswarm.host import oom_score
-from pyswarm.validation import capabilities
+from pyswarm.rules.containers import capabilities
 
 INIT_PROGRAMS = ("/usr/bin/catatonit", "/usr/libexec/podman/catatonit", "/usr/bin/tini-static")
 """Static binaries that can run as a container's first process, like docker-init."""

@@ -11,9 +11,9 @@ from pathlib import Path
 
 from node_agent.network import namespaces
 from pyswarm import __version__
-from pyswarm.concurrency import within
 from pyswarm.errors import PyswarmError
-from pyswarm.rules import route_checks
+from pyswarm.plumbing.concurrency import within
+from pyswarm.rules.tasks import route_checks
 from pyswarm.specs import Route
 
 _STATUS_LINE = re.compile(rb"HTTP/1\.[01] ([2-5][0-9][0-9])\b")

@@ -13,12 +13,12 @@ from pathlib import Path
 from node_agent.network import namespaces
 from node_agent.runtime import connections
 from node_agent.runtime.connections import SocketAddress
-from pyswarm.clock import Clock
 from pyswarm.errors import PyswarmError
 from pyswarm.objects import Reason
-from pyswarm.retrying import poll
-from pyswarm.rules.readiness import select_server_ports
-from pyswarm.rules.route_ports import first_http
+from pyswarm.plumbing.clock import Clock
+from pyswarm.plumbing.retrying import poll
+from pyswarm.rules.tasks.readiness import select_server_ports
+from pyswarm.rules.tasks.route_ports import first_http
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
 

@@ -51,15 +51,15 @@ from node_agent.runtime.oci_spec.resources import disk_paths, limits
 from node_agent.runtime.processes import alive, read_text, start_time
 from node_agent.runtime.programs import OciRuntimes
 from node_agent.threads import in_thread
-from pyswarm.clock import Clock, SystemClock
-from pyswarm.concurrency import Background
 from pyswarm.docker import human
 from pyswarm.errors import Invalid, NotFound, Unavailable
 from pyswarm.host.nodeconfig import CgroupDriver
 from pyswarm.host.unit_files import systemd_runs
 from pyswarm.objects import ContainerStats, Reason, Task
+from pyswarm.plumbing.clock import Clock, SystemClock
+from pyswarm.plumbing.concurrency import Background
+from pyswarm.rules.containers.signals import signal_number
 from pyswarm.specs import ContainerSpec, Route, keeps_logs
-from pyswarm.validation.signals import signal_number
 
 log = logging.getLogger(__name__)
 

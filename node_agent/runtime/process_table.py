@@ -9,7 +9,7 @@ from collections.abc import Iterable
 from contextlib import suppress
 from pathlib import Path
 
-from pyswarm.clock import SystemClock
+from pyswarm.plumbing.clock import SystemClock
 
 _PTS_MAJOR = 136
 

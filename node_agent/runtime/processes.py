@@ -9,7 +9,7 @@ import subprocess
 from contextlib import suppress
 from pathlib import Path
 
-from pyswarm.concurrency import readable, within
+from pyswarm.plumbing.concurrency import readable, within
 
 
 def read_text(path: Path) -> str:

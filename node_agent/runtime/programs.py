@@ -13,9 +13,9 @@ from pathlib import Path
 from node_agent.runtime import host
 from node_agent.runtime.container import Container
 from node_agent.runtime.processes import exits_within, kill_and_reap
-from pyswarm.concurrency import readable
 from pyswarm.errors import Fatal, Invalid, Unavailable
 from pyswarm.host.limits import lacking
+from pyswarm.plumbing.concurrency import readable
 
 _ALIASES: Mapping[str, str] = {"io.containerd.runc.v2": "runc", "oci": "runc"}
 _WELL_KNOWN = ("crun", "kata-runtime", "runc", "runsc", "youki")

@@ -23,10 +23,10 @@ from node_agent.sandbox.event_pipe import write_event
 from node_agent.sandbox.jail import STORE, WORK
 from pyswarm.api import node_commands
 from pyswarm.api.node_commands import BuildInSandbox
-from pyswarm.clock import SystemClock
 from pyswarm.errors import PyswarmError
 from pyswarm.images.access import RegistryAccess, write_authorities
 from pyswarm.images.dockerfiles import PACKED
+from pyswarm.plumbing.clock import SystemClock
 
 CONTEXT, BASES, RESULT = "context.tar", "bases.tar", "image.tar"
 _NO_TASKS = ImageUsers(references=list, unmount_unused=lambda: asyncio.sleep(0))

@@ -31,8 +31,6 @@ from node_agent.threads import in_thread
 from node_agent.volumes.store import remove_tree
 from pyswarm.api import BuildEvent
 from pyswarm.api.node_commands import BuildInSandbox, Built
-from pyswarm.clock import Clock
-from pyswarm.concurrency import both, run_concurrently, unbroken, until_first
 from pyswarm.docker import human
 from pyswarm.errors import Invalid
 from pyswarm.host import durable
@@ -41,6 +39,8 @@ from pyswarm.host.subprocesses import DIE_WITH_PARENT, spawn
 from pyswarm.images.access import read_authorities
 from pyswarm.images.build_network import BuildNetwork
 from pyswarm.images.stack_images import find_owner
+from pyswarm.plumbing.clock import Clock
+from pyswarm.plumbing.concurrency import both, run_concurrently, unbroken, until_first
 
 _T = TypeVar("_T")
 

@@ -18,12 +18,12 @@ from node_agent.manager_connection import ManagerConnection
 from node_agent.report_stream import ReportStream, send_reports
 from node_agent.session.requests import RequestServer
 from node_agent.session.tasks import TaskSync
-from pyswarm import hostport
 from pyswarm.api import SessionMessage, SessionRequest, methods
-from pyswarm.clock import Clock, in_step
-from pyswarm.concurrency import run_isolated, within
 from pyswarm.errors import Cloned, Contested, NotAdmitted, PyswarmError, Removed, Taken, Unavailable
 from pyswarm.host.telemetry import leaves
+from pyswarm.plumbing import hostport
+from pyswarm.plumbing.clock import Clock, in_step
+from pyswarm.plumbing.concurrency import run_isolated, within
 from pyswarm.transport.leader_search import LeaderSearch
 from pyswarm.transport.rpc import TLS, Stub, channel
 

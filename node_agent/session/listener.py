@@ -15,13 +15,13 @@ from node_agent.node_settings import NodeSettings
 from node_agent.task.offline_restart import ManagerLink
 from node_agent.worker import Worker
 from pyswarm.api import SessionMessage
-from pyswarm.clock import Clock
 from pyswarm.docker import human
 from pyswarm.errors import Cloned, Contested, NotAdmitted, PyswarmError, Removed
 from pyswarm.host import clones
 from pyswarm.host.nodeconfig import NodeConfig, RegistrationProblem, record_registration_problem
+from pyswarm.plumbing.clock import Clock
+from pyswarm.rules.containers import docker_socket
 from pyswarm.transport import pki
-from pyswarm.validation import docker_socket
 
 CLONE_STOP_GRACE = 10.0
 

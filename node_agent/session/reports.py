@@ -17,9 +17,9 @@ from node_agent.report_stream import Reports
 from node_agent.task_storage.layer_meter import LayerMeter
 from node_agent.worker import Worker
 from pyswarm.api import SessionMessage, UpdateStatusRequest
-from pyswarm.clock import in_step
 from pyswarm.errors import PyswarmError
 from pyswarm.objects import ContainerStats, TaskState
+from pyswarm.plumbing.clock import in_step
 
 STATS_PERIOD = 5.0
 

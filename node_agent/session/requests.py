@@ -9,8 +9,8 @@ from collections.abc import AsyncIterator
 from typing import Protocol
 
 from pyswarm.api import AnswerInput, AnswerMessage, Demand, ListenRequest, methods
-from pyswarm.concurrency import Background
 from pyswarm.errors import PyswarmError, Unavailable
+from pyswarm.plumbing.concurrency import Background
 from pyswarm.transport.rpc import Stub
 
 log = logging.getLogger(__name__)

@@ -8,9 +8,9 @@ from typing import Protocol
 
 from node_agent.report_stream import Reports, send_report
 from pyswarm.api import AssignmentsRequest, SessionMessage, UpdateStatusRequest, methods
-from pyswarm.concurrency import within
 from pyswarm.errors import Unavailable
 from pyswarm.objects import Assignments, TaskState, TaskStatus, TaskStatusUpdate, terminal
+from pyswarm.plumbing.concurrency import within
 from pyswarm.transport.rpc import Stub
 
 STATUS_BATCH = 0.005

@@ -10,10 +10,10 @@ from typing import Any
 from node_agent.interfaces import Exit, ImagePort
 from node_agent.task import lifecycle
 from node_agent.task.records import Records
-from pyswarm.clock import Clock
-from pyswarm.concurrency import until_first
 from pyswarm.objects import PreflightResult, Reason, Task, TaskState, TaskStatus, TaskStatusUpdate, terminal
 from pyswarm.objects.tasks import HookResult
+from pyswarm.plumbing.clock import Clock
+from pyswarm.plumbing.concurrency import until_first
 from pyswarm.status.reasons import same, task_error
 from pyswarm.transport.meter import TransferMeter
 

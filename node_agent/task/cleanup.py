@@ -7,8 +7,8 @@ from __future__ import annotations
 import logging
 from collections.abc import Awaitable, Callable
 
-from pyswarm import retrying
 from pyswarm.host.limits import lacking
+from pyswarm.plumbing import retrying
 
 _log = logging.getLogger(__name__)
 

@@ -11,10 +11,10 @@ from dataclasses import dataclass, replace
 from node_agent.interfaces import RuntimePort
 from node_agent.task import lifecycle
 from node_agent.task.lifecycle import Health, HealthPolicy
-from pyswarm.clock import Clock
 from pyswarm.errors import PyswarmError
 from pyswarm.host.limits import lacking
 from pyswarm.objects import Reason, TaskStatus
+from pyswarm.plumbing.clock import Clock
 from pyswarm.status.codes import Code
 
 _log = logging.getLogger(__name__)

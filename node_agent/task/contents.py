@@ -10,14 +10,14 @@ from functools import partial
 from node_agent.interfaces import ImageConfig, StoragePort
 from node_agent.task.assigned import AssignedTask
 from node_agent.task.context import NodeContext
-from pyswarm.data.contents import declared_place
-from pyswarm.data.mounts import inspected_mounts
 from pyswarm.objects import MountContent
 from pyswarm.objects.anonymous_volumes import clean_path
-from pyswarm.risks.sort_order import with_c_library
-from pyswarm.rules.node_paths import bound_device
+from pyswarm.rules.containers.templating import expand_container
+from pyswarm.rules.data.contents import declared_place
+from pyswarm.rules.data.mounts import inspected_mounts
+from pyswarm.rules.databases.sort_order import with_c_library
+from pyswarm.rules.tasks.node_paths import bound_device
 from pyswarm.specs import Mount, TaskSpec
-from pyswarm.validation.templating import expand_container
 
 MIN_PAUSE, MAX_PAUSE = 0.5, 600.0
 MAX_PAUSE_WHILE_EMPTY = 10.0

@@ -23,9 +23,9 @@ from node_agent.interfaces import (
 from node_agent.tables import Tables, update
 from node_agent.task.offline_restart import ManagerLink
 from node_agent.task.records import Records
-from pyswarm.clock import Clock
 from pyswarm.objects import Assignments, Config, Node, Secret, Task, TaskStatus, TaskStatusUpdate, Volume
-from pyswarm.rules.stopping import HOOK_TIMEOUT
+from pyswarm.plumbing.clock import Clock
+from pyswarm.rules.tasks.stopping import HOOK_TIMEOUT
 
 
 class RunningTask(Protocol):

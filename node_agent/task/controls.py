@@ -8,12 +8,12 @@ from collections.abc import Callable, Mapping, Sequence
 from node_agent.task import lifecycle
 from node_agent.task.lifecycle import STOP_PER_SPEC, StopOverrides
 from node_agent.task.supervisor import Supervisor
-from pyswarm.concurrency import first_result
-from pyswarm.container_ids import task_reference
 from pyswarm.errors import Invalid, NotFound, Unavailable
+from pyswarm.identity.container_ids import task_reference
+from pyswarm.identity.workloads import RUN, workload_of
 from pyswarm.objects import Task, terminal
+from pyswarm.plumbing.concurrency import first_result
 from pyswarm.specs import Hook
-from pyswarm.workloads import RUN, workload_of
 
 
 class TaskControls:

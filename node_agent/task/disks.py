@@ -7,8 +7,8 @@ from collections.abc import Callable, Sequence
 from pathlib import Path
 
 from node_agent.interfaces import DiskPort
-from pyswarm.concurrency import run_concurrently, until_first
 from pyswarm.objects import Reason
+from pyswarm.plumbing.concurrency import run_concurrently, until_first
 from pyswarm.status.codes import Code, DiskProblem
 from pyswarm.status.reasons import reason
 

@@ -10,12 +10,12 @@ from node_agent.interfaces import ExecInput, ExecRequest, Exit, RuntimePort
 from node_agent.task import lifecycle
 from node_agent.task.assigned import AssignedTask
 from pyswarm.errors import PyswarmError
+from pyswarm.identity.workloads import COMPOSE, workload_of
 from pyswarm.objects import Reason
 from pyswarm.objects.tasks import HookResult
 from pyswarm.specs import Hook
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
-from pyswarm.workloads import COMPOSE, workload_of
 
 _log = logging.getLogger(__name__)
 

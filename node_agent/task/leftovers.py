@@ -21,7 +21,7 @@ from pyswarm.objects import (
     TaskState,
     terminal,
 )
-from pyswarm.retrying import retry
+from pyswarm.plumbing.retrying import retry
 
 _log = logging.getLogger(__name__)
 

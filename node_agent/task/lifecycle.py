@@ -15,7 +15,7 @@ from node_agent.interfaces import BindSourceMissing, Exit, ProjectFileConflict, 
 from pyswarm.errors import Invalid, PyswarmError
 from pyswarm.images.references import registry_of
 from pyswarm.objects import HealthState, Reason, Task, TaskState, TaskStatus, terminal
-from pyswarm.printable import one_line
+from pyswarm.plumbing.printable import one_line
 from pyswarm.specs import Healthcheck
 from pyswarm.status import external
 from pyswarm.status.codes import CHECK_TIMED_OUT, Code, PullProblem

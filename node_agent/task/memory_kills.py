@@ -6,8 +6,8 @@ import asyncio
 
 from node_agent.task.assigned import AssignedTask
 from node_agent.task.context import NodeContext
-from pyswarm.clock import in_step
-from pyswarm.rules.restarts import REPEATED_KILLS
+from pyswarm.plumbing.clock import in_step
+from pyswarm.rules.tasks.restarts import REPEATED_KILLS
 
 PERIOD = 5.0
 

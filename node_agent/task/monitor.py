@@ -14,12 +14,12 @@ from node_agent.task.hooks import Hooks
 from node_agent.task.lifecycle import Health, HealthPolicy
 from node_agent.task.route_checks import RouteChecker
 from node_agent.task.task_container import TaskContainer
-from pyswarm.concurrency import first_result, run_concurrently, until_first
+from pyswarm.identity.workloads import FAILS_DEPLOY_WITHOUT_CHECK, REPORTS_CRASHES, STOPS_WITH_NETWORK_OWNER
 from pyswarm.objects import Reason, TaskState
-from pyswarm.rules import startup
+from pyswarm.plumbing.concurrency import first_result, run_concurrently, until_first
+from pyswarm.rules.tasks import startup
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
-from pyswarm.workloads import FAILS_DEPLOY_WITHOUT_CHECK, REPORTS_CRASHES, STOPS_WITH_NETWORK_OWNER
 
 
 class Monitor:

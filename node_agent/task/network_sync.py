@@ -11,6 +11,7 @@ from node_agent.task.context import NodeContext
 from node_agent.task.controls import TaskControls
 from node_agent.task.supervisor import Supervisor
 from pyswarm.errors import PyswarmError, Unavailable
+from pyswarm.identity.workloads import CHANGES_IN_PLACE
 from pyswarm.objects import (
     Assignments,
     Network,
@@ -18,7 +19,6 @@ from pyswarm.objects import (
     TaskState,
     terminal,
 )
-from pyswarm.workloads import CHANGES_IN_PLACE
 
 _log = logging.getLogger(__name__)
 CONNECT_TIMEOUT = 10.0

@@ -9,9 +9,9 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Awaitable, Callable
 
-from pyswarm.concurrency import within
 from pyswarm.objects import Task, TaskState
-from pyswarm.rules import restarts
+from pyswarm.plumbing.concurrency import within
+from pyswarm.rules.tasks import restarts
 
 MIN_WAIT = 5.0
 """Minimum seconds to wait for the managers before restarting a container locally, even if the restart delay

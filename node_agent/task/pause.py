@@ -9,9 +9,9 @@ from contextlib import suppress
 from node_agent.interfaces import RuntimePort
 from node_agent.task.assigned import AssignedTask
 from node_agent.task.cleanup import attempt
-from pyswarm.concurrency import unbroken
-from pyswarm.container_ids import container_name
 from pyswarm.errors import Conflict, PyswarmError
+from pyswarm.identity.container_ids import container_name
+from pyswarm.plumbing.concurrency import unbroken
 
 
 class Pauser:

@@ -16,9 +16,9 @@ from node_agent.task.lifecycle import pull_error
 from node_agent.task.pre_start import pull_hook_images
 from node_agent.task.preparation import Preparation
 from node_agent.threads import in_thread
-from pyswarm.concurrency import run_concurrently
 from pyswarm.errors import PyswarmError
 from pyswarm.objects import PreflightResult, Reason, Task
+from pyswarm.plumbing.concurrency import run_concurrently
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
 

@@ -12,12 +12,12 @@ from node_agent.interfaces import BindMount, ImageConfig, Launch, shared_memory
 from node_agent.task import links, project_files
 from node_agent.task.context import NodeContext, RunningTask
 from node_agent.threads import in_thread
-from pyswarm.concurrency import both
 from pyswarm.errors import Invalid
+from pyswarm.identity.workloads import RUN, workload_of
 from pyswarm.objects import Node, Task
+from pyswarm.plumbing.concurrency import both
+from pyswarm.rules.containers.templating import expand_container
 from pyswarm.specs import ContainerSpec, GenericResource
-from pyswarm.validation.templating import expand_container
-from pyswarm.workloads import RUN, workload_of
 
 SHARED_MODES = ("service:", "container:")
 """Prefixes of the modes that share another container's namespace."""

@@ -8,7 +8,7 @@ from node_agent.bundles.cache import UnpackedBundle
 from node_agent.task.context import NodeContext
 from pyswarm.errors import Invalid, Unavailable
 from pyswarm.objects import Task
-from pyswarm.retrying import retry
+from pyswarm.plumbing.retrying import retry
 
 _ATTEMPTS = 60
 """How often a download is tried while no manager answers, so that a leader election fails no update."""

@@ -7,11 +7,11 @@ from collections.abc import Callable, Collection, Set
 
 from node_agent.task.assigned import AssignedTask
 from node_agent.task.context import NodeContext
-from pyswarm.concurrency import first_result, run_concurrently, within
 from pyswarm.objects import Reason, Task, TaskState
-from pyswarm.retrying import poll
-from pyswarm.rules import readiness, startup
-from pyswarm.rules.restarts import STABLE
+from pyswarm.plumbing.concurrency import first_result, run_concurrently, within
+from pyswarm.plumbing.retrying import poll
+from pyswarm.rules.tasks import readiness, startup
+from pyswarm.rules.tasks.restarts import STABLE
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
 

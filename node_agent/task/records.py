@@ -21,11 +21,11 @@ from typing import TypeVar
 from node_agent.interfaces import Paths
 from node_agent.task.lifecycle import started_before
 from node_agent.threads import in_thread
-from pyswarm.concurrency import Background
 from pyswarm.host import durable
 from pyswarm.host.descriptors import closing_fd
 from pyswarm.host.limits import lacking
 from pyswarm.objects import Assignments, Task, TaskState, TaskStatus, terminal
+from pyswarm.plumbing.concurrency import Background
 from pyswarm.transport import wire
 
 _ASSIGNMENT_MARKS = b"\0\1"

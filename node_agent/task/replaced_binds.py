@@ -7,7 +7,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from node_agent.storage import confined
-from pyswarm.data.mounts import file_binds
+from pyswarm.rules.data.mounts import file_binds
 from pyswarm.specs import Mount
 
 

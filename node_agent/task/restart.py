@@ -15,10 +15,10 @@ from node_agent.task.lifecycle import STOP_PER_SPEC, StepFailed, StopOverrides
 from node_agent.task.offline_restart import restart_delay
 from node_agent.task.pause import Pauser
 from node_agent.task.task_container import TaskContainer
-from pyswarm.concurrency import unbroken
 from pyswarm.errors import NotFound, Unavailable
 from pyswarm.objects import TaskState
-from pyswarm.rules import restarts
+from pyswarm.plumbing.concurrency import unbroken
+from pyswarm.rules.tasks import restarts
 
 _log = logging.getLogger(__name__)
 

@@ -7,10 +7,10 @@ import asyncio
 from node_agent.task import traffic
 from node_agent.task.assigned import AssignedTask
 from node_agent.task.context import NodeContext
-from pyswarm.concurrency import within
 from pyswarm.objects import Reason, RouteAnswer, TaskState
-from pyswarm.rules import route_checks
-from pyswarm.rules.route_ports import image_port
+from pyswarm.plumbing.concurrency import within
+from pyswarm.rules.tasks import route_checks
+from pyswarm.rules.tasks.route_ports import image_port
 from pyswarm.specs import Route
 
 TRIAL_PERIOD, PERIOD = 0.5, 3.0

@@ -25,10 +25,10 @@ from node_agent.task.monitor import Monitor
 from node_agent.task.pause import Pauser
 from node_agent.task.restart import Restarter
 from node_agent.task.task_container import TaskContainer
-from pyswarm.concurrency import run_concurrently, unbroken, until_first
 from pyswarm.errors import PyswarmError
 from pyswarm.host.limits import lacking
 from pyswarm.objects import Task, TaskState, TaskStatus, terminal
+from pyswarm.plumbing.concurrency import run_concurrently, unbroken, until_first
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
 

@@ -17,12 +17,12 @@ from node_agent.task.context import NodeContext, RunningTask
 from node_agent.task.lifecycle import STOP_PER_SPEC, HealthPolicy, StepFailed, StopOverrides, pull_error
 from node_agent.task.pre_start import PreStart
 from node_agent.task.preparation import SHARED_MODES, Preparation
-from pyswarm.bundles import is_project_mount
-from pyswarm.concurrency import run_concurrently, until_first, within
 from pyswarm.errors import Conflict, NotFound, PyswarmError, Unavailable
 from pyswarm.objects import Reason, TaskState
-from pyswarm.rules.stopping import grace_period
-from pyswarm.rules.tasks import awaited_disk
+from pyswarm.plumbing.concurrency import run_concurrently, until_first, within
+from pyswarm.rules.bundles.names import is_project_mount
+from pyswarm.rules.tasks.states import awaited_disk
+from pyswarm.rules.tasks.stopping import grace_period
 from pyswarm.specs import ContainerSpec, PortConfig, ResourceRequirements
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason

@@ -9,11 +9,11 @@ from dataclasses import replace
 from node_agent.network.plan.published_ports import answer_addresses
 from node_agent.tables import Tables
 from node_agent.task.context import NodeContext
-from pyswarm.concurrency import within
 from pyswarm.objects import Argument, Reason, Task
-from pyswarm.retrying import poll
-from pyswarm.rules import readiness, route_ports
-from pyswarm.rules.stopping import grace_period
+from pyswarm.plumbing.concurrency import within
+from pyswarm.plumbing.retrying import poll
+from pyswarm.rules.tasks import readiness, route_ports
+from pyswarm.rules.tasks.stopping import grace_period
 
 _FIRST_PAUSE, _MAX_PAUSE = 0.01, 0.2
 _PORTS_MAX_AGE = 1.0

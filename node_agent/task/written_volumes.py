@@ -1,6 +1,6 @@
 """Notices when a task writes to an anonymous volume or a shipped file that its replica keeps.
 
-See `pyswarm.objects.anonymous_volumes` and `pyswarm.changed_files`."""
+See `pyswarm.objects.anonymous_volumes` and `pyswarm.rules.volumes.changed_files`."""
 
 from __future__ import annotations
 
@@ -9,10 +9,10 @@ import asyncio
 from node_agent.interfaces import StoragePort
 from node_agent.task import cleanup
 from node_agent.task.assigned import AssignedTask
-from pyswarm.changed_files import unchanged_volumes
-from pyswarm.concurrency import run_concurrently
+from pyswarm.identity.workloads import heir_of
 from pyswarm.objects.anonymous_volumes import shares_volumes, unwritten_paths
-from pyswarm.workloads import heir_of
+from pyswarm.plumbing.concurrency import run_concurrently
+from pyswarm.rules.volumes.changed_files import unchanged_volumes
 
 MIN_PAUSE = 2.0
 """Seconds between two checks of small volumes."""

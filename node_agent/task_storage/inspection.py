@@ -16,11 +16,11 @@ from typing import NamedTuple
 
 from node_agent.interfaces import Finding
 from node_agent.storage import confined
-from pyswarm.data import engines
-from pyswarm.data.engines import Engine, VersionMark
 from pyswarm.host.descriptors import closing_fd
 from pyswarm.host.path_status import PLACEHOLDERS
 from pyswarm.objects import DatabaseFiles
+from pyswarm.rules.data import engines
+from pyswarm.rules.data.engines import Engine, VersionMark
 
 MAX_DEPTH = 2
 """The image of PostgreSQL 18 keeps its files in `18/docker`."""

@@ -31,11 +31,11 @@ from node_agent.volumes.copies import VolumeCopies
 from node_agent.volumes.store import VolumeStore
 from node_agent.volumes.trash import Trash
 from node_agent.volumes.uses import VolumeUses
-from pyswarm.clock import Clock, SystemClock
 from pyswarm.errors import Conflict, Invalid, NotFound
 from pyswarm.objects import Config, Node, Secret, Task, Volume
 from pyswarm.objects.anonymous_volumes import clean_path, generated_name, shares_volumes
-from pyswarm.rules.node_paths import bound_device
+from pyswarm.plumbing.clock import Clock, SystemClock
+from pyswarm.rules.tasks.node_paths import bound_device
 from pyswarm.specs import Mount
 
 _MIN_STRAY_AGE = 3600.0

@@ -10,8 +10,8 @@ from node_agent.interfaces import BindMount, Paths
 from pyswarm.errors import Invalid
 from pyswarm.objects import Config, Node, Secret, Task
 from pyswarm.objects.anonymous_volumes import clean_path
+from pyswarm.rules.containers.templating import render_payload
 from pyswarm.specs import ContainerSpec, FileReference
-from pyswarm.validation.templating import render_payload
 
 _SECRETS = "/run/secrets"
 _MODE_MASK = 0o7777

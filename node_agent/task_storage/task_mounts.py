@@ -17,15 +17,15 @@ from node_agent.threads import in_thread
 from node_agent.volumes.copies import VolumeCopies
 from node_agent.volumes.store import LocalVolume, VolumeStore, check_name, from_spec
 from node_agent.volumes.uses import VolumeUses
-from pyswarm.bundles import is_project_mount
-from pyswarm.clock import Clock
-from pyswarm.concurrency import SingleFlight
 from pyswarm.errors import Invalid, PyswarmError, reworded
 from pyswarm.objects import Task, Volume
 from pyswarm.objects.anonymous_volumes import clean_path, generated_name
+from pyswarm.plumbing.clock import Clock
+from pyswarm.plumbing.concurrency import SingleFlight
+from pyswarm.rules.bundles.names import is_project_mount
+from pyswarm.rules.containers import docker_socket
+from pyswarm.rules.containers.mount_options import FILE_SUFFIXES
 from pyswarm.specs import Mount
-from pyswarm.validation import docker_socket
-from pyswarm.validation.mount_options import FILE_SUFFIXES
 
 _PROPAGATIONS = ("", "private", "rprivate", "shared", "rshared", "slave", "rslave")
 _MODE_MASK = 0o7777

@@ -24,15 +24,21 @@ from node_agent.volumes.programs import shell
 from node_agent.volumes.store import remove_tree
 from node_agent.volumes.trash import Trash
 from pyswarm.api.node_commands import Backup, Extracted, Transfer, Verified
-from pyswarm.backups.meter import Meter
-from pyswarm.backups.restic import Repository, forget_arguments, prepare_repository, run_restic, stream_restic
-from pyswarm.backups.retention import GENERATION_TAG, REQUESTED_TAG, Snapshot, select_kept_times
-from pyswarm.backups.series import descends_from, own_ids, same_writer
-from pyswarm.backups.volume_rules import choose_backup
-from pyswarm.clock import RandomIds
-from pyswarm.concurrency import run_concurrently
 from pyswarm.docker.time_parsing import parse_rfc3339
 from pyswarm.errors import Invalid, NotFound
+from pyswarm.plumbing.clock import RandomIds
+from pyswarm.plumbing.concurrency import run_concurrently
+from pyswarm.restic.meter import Meter
+from pyswarm.restic.repository import (
+    Repository,
+    forget_arguments,
+    prepare_repository,
+    run_restic,
+    stream_restic,
+)
+from pyswarm.rules.backups.retention import GENERATION_TAG, REQUESTED_TAG, Snapshot, select_kept_times
+from pyswarm.rules.backups.series import descends_from, own_ids, same_writer
+from pyswarm.rules.volumes.backup_rules import choose_backup
 
 DUMPS = "dumps"
 """The directory beside a backup's `MIRROR` that has its database dumps, each under its service's name."""

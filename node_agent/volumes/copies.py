@@ -13,12 +13,12 @@ from typing import Any
 from node_agent.interfaces import VolumeDataMissing
 from node_agent.threads import in_thread
 from node_agent.volumes.store import is_empty
-from pyswarm.clock import Clock, rfc3339
-from pyswarm.concurrency import Background
 from pyswarm.host import durable, json_records
 from pyswarm.host.subprocesses import spawn
 from pyswarm.objects import Generation, Task, Volume
-from pyswarm.rules.generations import StoredData, from_json, generation_of, may_serve, to_json
+from pyswarm.plumbing.clock import Clock, rfc3339
+from pyswarm.plumbing.concurrency import Background
+from pyswarm.rules.volumes.generations import StoredData, from_json, generation_of, may_serve, to_json
 
 SIZE_TIME = 1.0
 """Seconds that a request waits for size measurements. Slower ones appear in a later response."""

@@ -46,9 +46,9 @@ from node_agent.volumes.programs import (
     wait_for_success,
 )
 from node_agent.volumes.store import empty_directory, remove_tree
-from pyswarm.backups.meter import Meter
-from pyswarm.concurrency import run_concurrently, unbroken
 from pyswarm.errors import Conflict, Invalid
+from pyswarm.plumbing.concurrency import run_concurrently, unbroken
+from pyswarm.restic.meter import Meter
 
 Piece = tuple[str, bytes]
 """A chunk of a volume transfer: the name of the part that it belongs to (GONE or TAR), and its bytes."""

@@ -22,9 +22,9 @@ from node_agent.volumes.moves import VolumeMoves
 from node_agent.volumes.store import check_name, empty_directory, remove_tree
 from node_agent.volumes.uses import VolumeUses
 from pyswarm.api import node_commands as ask
+from pyswarm.docker import dockerd
 from pyswarm.docker.labels import KEPT_OF
 from pyswarm.errors import Conflict, Invalid
-from pyswarm.remote import dockerd
 
 
 class DockerVolumes:

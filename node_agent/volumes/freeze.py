@@ -18,9 +18,9 @@ from pathlib import Path
 from typing import Protocol
 from weakref import WeakValueDictionary
 
-from pyswarm.clock import RandomIds
-from pyswarm.concurrency import unbroken
 from pyswarm.errors import Conflict, Invalid, NotFound
+from pyswarm.plumbing.clock import RandomIds
+from pyswarm.plumbing.concurrency import unbroken
 from pyswarm.specs import Hook
 
 MAX_PAUSE = 60.0

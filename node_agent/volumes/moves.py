@@ -49,14 +49,14 @@ from node_agent.volumes.peer_transfer import ExpectedTransfer, PeerTransfers, Ta
 from node_agent.volumes.readers import VolumeReaders
 from node_agent.volumes.store import LocalVolume, VolumeStore, check_name, is_empty, remove_tree
 from node_agent.volumes.trash import Trash
-from pyswarm.backups.restic import Repository
-from pyswarm.clock import Clock, RandomIds
-from pyswarm.concurrency import run_concurrently, unbroken, until_first
 from pyswarm.docker.labels import KEPT_OF
 from pyswarm.errors import Conflict, PyswarmError, Unavailable
 from pyswarm.host import durable, full_disk
 from pyswarm.objects import Generation
-from pyswarm.rules.generations import from_json, may_overwrite, to_json
+from pyswarm.plumbing.clock import Clock, RandomIds
+from pyswarm.plumbing.concurrency import run_concurrently, unbroken, until_first
+from pyswarm.restic.repository import Repository
+from pyswarm.rules.volumes.generations import from_json, may_overwrite, to_json
 
 log = logging.getLogger(__name__)
 

@@ -28,10 +28,10 @@ from typing import TypeVar
 
 from node_agent.volumes import peer_pieces
 from node_agent.volumes.copy import TAR, Pass, VolumeReceiver, VolumeSender
-from pyswarm import hostport
-from pyswarm.clock import Clock
-from pyswarm.concurrency import Background, run_concurrently, until_first, within
 from pyswarm.errors import PyswarmError, Unavailable
+from pyswarm.plumbing import hostport
+from pyswarm.plumbing.clock import Clock
+from pyswarm.plumbing.concurrency import Background, run_concurrently, until_first, within
 from pyswarm.transport import pki
 from pyswarm.transport.compression import ZSTD
 from pyswarm.transport.congestion import request_bbr

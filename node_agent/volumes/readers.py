@@ -11,9 +11,9 @@ from contextlib import asynccontextmanager
 from typing import Protocol
 
 from node_agent.threads import in_thread
-from pyswarm.concurrency import run_concurrently
 from pyswarm.objects import Task
 from pyswarm.objects.volumes import only_reads
+from pyswarm.plumbing.concurrency import run_concurrently
 
 
 class ReaderControls(Protocol):

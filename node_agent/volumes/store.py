@@ -25,9 +25,9 @@ from node_agent.storage.tree_copy import copy_tree
 from pyswarm.errors import Conflict, Fatal, Invalid, NoSuchObject, NotFound
 from pyswarm.host import durable, json_records
 from pyswarm.objects.anonymous_volumes import ANONYMOUS, OWNER_SERVICE_LABEL
-from pyswarm.rules.node_paths import bound_device
+from pyswarm.rules.containers.mount_options import without_passwords
+from pyswarm.rules.tasks.node_paths import bound_device
 from pyswarm.specs import NO_SIZE, Driver, VolumeSpec
-from pyswarm.validation.mount_options import without_passwords
 
 _NAME = re.compile(r"[a-zA-Z0-9][a-zA-Z0-9_.-]{0,254}\Z")
 _FIND_WILDCARD = re.compile(r"[*?[\\]")

@@ -21,9 +21,9 @@ from dataclasses import asdict, dataclass, replace
 from pathlib import Path
 
 from node_agent.volumes.store import LocalVolume, VolumeStore, check_name, remove_tree
-from pyswarm.clock import Clock
 from pyswarm.errors import Conflict, NoSuchObject, NotFound
 from pyswarm.host import durable, json_records
+from pyswarm.plumbing.clock import Clock
 
 log = logging.getLogger(__name__)
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Literal
 
-from pyswarm.message import Message, dataclass
+from pyswarm.plumbing.message import Message, dataclass
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -9,7 +9,6 @@ from pyswarm.api.dns import PlannedRecords
 from pyswarm.api.previews import PreviewRequest
 from pyswarm.api.releases import Release, RevisionContent
 from pyswarm.errors import Unavailable
-from pyswarm.message import Message, dataclass
 from pyswarm.objects import (
     Cluster,
     Config,
@@ -25,6 +24,7 @@ from pyswarm.objects import (
     User,
     Volume,
 )
+from pyswarm.plumbing.message import Message, dataclass
 from pyswarm.specs import (
     ClusterSpec,
     ConfigSpec,
@@ -106,7 +106,7 @@ class ListRequest(Message):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class TaskCounts(Message):
-    """A service's task counts, as computed by `pyswarm.rules.replica_counts`."""
+    """A service's task counts, as computed by `pyswarm.rules.services.replica_counts`."""
 
     running: int = 0
     desired: int = 0

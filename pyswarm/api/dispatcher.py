@@ -11,7 +11,6 @@ from pyswarm.api.streams import (
     NodeCommand,
     NodeReply,
 )
-from pyswarm.message import Message, dataclass
 from pyswarm.objects import (
     ContainerStats,
     Node,
@@ -20,6 +19,7 @@ from pyswarm.objects import (
     ProxyReport,
     TaskStatusUpdate,
 )
+from pyswarm.plumbing.message import Message, dataclass
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -192,7 +192,7 @@ class SocketPiece(Message):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class HeldVolume(Message):
-    """A volume that a service needs, and whose newest data is on one node. See `pyswarm.risks.held_volumes`."""
+    """A volume that a service needs, and whose newest data is on one node. See `pyswarm.rules.volumes.held_volumes`."""
 
     name: str
     title: str = ""

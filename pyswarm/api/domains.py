@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import Literal
 
-from pyswarm.message import Message, dataclass
 from pyswarm.objects import Reason, RouteTraffic
+from pyswarm.plumbing.message import Message, dataclass
 
 DomainState = Literal["ready", "pending", "idle", "warning", "failed"]
 """The state of a domain. `ready`: it is served. `pending`: its certificate or a proxy is being set up. `idle`: its

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from pyswarm.message import Message, dataclass
+from pyswarm.plumbing.message import Message, dataclass
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

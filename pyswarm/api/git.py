@@ -6,8 +6,8 @@ from dataclasses import field
 from typing import Literal
 
 from pyswarm.api.releases import SourceFile
-from pyswarm.message import Message, dataclass
 from pyswarm.objects import GitSettings, GitSource, Reason
+from pyswarm.plumbing.message import Message, dataclass
 from pyswarm.specs import StrMap
 
 PLAN_ATTEMPT, PRIVILEGED_PLAN_ATTEMPT = "plan", "privileged-plan"

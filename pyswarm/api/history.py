@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from pyswarm.api.control import EventMessage
 from pyswarm.api.streams import LogMessage
-from pyswarm.message import Message, dataclass
 from pyswarm.objects import Task
+from pyswarm.plumbing.message import Message, dataclass
 
 HISTORY_SECONDS = 30 * 86400
 

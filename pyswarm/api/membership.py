@@ -4,7 +4,7 @@ encryption keys."""
 from __future__ import annotations
 
 from pyswarm.api.dispatcher import ManagerHosts
-from pyswarm.message import Message, dataclass
+from pyswarm.plumbing.message import Message, dataclass
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from pyswarm.message import Message, dataclass
 from pyswarm.objects import Channel, Topic
+from pyswarm.plumbing.message import Message, dataclass
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from dataclasses import field
 
-from pyswarm.message import Message, dataclass
 from pyswarm.objects import EncryptionState, PathReport, Reason
+from pyswarm.plumbing.message import Message, dataclass
 from pyswarm.specs import EncryptionMode
 
 

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import Literal
 
-from pyswarm.message import Message, dataclass
 from pyswarm.objects import PreviewSettings, StackPreviews
+from pyswarm.plumbing.message import Message, dataclass
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

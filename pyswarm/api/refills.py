@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import Literal
 
-from pyswarm.message import Message, dataclass
 from pyswarm.objects import Reason, Volume
+from pyswarm.plumbing.message import Message, dataclass
 from pyswarm.specs import ServiceSpec
 
 LEASE = 30.0

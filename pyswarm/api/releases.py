@@ -5,7 +5,6 @@ from __future__ import annotations
 from dataclasses import field
 from typing import Literal
 
-from pyswarm.message import Message, dataclass
 from pyswarm.objects import (
     Config,
     DeployStart,
@@ -15,6 +14,7 @@ from pyswarm.objects import (
     Secret,
     StackRevision,
 )
+from pyswarm.plumbing.message import Message, dataclass
 from pyswarm.specs import NetworkSpec, ServiceSpec, StrMap, VolumeSpec
 
 KEPT_SECRET = b"pyswarm-kept-secret:"

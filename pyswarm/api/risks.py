@@ -16,8 +16,8 @@ from pyswarm.api.releases import RollbackStackRequest
 from pyswarm.api.streams import NodeCommand
 from pyswarm.api.users import RemoveUserRequest, SaveUserRequest
 from pyswarm.api.variables import ChangeVariablesRequest
-from pyswarm.message import Message, dataclass
 from pyswarm.objects import Reason
+from pyswarm.plumbing.message import Message, dataclass
 
 ALL_RISKS = "*"
 """In `accepted_risks`: the user accepts any risk."""

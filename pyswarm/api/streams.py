@@ -6,7 +6,7 @@ from typing import Literal
 
 from pyswarm.api.builds import BuildEvent
 from pyswarm.errors import PyswarmError, arguments_of, class_name, kind_name, named
-from pyswarm.message import Message, dataclass
+from pyswarm.plumbing.message import Message, dataclass
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from pyswarm.message import Message, dataclass
 from pyswarm.objects import (
     ContainerStats,
 )
+from pyswarm.plumbing.message import Message, dataclass
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from pyswarm.message import Message, dataclass
 from pyswarm.objects import (
     Grant,
     User,
 )
+from pyswarm.plumbing.message import Message, dataclass
 from pyswarm.specs import SsoSettings
 
 

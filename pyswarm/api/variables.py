@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import field
 
-from pyswarm.message import Message, dataclass
+from pyswarm.plumbing.message import Message, dataclass
 from pyswarm.specs import StrMap
 
 

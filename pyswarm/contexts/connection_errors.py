@@ -8,9 +8,9 @@ import ssl
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 
-from pyswarm import hostport
+from pyswarm.contexts import tls_probe
 from pyswarm.errors import Invalid, Unavailable, Unreachable, Untrusted
-from pyswarm.host import tls_probe
+from pyswarm.plumbing import hostport
 
 _IF_ROTATED = (
     "If the CA was rotated (`pyswarm ca --rotate`), export the context again on a "

@@ -11,16 +11,16 @@ from functools import cached_property
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from pyswarm import hostport
 from pyswarm.client import Client
-from pyswarm.clock import SystemClock
 from pyswarm.contexts import context_store, known_nodes
 from pyswarm.contexts.known_nodes import KnownNodes
 from pyswarm.contexts.ssh import address as ssh_address
 from pyswarm.contexts.ssh.address import Address
 from pyswarm.errors import Invalid, Locked, PyswarmError, Unavailable
-from pyswarm.node_addresses import api_addresses
 from pyswarm.objects import Node
+from pyswarm.plumbing import hostport
+from pyswarm.plumbing.clock import SystemClock
+from pyswarm.rules.networks.node_addresses import api_addresses
 from pyswarm.transport.sync_grpc import NotUnderstood, without_loop
 
 if TYPE_CHECKING:
@@ -97,7 +97,7 @@ class Endpoint:
         """Raise Unavailable if the certificate has expired, because the managers would hang up without saying why."""
         if self._tls is None:
             return
-        from pyswarm.contexts import context_expiry
+        from pyswarm.rules.users import context_expiry
 
         context, now = (
             context_expiry.of_certificate(self._certificate_of, self._tls.cert),

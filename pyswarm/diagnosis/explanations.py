@@ -10,30 +10,12 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
 from pyswarm.api import DnsResponse, Domain
-from pyswarm.backups.volume_state import (
-    SLOW_FREEZE,
-    copied_at,
-    failures,
-    lacks_reflinks,
-    last_freeze,
-    late,
-    on_its_way,
-)
-from pyswarm.bundles import FILE_LABEL
-from pyswarm.diagnosis import channels, disks, dns, domains, health, serving, volume_groups
-from pyswarm.diagnosis.convergence.causes import obstacles, root_cause
-from pyswarm.diagnosis.convergence.progress import Progress, Verb
-from pyswarm.diagnosis.drains import describe_drain
-from pyswarm.diagnosis.failed_releases import advice_for, failure_text
+from pyswarm.diagnosis import channels, health
 from pyswarm.diagnosis.health import Health
-from pyswarm.diagnosis.lapses import Lapse, find_lapse
-from pyswarm.diagnosis.peer_paths import PathMap
-from pyswarm.diagnosis.reboots import describe_reboot
-from pyswarm.diagnosis.repositories import describe_retry
-from pyswarm.diagnosis.schedule_summary import resume_command, summarize_schedule
 from pyswarm.docker import human
 from pyswarm.docker.labels import KEPT_OF
-from pyswarm.grouping import group_by
+from pyswarm.identity.stack_names import stack_of
+from pyswarm.identity.workloads import recorded_stack
 from pyswarm.objects import (
     Argument,
     Channel,
@@ -53,19 +35,28 @@ from pyswarm.objects import (
     volume_name,
 )
 from pyswarm.objects.anonymous_volumes import mounts_of
-from pyswarm.risks import left_data
-from pyswarm.risks.data_loss import removal_warnings, unused_inherited_volume
-from pyswarm.risks.database_versions import explain_failure
-from pyswarm.risks.ignored_limits import limit_warnings
-from pyswarm.risks.skipped_workers import notes_on_platforms, notes_on_sockets
-from pyswarm.risks.volume_writers import shared_database
-from pyswarm.rules import startup
-from pyswarm.rules.generations import has_current_backup, outdated_replicas
-from pyswarm.rules.pending_reasons import end_reason
-from pyswarm.rules.restarts import STABLE, is_overcome
-from pyswarm.rules.rollouts import rollback_command
-from pyswarm.rules.stopping import describe_kill
-from pyswarm.rules.tasks import (
+from pyswarm.plumbing.grouping import group_by
+from pyswarm.rules.bundles.names import FILE_LABEL
+from pyswarm.rules.databases.database_versions import explain_failure
+from pyswarm.rules.domains import descriptions as domains
+from pyswarm.rules.domains import dns_status as dns
+from pyswarm.rules.networks.peer_paths import PathMap
+from pyswarm.rules.nodes import disks
+from pyswarm.rules.nodes.drains import describe_drain
+from pyswarm.rules.nodes.reboot_status import describe_reboot
+from pyswarm.rules.services.convergence.causes import obstacles, root_cause
+from pyswarm.rules.services.convergence.progress import Progress, Verb
+from pyswarm.rules.services.ignored_limits import limit_warnings
+from pyswarm.rules.services.lapses import Lapse, find_lapse
+from pyswarm.rules.services.rollouts import rollback_command
+from pyswarm.rules.services.schedule_summary import resume_command, summarize_schedule
+from pyswarm.rules.services.skipped_workers import notes_on_platforms, notes_on_sockets
+from pyswarm.rules.stacks.failed_releases import advice_for, failure_text
+from pyswarm.rules.stacks.repositories import describe_retry
+from pyswarm.rules.tasks import serving, startup
+from pyswarm.rules.tasks.pending_reasons import end_reason
+from pyswarm.rules.tasks.restarts import STABLE, is_overcome
+from pyswarm.rules.tasks.states import (
     PAUSED_UPDATE,
     WENT_WRONG,
     is_job,
@@ -75,13 +66,25 @@ from pyswarm.rules.tasks import (
     running_since,
     wanted,
 )
-from pyswarm.rules.up_to_date import Known
-from pyswarm.stack_names import stack_of
+from pyswarm.rules.tasks.stopping import describe_kill
+from pyswarm.rules.tasks.up_to_date import Known
+from pyswarm.rules.volumes import group_messages, left_data
+from pyswarm.rules.volumes.data_loss import removal_warnings, unused_inherited_volume
+from pyswarm.rules.volumes.generations import has_current_backup, outdated_replicas
+from pyswarm.rules.volumes.volume_owners import display_name
+from pyswarm.rules.volumes.volume_state import (
+    SLOW_FREEZE,
+    copied_at,
+    failures,
+    lacks_reflinks,
+    last_freeze,
+    late,
+    on_its_way,
+)
+from pyswarm.rules.volumes.volume_writers import shared_database
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import is_among, reason, task_error, task_waiting, update_state
 from pyswarm.status.wording import advice, plain_text
-from pyswarm.volume_owners import display_name
-from pyswarm.workloads import recorded_stack
 
 RECENT = 3600.0
 """Seconds for which past failures of a healthy service are still mentioned."""
@@ -387,7 +390,7 @@ def _find_notices(
 
 def _data_notices(volume: Volume, cluster: Snapshot) -> list[Reason]:
     """Return the volume's notices. That of a failover is equal for all members that it covers."""
-    named, *partners = volume_groups.with_same_choice(volume, cluster.volumes)
+    named, *partners = group_messages.with_same_choice(volume, cluster.volumes)
     return left_data.notices(named, cluster.known.nodes, partners)
 
 
@@ -461,7 +464,7 @@ def _wait_with_group(state: Health, cluster: Snapshot) -> Reason | None:
     awaited = next((each for each in cluster.volumes if each.spec.name == wait.argument("volume")), None)
     if awaited is None:
         return wait
-    group = volume_groups.members(awaited, cluster.volumes)
+    group = group_messages.members(awaited, cluster.volumes)
     facts = {"backed_up": next((display_name(member) for member in group if member.backups.at), "")}
     if len(group) > 1:
         facts["members"] = ", ".join(map(display_name, group))
@@ -959,7 +962,7 @@ def _failover(found: Volume, cluster: Snapshot) -> Iterable[str]:
         )
     elif found.started_from:
         if _describe_offers(left_data.notices(found, cluster.known.nodes)):  # that notice states the failover
-            yield from _failover_caveats(volume_groups.with_same_failover(found, cluster.volumes), cluster)
+            yield from _failover_caveats(group_messages.with_same_failover(found, cluster.volumes), cluster)
         else:
             yield lost_writes(found, cluster)
 
@@ -1003,7 +1006,7 @@ def held_back_failover(volume: Volume, cluster: Snapshot) -> str | None:
     The text is equal for all such members of a group."""
     if _stale_replica_choice(volume, cluster) is None:
         return None
-    group = volume_groups.members(volume, cluster.volumes)
+    group = group_messages.members(volume, cluster.volumes)
     return next(filter(None, (_stale_replica_choice(member, cluster) for member in group)))
 
 
@@ -1021,7 +1024,7 @@ def _stale_replica_choice(volume: Volume, cluster: Snapshot) -> str | None:
 
 def lost_writes(volume: Volume, cluster: Snapshot) -> str:
     """Say what the failover of a volume's group has cost, and where that data is unless a notice offers it."""
-    group = volume_groups.with_same_failover(volume, cluster.volumes)
+    group = group_messages.with_same_failover(volume, cluster.volumes)
     volume, *partners = group
     text = (
         f"The volume {volume.spec.name} failed over to a copy from {left_data.format_moment(volume.started_from)}. "

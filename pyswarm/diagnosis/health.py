@@ -11,14 +11,13 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from typing import Literal
 
-from pyswarm.backups.volume_state import failures, late
-from pyswarm.diagnosis import serving
-from pyswarm.diagnosis.convergence.progress import Progress, assess
 from pyswarm.objects import Node, NodeState, Reason, Service, Task, TaskState, Volume, terminal
-from pyswarm.rules import jobs
-from pyswarm.rules.restarts import STABLE
-from pyswarm.rules.startup import runs_unhealthy
-from pyswarm.rules.tasks import (
+from pyswarm.rules.services import jobs
+from pyswarm.rules.services.convergence.progress import Progress, assess
+from pyswarm.rules.tasks import serving
+from pyswarm.rules.tasks.restarts import STABLE
+from pyswarm.rules.tasks.startup import runs_unhealthy
+from pyswarm.rules.tasks.states import (
     PAUSED_UPDATE,
     WENT_WRONG,
     awaited_disk,
@@ -31,7 +30,8 @@ from pyswarm.rules.tasks import (
     running,
     updating,
 )
-from pyswarm.rules.up_to_date import Known
+from pyswarm.rules.tasks.up_to_date import Known
+from pyswarm.rules.volumes.volume_state import failures, late
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import node_status, reason, task_error, task_waiting, update_state
 

@@ -11,27 +11,28 @@ from enum import StrEnum
 from typing import Literal
 
 from pyswarm.api import Domain
-from pyswarm.backups.volume_state import copied_at
-from pyswarm.diagnosis import addresses, explanations, health, repositories
-from pyswarm.diagnosis.addresses import Address, Entrance
-from pyswarm.diagnosis.convergence.causes import Cause, obstacles, root_cause
-from pyswarm.diagnosis.convergence.progress import Progress, start_is_overdue
+from pyswarm.diagnosis import explanations, health
 from pyswarm.diagnosis.explanations import Answer, Snapshot
-from pyswarm.diagnosis.failed_releases import advice_for, failure_text
 from pyswarm.diagnosis.health import Level
-from pyswarm.diagnosis.schedule_summary import ScheduleSummary, summarize_schedule
 from pyswarm.docker import human
+from pyswarm.identity.stack_names import member_key, stack_of
+from pyswarm.identity.workloads import ONE_OFF, is_project_service, workload_of
 from pyswarm.objects import Preview, Reason, Service, StackRevision, Task, Volume
 from pyswarm.objects.releases import RevisionState
-from pyswarm.rules import revisions
-from pyswarm.rules.pending_reasons import end_reason
-from pyswarm.rules.replica_counts import count_tasks
-from pyswarm.rules.tasks import is_job, lost, running, updating, wanted
-from pyswarm.stack_names import member_key, stack_of
+from pyswarm.rules.domains import addresses
+from pyswarm.rules.domains.addresses import Address, Entrance
+from pyswarm.rules.services.convergence.causes import Cause, obstacles, root_cause
+from pyswarm.rules.services.convergence.progress import Progress, start_is_overdue
+from pyswarm.rules.services.replica_counts import count_tasks
+from pyswarm.rules.services.schedule_summary import ScheduleSummary, summarize_schedule
+from pyswarm.rules.stacks import repositories, revisions
+from pyswarm.rules.stacks.failed_releases import advice_for, failure_text
+from pyswarm.rules.tasks.pending_reasons import end_reason
+from pyswarm.rules.tasks.states import is_job, lost, running, updating, wanted
+from pyswarm.rules.volumes.volume_owners import display_name
+from pyswarm.rules.volumes.volume_state import copied_at
 from pyswarm.status.codes import Code
 from pyswarm.status.wording import advice, plain_text
-from pyswarm.volume_owners import display_name
-from pyswarm.workloads import ONE_OFF, is_project_service, workload_of
 
 _SEVERITY: Sequence[Level] = ("healthy", "converging", "warning", "unhealthy")
 _NO_ENTRANCE = Entrance()

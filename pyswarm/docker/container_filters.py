@@ -9,7 +9,6 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import TypeVar
 
-from pyswarm.container_ids import container_id, container_name
 from pyswarm.docker import container_state
 from pyswarm.docker.container_state import STATES, State, health, state
 from pyswarm.docker.filters import by_key, met
@@ -19,6 +18,7 @@ from pyswarm.docker.names import part_of
 from pyswarm.docker.ports import among
 from pyswarm.docker.replica_names import listed_name
 from pyswarm.errors import Invalid, NotFound
+from pyswarm.identity.container_ids import container_id, container_name
 from pyswarm.images.references import familiar, tagged
 from pyswarm.objects import Task
 from pyswarm.specs import PortConfig

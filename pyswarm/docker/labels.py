@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from pyswarm import stack_names
+from pyswarm.identity import stack_names
+from pyswarm.identity.workloads import COMPOSE, workload_of
 from pyswarm.objects import Task
 from pyswarm.objects.anonymous_volumes import ANONYMOUS as ANONYMOUS
 from pyswarm.specs import PROJECT_LABEL
-from pyswarm.workloads import COMPOSE, workload_of
 
 LENT_TO = "pyswarm.lent-to"
 """Label that shares a network, volume, secret or config with other stacks. Its value is a comma-separated list of the

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from pyswarm.clock import IdSource
 from pyswarm.docker import expressions
+from pyswarm.plumbing.clock import IdSource
 
 _LEFT = (
     "calm",

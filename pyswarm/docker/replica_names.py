@@ -8,10 +8,10 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from collections.abc import Set as AbstractSet
 
-from pyswarm.container_ids import container_name
 from pyswarm.docker.labels import CONTAINER_NAME_LABEL, is_compose_run
+from pyswarm.identity.container_ids import container_name
+from pyswarm.identity.stack_names import is_member_name, read_stack_label
 from pyswarm.objects import Task
-from pyswarm.stack_names import is_member_name, read_stack_label
 
 
 def numbered_name(labels: Mapping[str, str], service: str, slot: int) -> str:

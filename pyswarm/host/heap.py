@@ -7,7 +7,7 @@ from __future__ import annotations
 import asyncio
 import ctypes
 
-from pyswarm.clock import in_step
+from pyswarm.plumbing.clock import in_step
 
 TRIM_PERIOD = 10.0
 _M_ARENA_MAX = -8

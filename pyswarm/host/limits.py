@@ -10,7 +10,7 @@ import threading
 from contextlib import suppress
 from pathlib import Path
 
-from pyswarm.clock import in_step
+from pyswarm.plumbing.clock import in_step
 
 log = logging.getLogger(__name__)
 

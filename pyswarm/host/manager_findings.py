@@ -10,7 +10,7 @@ from typing import Literal, NamedTuple, get_args
 
 from pyswarm.errors import Unavailable
 from pyswarm.host import durable
-from pyswarm.printable import one_line
+from pyswarm.plumbing.printable import one_line
 
 Check = Literal["etcd-data", "state-backup", "backup-destination", "manager-join"]
 

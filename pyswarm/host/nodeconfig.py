@@ -24,10 +24,10 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, Literal
 
-from pyswarm import hostport
 from pyswarm.errors import Fatal, Locked, NotFound
 from pyswarm.host import durable
 from pyswarm.host.limits import lacking
+from pyswarm.plumbing import hostport
 
 STATE_DIR = Path("/var/lib/pyswarm")
 RUN_DIR = Path("/run/pyswarm")

@@ -12,9 +12,9 @@ from contextlib import asynccontextmanager, suppress
 from pathlib import Path
 from typing import IO
 
-from pyswarm.concurrency import both, within
 from pyswarm.errors import MissingProgram
 from pyswarm.host import oom_score
+from pyswarm.plumbing.concurrency import both, within
 
 Stream = IO[bytes] | int | None
 """A file, a descriptor, `PIPE`, `DEVNULL`, or None for the stream of this process."""

@@ -8,10 +8,10 @@ import sys
 import threading
 from collections.abc import Callable, Iterator
 
-from pyswarm.clock import rfc3339
 from pyswarm.errors import PyswarmError
 from pyswarm.host.log_writer import LogWriter
-from pyswarm.printable import escaped
+from pyswarm.plumbing.clock import rfc3339
+from pyswarm.plumbing.printable import escaped
 
 
 class _Text(logging.Formatter):

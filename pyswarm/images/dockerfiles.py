@@ -8,10 +8,10 @@ import re
 from collections.abc import Mapping, Sequence
 from itertools import takewhile
 
-from pyswarm import user_text
 from pyswarm.images.budget import Budget
 from pyswarm.images.expansion import expand
 from pyswarm.images.instructions import Instruction, instructions, naming_line
+from pyswarm.plumbing import user_text
 
 _MOUNT = re.compile(r"--mount=([^\s\\]+)")
 _PREDEFINED = re.compile(r"(BUILD|TARGET)(PLATFORM|OS|OSVERSION|ARCH|VARIANT)|TARGETSTAGE")

@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 from pyswarm.errors import Invalid
-from pyswarm.hostport import parse_ip
+from pyswarm.plumbing.hostport import parse_ip
 
 HUB_DOMAIN = "docker.io"
 """The default registry."""

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from pyswarm.errors import Invalid
+from pyswarm.identity.stack_names import member_name
 from pyswarm.images.references import parse
-from pyswarm.stack_names import member_name
 
 
 def find_owner(image: str, stacks: Iterable[str]) -> str:

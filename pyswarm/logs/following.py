@@ -7,7 +7,7 @@ from collections.abc import AsyncGenerator, AsyncIterator, Sequence
 from contextlib import aclosing
 
 from pyswarm.api import LogMessage
-from pyswarm.concurrency import run_concurrently
+from pyswarm.plumbing.concurrency import run_concurrently
 
 Log = AsyncGenerator[LogMessage]
 

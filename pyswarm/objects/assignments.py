@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from pyswarm.message import Message, dataclass
 from pyswarm.objects.networks import IngressChange, IngressPort, NetworkChange, NetworkTable
 from pyswarm.objects.peers import PeerTable
 from pyswarm.objects.proxy import ProxyTable
 from pyswarm.objects.secrets import Config, Secret
 from pyswarm.objects.tasks import Task
 from pyswarm.objects.volumes import Volume
+from pyswarm.plumbing.message import Message, dataclass
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

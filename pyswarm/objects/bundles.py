@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from dataclasses import field
 
-from pyswarm.message import Message, dataclass
 from pyswarm.objects.meta import Meta
+from pyswarm.plumbing.message import Message, dataclass
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

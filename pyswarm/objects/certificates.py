@@ -5,9 +5,9 @@ from __future__ import annotations
 from dataclasses import field
 from typing import Literal
 
-from pyswarm.message import Message, dataclass
 from pyswarm.objects.meta import Meta, Reason
 from pyswarm.objects.proxy import ProxyChallenge
+from pyswarm.plumbing.message import Message, dataclass
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

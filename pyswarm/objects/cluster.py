@@ -6,11 +6,11 @@ from collections.abc import Mapping
 from dataclasses import field
 from typing import Literal
 
-from pyswarm.message import Message, dataclass
 from pyswarm.objects.meta import Meta, Reason
 from pyswarm.objects.peers import EncryptionState
 from pyswarm.objects.proxy import UiLink
 from pyswarm.objects.volumes import Verification
+from pyswarm.plumbing.message import Message, dataclass
 from pyswarm.specs import ClusterSpec
 
 
@@ -197,12 +197,12 @@ class Cluster(Message):
     """The exported contexts that name no user."""
     encryption: EncryptionState = field(default_factory=EncryptionState)
     backup_series: str = ""
-    """The series of the state's backups (see `pyswarm.backups.series`); "" stands for the cluster's id."""
+    """The series of the state's backups (see `pyswarm.rules.backups.series`); "" stands for the cluster's id."""
     new_backup_repository: bool = False
     """Whether the state's next backup may create its repository: the destination has changed, or a user has asked."""
     image_backups: tuple[ImageBackup, ...] = ()
     """The images that services need, by reference, while the cluster's data is backed up. An image is missing here
-    until the leader has dealt with it (see `pyswarm.backups.image_rules`)."""
+    until the leader has dealt with it (see `pyswarm.rules.backups.image_rules`)."""
     state_verification: Verification = field(default_factory=Verification)
     """The verification of the state's backups at the current destination."""
     image_verifications: tuple[ImageVerification, ...] = ()

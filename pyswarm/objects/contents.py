@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from pyswarm.message import Message, dataclass
+from pyswarm.plumbing.message import Message, dataclass
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -10,13 +10,13 @@ class DatabaseFiles(Message):
     """A database's files in a mount."""
 
     engine: str = ""
-    """An `Engine.name` from `pyswarm.data.engines`; "" if the database has not been identified."""
+    """An `Engine.name` from `pyswarm.rules.data.engines`; "" if the database has not been identified."""
     version: str = ""
     """The version that the files state, such as `16` or `10.11.6`; "" if they state none."""
     path: str = ""
     """Their directory below the mount's target, such as `18/docker`; "" for the target itself."""
     c_library: str = ""
-    """That of the PostgreSQL server that last ran on them (`pyswarm.data.c_libraries`); "" if unknown."""
+    """That of the PostgreSQL server that last ran on them (`pyswarm.rules.data.c_libraries`); "" if unknown."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -6,8 +6,8 @@ from collections.abc import Iterable
 from dataclasses import field
 from typing import Literal
 
-from pyswarm.message import Message, dataclass
 from pyswarm.objects.meta import Meta
+from pyswarm.plumbing.message import Message, dataclass
 from pyswarm.specs import NetworkSpec, PortConfig
 
 

@@ -6,8 +6,8 @@ from dataclasses import field
 from enum import IntEnum
 from typing import Literal
 
-from pyswarm.message import Message, dataclass
 from pyswarm.objects.meta import Meta, Reason
+from pyswarm.plumbing.message import Message, dataclass
 from pyswarm.specs import NodeSpec, Platform, Resources, StrMap
 
 RECORDS_CHECK = "records"

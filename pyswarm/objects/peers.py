@@ -5,14 +5,14 @@ from __future__ import annotations
 from dataclasses import field, replace
 from typing import Literal
 
-from pyswarm.message import Message, dataclass
 from pyswarm.objects.meta import Reason
+from pyswarm.plumbing.message import Message, dataclass
 from pyswarm.specs import EncryptionMode
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class EncryptionPolicy(Message):
-    """Which pairs of nodes use the tunnel. Each mode is an argument for `pyswarm.data_path.encrypts`.
+    """Which pairs of nodes use the tunnel. Each mode is an argument for `pyswarm.rules.networks.data_path.encrypts`.
 
     The three modes differ only during a switch. `prepare` always covers the pairs of `send`, and `send` those of
     `require`."""

@@ -5,8 +5,8 @@ from __future__ import annotations
 from dataclasses import field, replace
 from typing import Literal
 
-from pyswarm.message import Message, dataclass
 from pyswarm.objects.meta import Meta
+from pyswarm.plumbing.message import Message, dataclass
 from pyswarm.specs import Route
 
 PREVIEW_SEPARATOR = "--"

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from typing import Literal
 
-from pyswarm.message import Message, dataclass
 from pyswarm.objects.meta import Reason
 from pyswarm.objects.secrets import Secret
+from pyswarm.plumbing.message import Message, dataclass
 from pyswarm.specs import ProxySettings, Route
 
 
@@ -56,7 +56,7 @@ class Visitor(Message):
     """A session, as the proxies know it."""
 
     session_id: str
-    """See `pyswarm.rules.sign_in.session_id`."""
+    """See `pyswarm.rules.domains.sign_in.session_id`."""
     limit: float = 0.0
     """The Unix time at which the session ends."""
     name: str = ""

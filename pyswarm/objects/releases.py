@@ -5,9 +5,9 @@ from __future__ import annotations
 from dataclasses import field
 from typing import Literal
 
-from pyswarm.message import Message, dataclass
 from pyswarm.objects.cluster import Grant
 from pyswarm.objects.meta import Meta, Reason
+from pyswarm.plumbing.message import Message, dataclass
 from pyswarm.specs import StrMap
 
 RevisionTrigger = Literal["deploy", "web", "git", "image", "rollback", "service", "existing"]

@@ -5,9 +5,9 @@ from __future__ import annotations
 from dataclasses import field, replace
 from typing import Literal
 
-from pyswarm.message import Message, dataclass
 from pyswarm.objects.contents import MountContent
 from pyswarm.objects.meta import Meta, Reason
+from pyswarm.plumbing.message import Message, dataclass
 from pyswarm.specs import EndpointSpec, PortConfig, Route, ServiceSpec, StrMap
 
 

@@ -7,9 +7,9 @@ from enum import IntEnum
 from functools import cache
 from typing import Literal
 
-from pyswarm.message import Message, dataclass
 from pyswarm.objects.contents import MountContent
 from pyswarm.objects.meta import Meta, Reason
+from pyswarm.plumbing.message import Message, dataclass
 from pyswarm.specs import EndpointSpec, GenericResource, Mount, PortConfig, Route, StrMap, TaskSpec
 
 Interruption = Literal["crash", "node_loss", "reboot"]
@@ -296,7 +296,7 @@ class Task(Message):
     """With a `replica_container`: the addresses that its replica had last, which it gets again if they are free."""
     awaited_ports: tuple[int, ...] | None = None
     """The TCP ports that the task has to open if it has no health check; None if no earlier task shows which those are.
-    See `pyswarm.rules.readiness`."""
+    See `pyswarm.rules.tasks.readiness`."""
     patience: float = 0.0
     """The seconds that the task gets to open its `awaited_ports` or else a published port, or to stop answering
     that it is unavailable."""

@@ -5,11 +5,11 @@ from __future__ import annotations
 from dataclasses import field
 from typing import Literal
 
-from pyswarm.message import Message, dataclass
 from pyswarm.objects.anonymous_volumes import ANONYMOUS, SLOT, is_inherited, mounts_of
 from pyswarm.objects.contents import MountContent, PastContent
 from pyswarm.objects.meta import Meta, Reason
 from pyswarm.objects.tasks import Task
+from pyswarm.plumbing.message import Message, dataclass
 from pyswarm.specs import Mount, VolumeSpec
 
 MovePhase = Literal["copying", "copied", "stopping", "finishing", "finished"]
@@ -18,7 +18,7 @@ GenerationOrigin = Literal["first", "restore", "copy", "empty", "failover"]
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Generation(Message):
-    """A stretch of a volume's history in which only writes change its data. See `pyswarm.rules.generations`."""
+    """A stretch of a volume's history in which only writes change its data. See `pyswarm.rules.volumes.generations`."""
 
     id: str
     epoch: int = 0
@@ -137,7 +137,7 @@ class VolumeBackups(Message):
     reason: Reason | None = None
     """Why the last backup failed."""
     series: str = ""
-    """The id of the backup series that only this volume writes (see `pyswarm.backups.series`). The retention
+    """The id of the backup series that only this volume writes (see `pyswarm.rules.backups.series`). The retention
     rules (`BackupSpec.keep`) prune only this series, so its backups cannot displace those of another volume with the
     same name. "" until the first backup or restore."""
     provisional_until: float = 0.0

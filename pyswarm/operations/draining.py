@@ -9,10 +9,6 @@ from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
 from pyswarm.api import HeldVolumesResponse, Withdrawal
-from pyswarm.clock import Clock, SystemClock
-from pyswarm.diagnosis.convergence.replacements import Replacement, ReplacementState
-from pyswarm.diagnosis.dns import withdrawal
-from pyswarm.diagnosis.drains import describe_problems, list_replacements
 from pyswarm.errors import Conflict, PermissionDenied
 from pyswarm.objects import Node, NodeDrain, NodeState
 from pyswarm.operations.dns_withdrawal import wait_until_withdrawn
@@ -25,11 +21,21 @@ from pyswarm.operations.events import (
     StoppingTasks,
     ignore,
 )
-from pyswarm.risks.data_loss import drain_notices
-from pyswarm.risks.held_images import name_images
-from pyswarm.risks.held_volumes import held_volumes, move_progress, move_remedy, refusal, tasks_to_drain
-from pyswarm.rules.stopping import describe_kill, kill_warning
-from pyswarm.rules.tasks import ended_at
+from pyswarm.plumbing.clock import Clock, SystemClock
+from pyswarm.rules.domains.dns_status import withdrawal
+from pyswarm.rules.nodes.drains import describe_problems, list_replacements
+from pyswarm.rules.nodes.held_images import name_images
+from pyswarm.rules.services.convergence.replacements import Replacement, ReplacementState
+from pyswarm.rules.tasks.states import ended_at
+from pyswarm.rules.tasks.stopping import describe_kill, kill_warning
+from pyswarm.rules.volumes.data_loss import drain_notices
+from pyswarm.rules.volumes.held_volumes import (
+    held_volumes,
+    move_progress,
+    move_remedy,
+    refusal,
+    tasks_to_drain,
+)
 from pyswarm.specs import NodeSpec
 
 if TYPE_CHECKING:

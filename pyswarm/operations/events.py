@@ -7,8 +7,8 @@ from dataclasses import dataclass
 from enum import Enum, auto
 
 from pyswarm.api import HeldVolumesResponse, Withdrawal
-from pyswarm.diagnosis.convergence.replacements import Replacement
 from pyswarm.objects import Node, NodeReboot, Service, Task
+from pyswarm.rules.services.convergence.replacements import Replacement
 
 
 class UpgradeStage(Enum):

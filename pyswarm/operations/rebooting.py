@@ -7,11 +7,11 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 from pyswarm.api import RebootNodesRequest
-from pyswarm.clock import Clock
 from pyswarm.errors import PyswarmError, Unavailable
 from pyswarm.objects import Node
 from pyswarm.operations.events import ManagersAway, NodeRebooted, NodeRebooting, OnRebootEvent, ignore
-from pyswarm.rules.reboots import sort_for_reboot
+from pyswarm.plumbing.clock import Clock
+from pyswarm.rules.nodes.reboots import sort_for_reboot
 
 if TYPE_CHECKING:
     from pyswarm.client import Client

@@ -7,12 +7,12 @@ from collections.abc import Callable, Collection, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from pyswarm.clock import Clock
 from pyswarm.errors import Conflict
+from pyswarm.identity.stack_names import stack_filter
 from pyswarm.objects import Task
-from pyswarm.rules.stopping import describe_finishing, stop_time
-from pyswarm.rules.tasks import lost
-from pyswarm.stack_names import stack_filter
+from pyswarm.plumbing.clock import Clock
+from pyswarm.rules.tasks.states import lost
+from pyswarm.rules.tasks.stopping import describe_finishing, stop_time
 
 if TYPE_CHECKING:
     from pyswarm.client import Client

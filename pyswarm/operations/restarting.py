@@ -10,8 +10,8 @@ from pyswarm.client import Client, update_request
 from pyswarm.errors import Invalid, PyswarmError
 from pyswarm.objects import Service, TaskState
 from pyswarm.operations.events import OnRestartEvent, RestartBegun, RestartSkipped, ignore
-from pyswarm.rules.jobs import has_replicas
-from pyswarm.rules.tasks import age_order, by_slot, is_job
+from pyswarm.rules.services.jobs import has_replicas
+from pyswarm.rules.tasks.states import age_order, by_slot, is_job
 
 
 @dataclass(frozen=True, slots=True)

@@ -7,9 +7,9 @@ from datetime import UTC, datetime
 from typing import TYPE_CHECKING
 
 from pyswarm.errors import PyswarmError
-from pyswarm.grouping import group_by
 from pyswarm.objects import Reason, Task
-from pyswarm.rules.tasks import ended_at
+from pyswarm.plumbing.grouping import group_by
+from pyswarm.rules.tasks.states import ended_at
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import is_among, task_error
 from pyswarm.status.wording import plain_text

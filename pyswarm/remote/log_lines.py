@@ -8,14 +8,14 @@ from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
 from pyswarm.api import LogMessage, LogsRequest
-from pyswarm.clock import rfc3339_nanos
 from pyswarm.docker import human
 from pyswarm.docker.names import did_you_mean
 from pyswarm.errors import Conflict, NoSuchObject, NotFound
+from pyswarm.identity.stack_names import member_key, stack_filter, stack_of
 from pyswarm.objects import Service, Task
+from pyswarm.plumbing.clock import rfc3339_nanos
 from pyswarm.remote.failures import past_failure
 from pyswarm.specs import keeps_logs
-from pyswarm.stack_names import member_key, stack_filter, stack_of
 
 if TYPE_CHECKING:
     from pyswarm.client import Client

@@ -108,7 +108,7 @@ async def converse(
     """
     import asyncio
 
-    from pyswarm.concurrency import run_concurrently, until_first
+    from pyswarm.plumbing.concurrency import run_concurrently, until_first
 
     received: asyncio.Queue[bytes] = asyncio.Queue()
     outgoing: asyncio.Queue[bytes | None] = asyncio.Queue(2)
@@ -207,7 +207,7 @@ async def _replies(
         else:
             import asyncio
 
-            from pyswarm.concurrency import within
+            from pyswarm.plumbing.concurrency import within
             from pyswarm.transport.compression import pack_pieces
 
             decided = asyncio.Event()

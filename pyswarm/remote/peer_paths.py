@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
-from pyswarm.diagnosis.peer_paths import PathMap
 from pyswarm.objects import Node
+from pyswarm.rules.networks.peer_paths import PathMap
 
 if TYPE_CHECKING:
     from pyswarm.client import Client

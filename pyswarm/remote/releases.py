@@ -6,12 +6,12 @@ import asyncio
 from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING
 
-from pyswarm.diagnosis.failed_releases import failure_text, output_origin
 from pyswarm.errors import NotFound
 from pyswarm.objects import StackRevision
-from pyswarm.printable import plain_lines
+from pyswarm.plumbing.printable import plain_lines
 from pyswarm.remote.resuming import MAX_OUTAGE, RetryWindow
-from pyswarm.rules.revisions import in_progress
+from pyswarm.rules.stacks.failed_releases import failure_text, output_origin
+from pyswarm.rules.stacks.revisions import in_progress
 
 if TYPE_CHECKING:
     from pyswarm.client import Client

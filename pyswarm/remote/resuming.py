@@ -9,10 +9,10 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, TypeVar, cast
 
 from pyswarm.api import EventMessage, LogMessage, LogsRequest
-from pyswarm.clock import SystemClock
 from pyswarm.errors import Disconnected, Outage, Unavailable, reworded
 from pyswarm.logs.batches import unpacked
 from pyswarm.logs.position import Position
+from pyswarm.plumbing.clock import SystemClock
 
 if TYPE_CHECKING:
     from pyswarm.client import Client

@@ -6,14 +6,14 @@ from collections.abc import Awaitable, Callable, Coroutine, Sequence
 from contextlib import suppress
 from typing import TYPE_CHECKING, Any, TypeVar
 
-from pyswarm.backups.rehearsal import is_rehearsal
-from pyswarm.backups.volume_state import with_settings
-from pyswarm.diagnosis.domains import has_domains
 from pyswarm.diagnosis.explanations import Snapshot
 from pyswarm.errors import PyswarmError
+from pyswarm.identity.stack_names import stack_filter
 from pyswarm.remote.peer_paths import fetch_paths
-from pyswarm.rules.up_to_date import Known
-from pyswarm.stack_names import stack_filter
+from pyswarm.rules.backups.rehearsal import is_rehearsal
+from pyswarm.rules.domains.descriptions import has_domains
+from pyswarm.rules.tasks.up_to_date import Known
+from pyswarm.rules.volumes.volume_state import with_settings
 
 if TYPE_CHECKING:
     from pyswarm.api import DnsResponse, Domain, InfoResponse

@@ -10,10 +10,10 @@ from typing import Protocol
 
 from pyswarm.api import ExecInputMessage, ExecStart
 from pyswarm.client import Client
-from pyswarm.concurrency import run_concurrently
 from pyswarm.docker.container_state import state
 from pyswarm.errors import Conflict, NoSuchObject, NotFound
 from pyswarm.objects import Service, Task, TaskState
+from pyswarm.plumbing.concurrency import run_concurrently
 from pyswarm.remote.detach_keys import Keys
 from pyswarm.remote.log_lines import near
 

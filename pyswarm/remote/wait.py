@@ -8,19 +8,26 @@ from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any, Protocol
 
 from pyswarm.api import LogsRequest
-from pyswarm.clock import Clock
-from pyswarm.concurrency import run_concurrently, until_first
-from pyswarm.diagnosis.convergence.causes import LOG_LINES, Cause, abridged, cause_of, obstacles, reported_as
-from pyswarm.diagnosis.convergence.deadline import ProgressDeadline, outlook
-from pyswarm.diagnosis.convergence.progress import Lagging, Progress, Verb, assess, monitor
 from pyswarm.errors import Disconnected, PyswarmError
 from pyswarm.objects import Node, Reason, Service, Task, TaskState, alive
-from pyswarm.printable import plain_lines
+from pyswarm.plumbing.clock import Clock
+from pyswarm.plumbing.concurrency import run_concurrently, until_first
+from pyswarm.plumbing.printable import plain_lines
+from pyswarm.plumbing.url_passwords import mask_passwords
 from pyswarm.remote.resuming import MAX_OUTAGE, RetryWindow
-from pyswarm.rules.stopping import describe_kill, kill_warning
-from pyswarm.rules.up_to_date import Known
+from pyswarm.rules.services.convergence.causes import (
+    LOG_LINES,
+    Cause,
+    abridged,
+    cause_of,
+    obstacles,
+    reported_as,
+)
+from pyswarm.rules.services.convergence.deadline import ProgressDeadline, outlook
+from pyswarm.rules.services.convergence.progress import Lagging, Progress, Verb, assess, monitor
+from pyswarm.rules.tasks.stopping import describe_kill, kill_warning
+from pyswarm.rules.tasks.up_to_date import Known
 from pyswarm.status.wording import advice, plain_text
-from pyswarm.url_passwords import mask_passwords
 
 if TYPE_CHECKING:
     from pyswarm.client import Client

@@ -1,2 +1,3 @@
-"""The rules of orchestration that managers, agents and clients must apply alike: which tasks are wanted, up to date or
-restarted, and how jobs and deploys have ended. Does no I/O."""
+"""What managers, agents and clients must decide alike, with a package for each subject. Does no I/O.
+
+A subject's validation, decisions, risks and descriptions lie together. `validate` checks whole specs."""

@@ -20,9 +20,9 @@ from pyswarm.objects import (
     Volume,
     VolumeBackups,
 )
+from pyswarm.plumbing.url_passwords import mask_passwords
 from pyswarm.status import wording
 from pyswarm.status.codes import Code
-from pyswarm.url_passwords import mask_passwords
 
 
 def reason(code: Code, /, *causes: Reason | None, **arguments: object) -> Reason:

@@ -10,7 +10,7 @@ import hashlib
 from collections.abc import AsyncGenerator, Sequence
 from contextlib import asynccontextmanager, closing, suppress
 
-from pyswarm.concurrency import run_concurrently
+from pyswarm.plumbing.concurrency import run_concurrently
 
 TIMEOUT = 3.0
 

@@ -6,8 +6,8 @@ import asyncio
 from collections.abc import AsyncIterator, Callable
 from contextlib import suppress
 
-from pyswarm.concurrency import Background
 from pyswarm.errors import PyswarmError
+from pyswarm.plumbing.concurrency import Background
 
 SOONEST = 0.05
 """Minimum seconds between checks, no matter how many events arrive."""

@@ -20,7 +20,7 @@ import socket
 import struct
 from pathlib import Path
 
-from pyswarm.concurrency import end
+from pyswarm.plumbing.concurrency import end
 
 log = logging.getLogger(__name__)
 

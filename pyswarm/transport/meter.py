@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import AsyncGenerator, AsyncIterator, Callable
 
-from pyswarm.clock import Clock, SystemClock
 from pyswarm.docker.human import decimal_size
+from pyswarm.plumbing.clock import Clock, SystemClock
 
 
 class TransferMeter:

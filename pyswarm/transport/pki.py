@@ -32,9 +32,9 @@ from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
-from pyswarm.clock import base36
 from pyswarm.errors import Invalid, PermissionDenied
-from pyswarm.hostport import parse_ip
+from pyswarm.plumbing.clock import base36
+from pyswarm.plumbing.hostport import parse_ip
 
 Role = Literal["worker", "manager", "client", "user"]
 

@@ -57,7 +57,7 @@ from pyswarm.errors import (
     Unreachable,
     Untrusted,
 )
-from pyswarm.message import Message
+from pyswarm.plumbing.message import Message
 from pyswarm.previous_release import ServerCheck
 from pyswarm.transport import error_metadata, request_budget, wire
 from pyswarm.transport.congestion import BULK_SOCKETS

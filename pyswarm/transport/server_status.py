@@ -11,7 +11,7 @@ from typing import Any
 import grpc
 import grpc.aio
 
-from pyswarm.concurrency import within
+from pyswarm.plumbing.concurrency import within
 from pyswarm.transport.sync_grpc import without_loop
 
 NOT_SENT = "Internal error from Core"

@@ -9,7 +9,7 @@ The mapping, which `proto/generate.py` writes as .proto files:
 - tuple[T, ...] | None -> a message `<T>List`, since protobuf cannot tell an absent list from an empty one.
 
 Only values that differ from the default are written. Unknown fields of a newer version are preserved
-(`pyswarm.message`). Unknown enum numbers are not preserved: each is read as the next lower known value."""
+(`pyswarm.plumbing.message`). Unknown enum numbers are not preserved: each is read as the next lower known value."""
 
 from __future__ import annotations
 
@@ -25,8 +25,8 @@ from functools import cache
 from typing import Any, Literal, TypeVar, cast, get_args, get_origin
 
 from pyswarm.api import ListResponse
-from pyswarm.message import default_of, own_fields
 from pyswarm.objects import INTERNAL_KINDS, KINDS, Assignments, Kind, Object
+from pyswarm.plumbing.message import default_of, own_fields
 from pyswarm.specs import PortConfig
 
 T = TypeVar("T")

@@ -12,8 +12,8 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from cli.machine.lab import Machine, isolation_flags
-from pyswarm.backups.restic import Repository
-from pyswarm.backups.volume_rules import data_location, data_secret
+from pyswarm.restic.repository import Repository
+from pyswarm.rules.volumes.backup_rules import data_location, data_secret
 from tests.e2e import backup_servers
 from tests.e2e.cluster import busybox_context
 from tests.e2e.lab_cluster import LabCluster

@@ -15,7 +15,7 @@ from pathlib import Path
 import pytest
 
 from cli.machine.lab import Machine, isolation_flags
-from pyswarm.backups.restic import Repository
+from pyswarm.restic.repository import Repository
 from tests.e2e import backup_servers
 from tests.e2e.cluster import busybox_context, until
 from tests.e2e.lab_cluster import LabCluster, fetch

@@ -11,7 +11,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from pyswarm.clock import SystemClock
+from pyswarm.plumbing.clock import SystemClock
 from pyswarm.transport import pki
 from tests.e2e.cluster import DEADLINE, Cluster, until
 from tests.e2e.contexts import context_of, remote_cli

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from node_agent.storage import mounts
-from pyswarm.rules.tasks import awaited_disk
+from pyswarm.rules.tasks.states import awaited_disk
 from tests.e2e.cluster import Cluster, busybox_context, until
 
 pytestmark = [pytest.mark.root, pytest.mark.e2e]

@@ -25,7 +25,7 @@ from cli.machine.lab import Machine
 from node_agent.proxy.config import CONFIG
 from node_agent.proxy.gate import COOKIE
 from pyswarm.host import supervisor
-from pyswarm.rules.sign_in import COOKIE_LIFETIME
+from pyswarm.rules.domains.sign_in import COOKIE_LIFETIME
 from tests import gitea, glewlwyd
 from tests.e2e.browser import HEIGHT, WIDTH, check, find_browser
 from tests.e2e.cluster import DEADLINE, busybox_context, until

@@ -25,7 +25,6 @@ from node_agent.bundles.unpacking import unpack
 from node_agent.images.builds.plan.steps import step_key
 from node_agent.network import dns
 from node_agent.network.plan.service_names import Zone
-from pyswarm import bundle_format
 from pyswarm.api import ListRequest
 from pyswarm.api.methods import METHOD
 from pyswarm.docker.gotemplate import Duration, Struct, Time
@@ -33,9 +32,10 @@ from pyswarm.docker.gotemplate.executor import Allowance, Template
 from pyswarm.docker.units import parse_duration
 from pyswarm.errors import Invalid, PyswarmError
 from pyswarm.images import dockerfiles, dockerignore
+from pyswarm.rules.bundles import bundle_format
+from pyswarm.rules.services import schedules
 from pyswarm.sops.keyring import Keyring
 from pyswarm.transport import sync_grpc
-from pyswarm.validation import schedules
 from tests import sops_files
 from tests.builds.planning import plan
 

@@ -24,8 +24,7 @@ from manager.tasks.retry import retry_failed
 from manager.volumes.changes import bind_volume, restore_volume
 from manager.volumes.replication import with_copy
 from pyswarm.api import SessionRequest
-from pyswarm.clock import SeededIds
-from pyswarm.diagnosis.convergence.progress import Progress, assess
+from pyswarm.identity.workloads import DEFAULTS_LABEL
 from pyswarm.objects import (
     Cluster,
     Network,
@@ -44,7 +43,9 @@ from pyswarm.objects import (
     VolumeCopy,
     alive,
 )
-from pyswarm.rules.up_to_date import Known
+from pyswarm.plumbing.clock import SeededIds
+from pyswarm.rules.services.convergence.progress import Progress, assess
+from pyswarm.rules.tasks.up_to_date import Known
 from pyswarm.specs import (
     INGRESS,
     Autoscale,
@@ -75,7 +76,6 @@ from pyswarm.specs import (
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
 from pyswarm.transport.rpc import Peer
-from pyswarm.workloads import DEFAULTS_LABEL
 
 START = 1_700_006_400.0
 """2023-11-15 00:00:00 UTC."""

@@ -14,8 +14,8 @@ from node_agent.interfaces import Exit, ImageConfig, Launch, LogSelection, Paths
 from node_agent.logs.log_files import Logs
 from node_agent.runtime.container import Record
 from node_agent.runtime.oci import Conmon
-from pyswarm.concurrency import readable
 from pyswarm.objects import Task
+from pyswarm.plumbing.concurrency import readable
 from pyswarm.specs import ContainerSpec, ResourceRequirements, TaskSpec
 from tests.unit.timing import DEADLINE
 

@@ -22,9 +22,9 @@ from node_agent.images.collection.collector import ImageUsers
 from node_agent.images.transfer.pull import Fetch
 from node_agent.interfaces import Paths
 from pyswarm.api.node_commands import BuildImage
-from pyswarm.clock import SystemClock
 from pyswarm.errors import Unavailable
 from pyswarm.images.access import RegistryAccess
+from pyswarm.plumbing.clock import SystemClock
 from tests.integration.empty_network import EmptyNetwork
 from tests.unit.build_events import as_lines
 from tests.unit.node_link import NodeLink

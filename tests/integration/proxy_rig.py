@@ -22,8 +22,8 @@ from yarl import URL
 
 from node_agent.network.port_owners import sockets
 from node_agent.proxy.service import Proxy
-from pyswarm.concurrency import end
 from pyswarm.objects import ProxyCertificate, ProxyReport, ProxyService, ProxyTable, ProxyTarget
+from pyswarm.plumbing.concurrency import end
 from pyswarm.specs import PortConfig, Route
 from tests import lane
 

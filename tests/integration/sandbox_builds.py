@@ -19,8 +19,8 @@ from node_agent.sandbox.limits import BuildCgroups, Limits
 from node_agent.storage import mounts
 from pyswarm.api import NodeCommand
 from pyswarm.api.node_commands import BuildImage, BuildInSandbox, read
-from pyswarm.clock import SystemClock
 from pyswarm.images.dockerfiles import PACKED
+from pyswarm.plumbing.clock import SystemClock
 from tests.integration.empty_network import EmptyNetwork
 from tests.integration.image_lab import BUSYBOX, Lab
 

@@ -7,7 +7,7 @@ import socket
 import pytest
 
 from node_agent.runtime import listeners
-from pyswarm.concurrency import run_concurrently, within
+from pyswarm.plumbing.concurrency import run_concurrently, within
 
 
 @pytest.mark.root

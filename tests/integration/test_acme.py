@@ -28,9 +28,9 @@ from manager.domains.certificates.served import proxy_challenges
 from manager.domains.dns_records import challenges as challenge_records
 from manager.domains.dns_records import provider
 from node_agent.proxy.service import Proxy
-from pyswarm.clock import rfc3339
-from pyswarm.concurrency import run_concurrently
 from pyswarm.objects import Certificate, CertificateSource, Cluster, DnsAddress, DnsName, Issuer
+from pyswarm.plumbing.clock import rfc3339
+from pyswarm.plumbing.concurrency import run_concurrently
 from pyswarm.specs import AcmeSettings, ClusterSpec, DnsSettings, Route
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason

@@ -12,7 +12,8 @@ from aiohttp import web
 from aiohttp.test_utils import RawTestServer
 
 from node_agent.volumes.backup import BackupJob, VolumeBackups
-from pyswarm.backups.restic import (
+from pyswarm.errors import Invalid
+from pyswarm.restic.repository import (
     Repository,
     check_repository,
     is_missing,
@@ -20,7 +21,6 @@ from pyswarm.backups.restic import (
     repair_index,
     run_once,
 )
-from pyswarm.errors import Invalid
 from tests.suites import parameters
 
 pytestmark = [pytest.mark.root, pytest.mark.needs("restic")]

@@ -7,8 +7,8 @@ from pathlib import Path
 import pytest
 
 from node_agent.volumes.backup import BackupJob, VolumeBackups
-from pyswarm.backups.restic import Repository, run_restic
 from pyswarm.errors import Invalid, NotFound
+from pyswarm.restic.repository import Repository, run_restic
 
 pytestmark = [pytest.mark.root, pytest.mark.needs("restic")]
 

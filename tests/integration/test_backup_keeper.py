@@ -14,14 +14,14 @@ from manager.backups.keeper import BackupKeeper, Destination
 from manager.keys.sealer import Sealer, new_key
 from manager.store import Put
 from node_agent.health.report import HealthMonitor
-from pyswarm.backups.image_rules import state_tag
-from pyswarm.backups.restic import Repository
-from pyswarm.backups.retention import REQUESTED_TAG
-from pyswarm.clock import SystemClock
-from pyswarm.concurrency import run_concurrently
 from pyswarm.errors import Invalid
 from pyswarm.host.nodeconfig import SEAL_KEY, NodeConfig
 from pyswarm.objects import ChunkSummary, Cluster, ImageBackup, Secret, StoredBundle, StoredChunk
+from pyswarm.plumbing.clock import SystemClock
+from pyswarm.plumbing.concurrency import run_concurrently
+from pyswarm.restic.repository import Repository
+from pyswarm.rules.backups.image_rules import state_tag
+from pyswarm.rules.backups.retention import REQUESTED_TAG
 from pyswarm.specs import BackupSpec, ClusterSpec, ContainerSpec, SecretSpec
 from tests.etcd_rig import Member, new_root
 from tests.unit import rounds

@@ -13,8 +13,8 @@ from pathlib import Path
 import pytest
 
 from node_agent.volumes.backup import BackupJob, VolumeBackups
-from pyswarm.backups.restic import Repository
-from pyswarm.concurrency import run_concurrently
+from pyswarm.plumbing.concurrency import run_concurrently
+from pyswarm.restic.repository import Repository
 from tests.unit.timing import DEADLINE
 
 pytestmark = [pytest.mark.root, pytest.mark.needs("restic")]

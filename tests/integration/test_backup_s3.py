@@ -8,8 +8,8 @@ import pytest
 from aiohttp import web
 from aiohttp.test_utils import RawTestServer
 
-from pyswarm.backups.restic import STALL_TIMEOUT, Repository, prepare_repository
 from pyswarm.errors import Invalid
+from pyswarm.restic.repository import STALL_TIMEOUT, Repository, prepare_repository
 from pyswarm.transport import node_proxy
 
 pytestmark = pytest.mark.needs("restic")

@@ -12,9 +12,9 @@ import pytest
 
 from manager.backups import destination
 from node_agent.volumes.backup import BackupJob, VolumeBackups
-from pyswarm.backups.restic import Repository, run_restic
 from pyswarm.errors import Invalid, NotFound
 from pyswarm.host.nodeconfig import SEAL_KEY
+from pyswarm.restic.repository import Repository, run_restic
 
 pytestmark = [pytest.mark.root, pytest.mark.needs("restic")]
 

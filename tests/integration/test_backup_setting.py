@@ -19,10 +19,10 @@ from node_agent.commands.volumes import VolumeCommands
 from node_agent.volumes.backup import VolumeBackups
 from pyswarm.api import AnswerMessage, NodeReply
 from pyswarm.api import node_commands as ask
-from pyswarm.backups.restic import Repository, is_missing, run_once, run_restic
-from pyswarm.concurrency import run_concurrently
 from pyswarm.errors import Invalid, PyswarmError
 from pyswarm.objects import Cluster, Node, NodeDescription, NodeState, NodeStatus, Secret, Volume
+from pyswarm.plumbing.concurrency import run_concurrently
+from pyswarm.restic.repository import Repository, is_missing, run_once, run_restic
 from pyswarm.specs import STACK_LABEL, VolumeSpec
 from tests.unit.cli_manager import NODE, CliManager
 

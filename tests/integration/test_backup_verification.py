@@ -22,11 +22,11 @@ from node_agent.volumes.backup import BackupJob, VolumeBackups
 from pyswarm import objects
 from pyswarm.api import NodeReply
 from pyswarm.api.node_commands import VerifyBackup
-from pyswarm.backups.restic import Repository
-from pyswarm.clock import RandomIds, SystemClock
-from pyswarm.concurrency import run_concurrently
 from pyswarm.errors import Invalid, NoSpace, Unavailable, named
 from pyswarm.objects import Node, NodeDescription, NodeState, NodeStatus, Secret, Verification, Volume
+from pyswarm.plumbing.clock import RandomIds, SystemClock
+from pyswarm.plumbing.concurrency import run_concurrently
+from pyswarm.restic.repository import Repository
 from pyswarm.specs import BackupSpec, SecretSpec, VolumeSpec
 from pyswarm.status.codes import Code
 from tests.memory_store import MemoryStore

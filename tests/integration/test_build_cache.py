@@ -21,8 +21,8 @@ from node_agent.images.builds.operations import Operations
 from node_agent.images.store.cache_use import KEPT_BUILDS
 from node_agent.images.store.program import Buildah
 from pyswarm.api.node_commands import BuildImage, ResolveImage, build_secret
-from pyswarm.concurrency import run_concurrently, until_first
 from pyswarm.errors import Conflict, Invalid
+from pyswarm.plumbing.concurrency import run_concurrently, until_first
 from pyswarm.remote import node_client
 from tests.integration.image_lab import *  # noqa: F403  fixtures
 from tests.integration.image_lab import Lab, build_from_client, link_to, open_images

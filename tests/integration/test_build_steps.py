@@ -36,10 +36,10 @@ from node_agent.interfaces import Paths
 from node_agent.runtime import cgroups
 from node_agent.storage import mounts
 from pyswarm.api.node_commands import BuildImage
-from pyswarm.clock import RandomIds, SystemClock
 from pyswarm.errors import Invalid
 from pyswarm.host.subprocesses import spawn
 from pyswarm.images.access import RegistryAccess
+from pyswarm.plumbing.clock import RandomIds, SystemClock
 from tests.unit.timing import DEADLINE
 
 pytestmark = pytest.mark.root

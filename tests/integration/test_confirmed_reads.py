@@ -16,9 +16,9 @@ from manager.core.state import State, View
 from manager.store import Deposed, Leadership, Put
 from manager.store.etcd import EtcdStore
 from manager.store.etcd_election import Election
-from pyswarm.clock import SeededIds, SystemClock
 from pyswarm.errors import Conflict, NotFound
 from pyswarm.objects import ManagerStatus, Node, Task
+from pyswarm.plumbing.clock import SeededIds, SystemClock
 from pyswarm.specs import NodeSpec
 from tests.etcd_rig import Group, new_root
 from tests.store_contract import task, within

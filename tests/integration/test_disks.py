@@ -21,9 +21,9 @@ from node_agent.task_storage.disks.guard import DiskGuard
 from node_agent.task_storage.disks.path_records import PathRecords
 from node_agent.volumes.store import LocalVolume, VolumeStore
 from pyswarm.api.node_commands import ProbePaths, SeedVolume
-from pyswarm.concurrency import within
 from pyswarm.errors import Invalid, NotFound
 from pyswarm.objects import Task
+from pyswarm.plumbing.concurrency import within
 from pyswarm.specs import ContainerSpec, Driver, Mount, TaskSpec
 
 pytestmark = [pytest.mark.root]

@@ -20,12 +20,12 @@ from manager.domains.dns_records.provider import Account, NoAnswer, Provider, Pr
 from manager.domains.dns_records.steps import Writer
 from manager.domains.dns_records.sync import Sync
 from manager.domains.dns_records.zone import Change, Record
-from pyswarm.concurrency import run_concurrently
-from pyswarm.diagnosis.dns import record_type
 from pyswarm.errors import Invalid
 from pyswarm.images.access import RegistryAccess
 from pyswarm.objects import DnsName
-from pyswarm.rules.dns_providers import TESTED
+from pyswarm.plumbing.concurrency import run_concurrently
+from pyswarm.rules.domains.dns_providers import TESTED
+from pyswarm.rules.domains.dns_status import record_type
 from pyswarm.specs import DnsSettings
 from pyswarm.status.codes import Code
 from pyswarm.transport import node_proxy

@@ -17,8 +17,8 @@ from node_agent.images.builds.context_files import ContextFiles
 from node_agent.images.builds.export import early_layers, exporter
 from node_agent.images.store import held_layers
 from pyswarm.api.node_commands import BuildImage, PrefetchLayers
-from pyswarm.concurrency import run_concurrently, within
 from pyswarm.errors import Invalid, NotFound
+from pyswarm.plumbing.concurrency import run_concurrently, within
 from pyswarm.remote.node_client import ask
 from tests.integration.image_lab import AdvancedClock, another, built, link_to, serve_registry
 from tests.unit.build_events import as_lines

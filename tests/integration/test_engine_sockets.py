@@ -17,10 +17,10 @@ from engine_api import main
 from engine_api.http.request import Backend
 from manager.sockets.engine import EngineSockets
 from pyswarm.client import Client
-from pyswarm.clock import SystemClock
 from pyswarm.host import nodeconfig
 from pyswarm.host.nodeconfig import NodeConfig
 from pyswarm.objects import Cluster, Grant, User
+from pyswarm.plumbing.clock import SystemClock
 from pyswarm.transport import pki
 from pyswarm.transport.local_socket import listen
 from pyswarm.transport.pki import Subject

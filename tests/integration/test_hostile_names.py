@@ -55,12 +55,12 @@ from node_agent.volumes.store import LocalVolume, VolumeStore, empty_directory, 
 from node_agent.volumes.trash import Trash
 from pyswarm.api import node_commands as ask
 from pyswarm.api.node_commands import BuildImage
-from pyswarm.backups.restic import Repository, run_restic
-from pyswarm.bundle_format import Entry
-from pyswarm.clock import SystemClock
 from pyswarm.errors import Invalid, NotFound, PyswarmError
 from pyswarm.host import durable
 from pyswarm.images.access import RegistryAccess
+from pyswarm.plumbing.clock import SystemClock
+from pyswarm.restic.repository import Repository, run_restic
+from pyswarm.rules.bundles.bundle_format import Entry
 from pyswarm.specs import Mount
 from tests.recorded_docker import serving
 from tests.volume_moves import volume_moves

@@ -17,15 +17,15 @@ from manager.backups import image_uploader as backups
 from manager.volumes.locks import Locks
 from pyswarm.api import Empty
 from pyswarm.api.node_commands import BuildImage, LoadImages, PushImage
-from pyswarm.backups import image_snapshots
-from pyswarm.backups.image_rules import expired_snapshots, pending_images, state_tag, state_tags
-from pyswarm.backups.restic import Repository, read_snapshot, run_restic
-from pyswarm.backups.volume_rules import data_location, data_secret
-from pyswarm.clock import SystemClock
-from pyswarm.concurrency import run_concurrently
 from pyswarm.errors import PyswarmError
 from pyswarm.objects import Cluster, Secret
+from pyswarm.plumbing.clock import SystemClock
+from pyswarm.plumbing.concurrency import run_concurrently
 from pyswarm.remote import node_client
+from pyswarm.restic import image_snapshots
+from pyswarm.restic.repository import Repository, read_snapshot, run_restic
+from pyswarm.rules.backups.image_rules import expired_snapshots, pending_images, state_tag, state_tags
+from pyswarm.rules.volumes.backup_rules import data_location, data_secret
 from pyswarm.specs import BackupSpec, ClusterSpec, ContainerSpec, DataBackupSpec, SecretSpec
 from pyswarm.transport.rpc import Peer
 from tests.integration.image_lab import another, build_from_client, link_to

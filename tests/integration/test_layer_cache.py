@@ -19,9 +19,9 @@ from node_agent.images.collection.space import MIB, Space
 from node_agent.images.store.cache_use import KEPT_BUILDS
 from node_agent.storage import mounts
 from pyswarm.api.node_commands import BuildImage
-from pyswarm.clock import SystemClock
 from pyswarm.errors import Invalid
 from pyswarm.host import durable
+from pyswarm.plumbing.clock import SystemClock
 
 pytestmark = pytest.mark.root
 

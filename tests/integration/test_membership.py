@@ -21,8 +21,8 @@ from manager.store import Leadership, Put, Store, backup
 from manager.store.etcd_client import STATUS, Call
 from manager.store.etcd_pb import rpc_pb2 as pb
 from manager.store.layout import in_parts
-from pyswarm.concurrency import run_concurrently
 from pyswarm.errors import Conflict, NotFound, Unavailable
+from pyswarm.plumbing.concurrency import run_concurrently
 from pyswarm.transport.pki import KeyPair
 from pyswarm.transport.wire import with_version
 from tests import store_contract

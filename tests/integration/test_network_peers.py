@@ -13,8 +13,8 @@ import pytest
 
 from node_agent.network import namespaces
 from node_agent.network.plan.addresses import node_mac
-from pyswarm.data_path import tunnel_address
 from pyswarm.objects import EncryptionPolicy, PeerEntry, PeerTable, TunnelEnd
+from pyswarm.rules.networks.data_path import tunnel_address
 from tests.integration.network_lab import (
     Lab,
     Machine,

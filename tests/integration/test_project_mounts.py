@@ -23,9 +23,9 @@ from node_agent.task.lifecycle import start_error
 from node_agent.task_storage.project import record, tree
 from node_agent.task_storage.project.delivery import Delivery
 from node_agent.task_storage.storage import Storage
-from pyswarm.bundle_format import Entry
 from pyswarm.errors import Invalid
 from pyswarm.objects import Node, Task
+from pyswarm.rules.bundles.bundle_format import Entry
 from pyswarm.specs import ContainerSpec, FileOwner, Mount, TaskSpec
 from pyswarm.status.codes import Code
 from tests.integration.image_lab import *  # noqa: F403  fixtures

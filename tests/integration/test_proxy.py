@@ -24,10 +24,10 @@ import pytest
 from manager.domains.certificates.served import proxy_certificates
 from node_agent.proxy import haproxy, layout
 from pyswarm.objects import ProxyChallenge, ProxyTarget, Secret
-from pyswarm.rules.exposure import narrow_route
+from pyswarm.rules.domains import syntax as domain_syntax
+from pyswarm.rules.domains.exposure import narrow_route
 from pyswarm.specs import Route, SecretSpec, ServiceSpec
 from pyswarm.status.codes import Code
-from pyswarm.validation import domains
 from tests.integration.proxy_rig import (
     PORTS,
     REFUSING,
@@ -135,18 +135,18 @@ async def test_a_rollback_does_not_take_an_address_back(rig):
 
 
 async def test_the_largest_valid_route_is_served(rig):
-    headers = {f"X-{number:02}": "%" * (domains.MAX_HEADER_BYTES // 32 - 4) for number in range(32)}
+    headers = {f"X-{number:02}": "%" * (domain_syntax.MAX_HEADER_BYTES // 32 - 4) for number in range(32)}
     route = plain(
         ".".join(["a" * 63] * 3) + "/a" * 127,
         strip_prefix=True,
         sticky=True,
-        timeout=domains.MAX_TIMEOUT,
-        max_body_size=domains.MAX_BODY_SIZE,
+        timeout=domain_syntax.MAX_TIMEOUT,
+        max_body_size=domain_syntax.MAX_BODY_SIZE,
         request_headers=headers,
         response_headers=headers,
-        allow=("127.0.0.1", *(f"2001:db8::{number}" for number in range(domains.MAX_ALLOWED - 1))),
+        allow=("127.0.0.1", *(f"2001:db8::{number}" for number in range(domain_syntax.MAX_ALLOWED - 1))),
     )
-    assert not list(domains.invalid_fields(ServiceSpec(domains=(route,))))
+    assert not list(domain_syntax.invalid_fields(ServiceSpec(domains=(route,))))
     await rig.serve(service("web", [route], await rig.app("web")))
     response = await rig.fetch(route.address)
     assert response.headers["X-31"] == (await response.json())["x-31"] == headers["X-31"]

@@ -22,7 +22,7 @@ from joserfc import jwk, jwt
 from manager.domains.ui_domain import new_link
 from node_agent.proxy.gate import COOKIE, STATE_COOKIE
 from pyswarm.objects import Visitor
-from pyswarm.rules.sign_in import TICKET_PATH, signing_key
+from pyswarm.rules.domains.sign_in import TICKET_PATH, signing_key
 from pyswarm.specs import Route
 from tests.integration.gate_requests import AMBIGUOUS, LINK, SPELLINGS, chunked, private, web_ui
 from tests.integration.proxy_rig import PORTS, App, curl, plain, running, send_raw, service, until

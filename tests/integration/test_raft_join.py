@@ -24,9 +24,9 @@ from manager.raft.role_manager import RoleManager
 from manager.store import Put, StaleWrite
 from manager.store.etcd import EtcdStore
 from pyswarm.api import JoinRaftRequest, JoinRaftResponse, methods
-from pyswarm.clock import SystemClock
 from pyswarm.errors import Conflict, Invalid, PermissionDenied, Unavailable
 from pyswarm.objects import ManagerStatus, Node
+from pyswarm.plumbing.clock import SystemClock
 from pyswarm.specs import NodeSpec
 from pyswarm.transport.pki import Subject, issue
 from pyswarm.transport.rpc import TLS, Stub, add_servicer, channel, identify_tls

@@ -8,8 +8,8 @@ import pytest
 
 from node_agent.runtime.http_check import request_status
 from node_agent.runtime.listeners import OpenPorts
-from pyswarm.clock import SystemClock
-from pyswarm.rules import route_checks
+from pyswarm.plumbing.clock import SystemClock
+from pyswarm.rules.tasks import route_checks
 from pyswarm.specs import Route
 
 pytestmark = pytest.mark.root

@@ -16,8 +16,8 @@ from node_agent.images.collection.space import NoSpace
 from node_agent.runtime import cgroups
 from node_agent.sandbox.limits import BuildCgroups, Limits
 from pyswarm.api.node_commands import BuildInSandbox
-from pyswarm.concurrency import unbroken
 from pyswarm.errors import Invalid, PyswarmError
+from pyswarm.plumbing.concurrency import unbroken
 from tests.integration.image_lab import *  # noqa: F403  fixtures
 from tests.integration.image_lab import Lab
 from tests.integration.sandbox_builds import MEMORY, build_in_sandbox

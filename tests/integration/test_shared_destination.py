@@ -20,11 +20,11 @@ from manager.mounts.backup_series import (
 )
 from manager.volumes.replication import next_backup
 from node_agent.volumes.backup import BackupJob, VolumeBackups
-from pyswarm.backups.restic import Repository, run_restic
-from pyswarm.backups.series import is_copy, own_ids
-from pyswarm.backups.volume_rules import choose_backup
 from pyswarm.host.nodeconfig import SEAL_KEY
 from pyswarm.objects import Cluster, Volume, VolumeMove
+from pyswarm.restic.repository import Repository, run_restic
+from pyswarm.rules.backups.series import is_copy, own_ids
+from pyswarm.rules.volumes.backup_rules import choose_backup
 from pyswarm.specs import VolumeSpec
 from tests.golden.stage import Stage
 

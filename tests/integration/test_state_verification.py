@@ -17,14 +17,14 @@ from manager.store import Put
 from manager.volumes.backup_verifier import VERIFY_PERIOD
 from manager.volumes.locks import Locks
 from pyswarm.api import Empty
-from pyswarm.backups import image_snapshots
-from pyswarm.backups.protection import protection
-from pyswarm.backups.restic import Repository, run_restic
-from pyswarm.backups.volume_rules import data_location, data_secret
-from pyswarm.clock import SystemClock
+from pyswarm.diagnosis.backup_protection import protection
 from pyswarm.errors import Invalid
 from pyswarm.host.nodeconfig import SEAL_KEY, NodeConfig
 from pyswarm.objects import Cluster, ImageBackup, Secret
+from pyswarm.plumbing.clock import SystemClock
+from pyswarm.restic import image_snapshots
+from pyswarm.restic.repository import Repository, run_restic
+from pyswarm.rules.volumes.backup_rules import data_location, data_secret
 from pyswarm.specs import BackupSpec, ClusterSpec, DataBackupSpec, SecretSpec
 from pyswarm.transport.rpc import Peer
 from tests.etcd_rig import Member, new_root

@@ -30,11 +30,10 @@ from node_agent.task_storage import task_mounts as module
 from node_agent.task_storage.layers import Layers
 from node_agent.task_storage.storage import Storage
 from node_agent.volumes.store import LocalVolume, VolumeStore
-from pyswarm.clock import SystemClock
-from pyswarm.concurrency import run_concurrently
 from pyswarm.errors import Conflict, Fatal, Invalid, NotFound
 from pyswarm.host import tmpfs
 from pyswarm.host.statfs import filesystem_type
+from pyswarm.identity.workloads import DEFAULTS_LABEL
 from pyswarm.objects import (
     Config,
     Node,
@@ -46,6 +45,9 @@ from pyswarm.objects import (
     TaskStatusUpdate,
     Volume,
 )
+from pyswarm.plumbing.clock import SystemClock
+from pyswarm.plumbing.concurrency import run_concurrently
+from pyswarm.rules.containers.mount_options import tmpfs as tmpfs_mount
 from pyswarm.specs import (
     ConfigSpec,
     ContainerSpec,
@@ -56,8 +58,6 @@ from pyswarm.specs import (
     TaskSpec,
     VolumeSpec,
 )
-from pyswarm.validation.mount_options import tmpfs as tmpfs_mount
-from pyswarm.workloads import DEFAULTS_LABEL
 from tests.integration.image_lab import *  # noqa: F403  fixtures
 from tests.integration.image_lab import Lab
 

@@ -13,7 +13,7 @@ from types import SimpleNamespace
 import pytest
 
 from manager.store import etcd_lease
-from pyswarm.concurrency import run_concurrently, until_first
+from pyswarm.plumbing.concurrency import run_concurrently, until_first
 from tests.etcd_rig import Group, new_root
 from tests.unit.timing import DEADLINE
 

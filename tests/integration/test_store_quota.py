@@ -17,9 +17,9 @@ from manager.store import Put
 from manager.store.etcd import EtcdStore
 from manager.store.etcd_client import LEASE_REVOKE
 from manager.store.etcd_pb import rpc_pb2 as pb
-from pyswarm.concurrency import within
 from pyswarm.errors import Unavailable
 from pyswarm.objects import Config, Task
+from pyswarm.plumbing.concurrency import within
 from pyswarm.specs import ConfigSpec
 from tests.etcd_rig import Member, new_root
 from tests.unit.timing import DEADLINE

@@ -15,9 +15,9 @@ from pathlib import Path
 import pytest
 
 from node_agent.volumes.backup import BackupJob, VolumeBackups
-from pyswarm.backups.restic import Repository, prepare_repository, run_restic
-from pyswarm.backups.volume_rules import choose_group
 from pyswarm.errors import Invalid, NotFound
+from pyswarm.restic.repository import Repository, prepare_repository, run_restic
+from pyswarm.rules.volumes.backup_rules import choose_group
 from tests.integration.volume_trees import describe_tree, fill_tree
 
 pytestmark = [
@@ -191,7 +191,7 @@ async def test_a_group_is_backed_up_at_one_moment_and_verified(tmp_path: Path) -
 async def test_a_server_that_never_answers_ends_the_backup_before_any_freeze(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("pyswarm.backups.restic.STALL_TIMEOUT", 0.5)
+    monkeypatch.setattr("pyswarm.restic.repository.STALL_TIMEOUT", 0.5)
     backups, repository, data = _volume(tmp_path)
     with socket.create_server(("127.0.0.1", 0)) as server:
         silent = replace(repository, to=f"rest:http://127.0.0.1:{server.getsockname()[1]}/")

@@ -11,8 +11,8 @@ import pytest
 from node_agent.volumes import peer_pieces, peer_transfer
 from node_agent.volumes.copy import VolumeSender, digest
 from node_agent.volumes.peer_transfer import ExpectedTransfer
-from pyswarm.concurrency import run_concurrently
 from pyswarm.errors import Invalid, Unavailable
+from pyswarm.plumbing.concurrency import run_concurrently
 from pyswarm.transport.compression import Compressor, unpack
 from tests.integration.transfer_pair import Pair
 from tests.unit.timing import DEADLINE, NEVER

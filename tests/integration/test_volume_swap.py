@@ -14,9 +14,9 @@ from node_agent.interfaces import VolumeDataMissing
 from node_agent.volumes.copies import VolumeCopies
 from node_agent.volumes.freeze import FreezeHooks, VolumeFreezer
 from node_agent.volumes.store import LocalVolume, VolumeStore
-from pyswarm.clock import SystemClock
 from pyswarm.errors import Conflict, Invalid, NotFound, Unavailable
 from pyswarm.objects import Generation, Task, Volume
+from pyswarm.plumbing.clock import SystemClock
 from pyswarm.specs import VolumeSpec
 from tests.integration.volume_worker import Worker
 from tests.volume_moves import volume_moves

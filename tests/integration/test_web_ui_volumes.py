@@ -6,8 +6,9 @@ from dataclasses import replace
 
 from playwright.sync_api import expect
 
-from pyswarm.changed_files import UNTIL_CHANGED_LABEL
 from pyswarm.objects import Cluster, Service, Volume, VolumeMove, VolumeOwner
+from pyswarm.rules.volumes.changed_files import UNTIL_CHANGED_LABEL
+from pyswarm.rules.volumes.volume_owners import inherited_volume
 from pyswarm.specs import (
     STACK_LABEL,
     BackupSpec,
@@ -20,7 +21,6 @@ from pyswarm.specs import (
     VolumeSource,
     VolumeSpec,
 )
-from pyswarm.volume_owners import inherited_volume
 from tests.e2e.browser import check, open_web_ui
 from tests.integration.sample_cluster import NODES
 from tests.integration.web_pages import press, visit

@@ -22,7 +22,6 @@ from node_agent.runtime.oci import Conmon
 from node_agent.task.context import NodeParts
 from node_agent.task_storage.storage import Storage
 from node_agent.worker import Worker
-from pyswarm.clock import SystemClock
 from pyswarm.objects import (
     AllocatedPool,
     Assignments,
@@ -37,6 +36,7 @@ from pyswarm.objects import (
     TaskStatus,
     TaskStatusUpdate,
 )
+from pyswarm.plumbing.clock import SystemClock
 from pyswarm.specs import (
     ContainerSpec,
     EndpointSpec,

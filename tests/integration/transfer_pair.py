@@ -12,8 +12,8 @@ import pytest
 from node_agent.volumes import peer_transfer
 from node_agent.volumes.copy import PassRequest, VolumeReceiver, VolumeSender, snapshot
 from node_agent.volumes.peer_transfer import ExpectedTransfer, PeerTransfers, Target
-from pyswarm.clock import SystemClock
-from pyswarm.concurrency import run_concurrently
+from pyswarm.plumbing.clock import SystemClock
+from pyswarm.plumbing.concurrency import run_concurrently
 from pyswarm.transport import pki
 from tests.unit.timing import DEADLINE
 

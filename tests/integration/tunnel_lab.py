@@ -15,8 +15,8 @@ from pathlib import Path
 from node_agent.network import namespaces, netlink
 from node_agent.network.tunnel import Tunnel
 from node_agent.network.tunnel.plan import TunnelNode, TunnelPlan
-from pyswarm.data_path import tunnel_address
 from pyswarm.objects import PeerPath
+from pyswarm.rules.networks.data_path import tunnel_address
 from tests.e2e.internet import GATEWAY, GATEWAY_IPV6, Namespace
 from tests.integration.network_lab import Echo
 from tests.unit.timing import DEADLINE

@@ -14,8 +14,8 @@ from engine_api.containers import extra_fields, host_config, view
 from engine_api.containers.view import Container
 from pyswarm.errors import Invalid
 from pyswarm.objects import Service
+from pyswarm.rules.validate import invalid_service_fields
 from pyswarm.specs import ServiceSpec
-from pyswarm.validation.validate import invalid_service_fields
 from tests.unit.docker_forms import FORMS
 
 WORD = st.text("abcxyz019-", min_size=1, max_size=8).map(lambda text: f"w{text}")

@@ -12,7 +12,7 @@ from manager.networks.allocator.ledger import Ledger, holds_addresses
 from manager.scheduler.scheduler import Scheduler
 from manager.scheduler.usage import Usage
 from pyswarm.objects import Network, Node, TaskState, alive
-from pyswarm.validation.constraints import node_matches
+from pyswarm.rules.tasks.constraints import node_matches
 from tests.property.histories import HISTORIES, History, Step
 
 MODEST = settings(max_examples=40, deadline=None, suppress_health_check=[HealthCheck.too_slow])

@@ -13,7 +13,7 @@ import pytest
 from manager.domains.routing.targets import proxy_service
 from manager.networks.members import ingress_network
 from pyswarm.objects import TaskState
-from pyswarm.rules.exposure import match_routes
+from pyswarm.rules.domains.exposure import match_routes
 from pyswarm.specs import Route
 from tests.unit import rounds
 from tests.unit.manager.dispatcher.tracked_cluster import TrackedCluster

@@ -15,8 +15,8 @@ from hypothesis import strategies as st
 from node_agent.interfaces import Paths
 from node_agent.task.context import NodeParts, WorkerOptions
 from node_agent.worker import Worker
-from pyswarm.clock import SystemClock
 from pyswarm.objects import Assignments, Node, Task, TaskState, TaskStatus, TaskStatusUpdate, terminal
+from pyswarm.plumbing.clock import SystemClock
 from pyswarm.specs import ContainerSpec, TaskSpec
 from tests.agent_fakes import (
     FakeImages,

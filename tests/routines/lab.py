@@ -11,7 +11,7 @@ from pathlib import Path
 
 from pyswarm.client import Client
 from pyswarm.objects import Node, NodeState, Service, StackRevision, Task, TaskState, Volume
-from pyswarm.rules.tasks import is_job, updating
+from pyswarm.rules.tasks.states import is_job, updating
 from tests.e2e.cluster import until
 from tests.e2e.lab_cluster import in_network
 from tests.e2e.ssh_site import Site, address_of

@@ -28,7 +28,6 @@ from pyswarm.api import (
     SessionRequest,
     UpdateStatusRequest,
 )
-from pyswarm.clock import Clock
 from pyswarm.errors import NotFound, PyswarmError, Unavailable
 from pyswarm.objects import (
     Assignments,
@@ -40,6 +39,7 @@ from pyswarm.objects import (
     TaskStatusUpdate,
     terminal,
 )
+from pyswarm.plumbing.clock import Clock
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
 from pyswarm.transport.rpc import Peer

@@ -68,7 +68,7 @@ class VirtualLoop(asyncio.SelectorEventLoop):
 
 
 class VirtualClock:
-    """The loop's time as a `pyswarm.clock.Clock`."""
+    """The loop's time as a `pyswarm.plumbing.clock.Clock`."""
 
     def now(self) -> float:
         return EPOCH + asyncio.get_running_loop().time()

@@ -25,9 +25,9 @@ from manager.migrations import migrate
 from manager.store import Change, Fence, Put
 from manager.volumes.mover import record_move, to_copy
 from node_agent.tables import Tables
-from pyswarm.clock import IdSource, SeededIds
 from pyswarm.errors import PyswarmError, Unavailable
 from pyswarm.objects import Cluster, Node, NodeDescription, NodeState, Object, Task, kind_of
+from pyswarm.plumbing.clock import IdSource, SeededIds
 from pyswarm.specs import ClusterSpec, Platform, Resources
 from tests.memory_store import MemoryServer, MemoryStore
 from tests.sim.agent import Agent, NetworkQuality, cancel_all

@@ -13,10 +13,10 @@ import asyncio
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 
-from pyswarm.diagnosis.convergence.deadline import ProgressDeadline
-from pyswarm.diagnosis.convergence.progress import assess
 from pyswarm.objects import NodeState, Service, Task, TaskState
-from pyswarm.rules.up_to_date import Known
+from pyswarm.rules.services.convergence.deadline import ProgressDeadline
+from pyswarm.rules.services.convergence.progress import assess
+from pyswarm.rules.tasks.up_to_date import Known
 from pyswarm.specs import Dependency
 from pyswarm.status.codes import Code
 from tests.sim import faults

@@ -25,14 +25,14 @@ from manager.services.rollouts import capacity, drain, preflight, replacement, u
 from manager.store import Fence, Store
 from manager.tasks import jobs_state, reaper, slots
 from manager.volumes import moves as volume_migration
-from pyswarm.clock import Clock
-from pyswarm.diagnosis.convergence import progress
 from pyswarm.objects import Node, NodeState, Reason, Service, Task, TaskState, TaskStatus
-from pyswarm.rules import restarts, up_to_date
-from pyswarm.rules.tasks import running
+from pyswarm.plumbing.clock import Clock
+from pyswarm.rules.services.convergence import progress
+from pyswarm.rules.tasks import restarts, up_to_date
+from pyswarm.rules.tasks.constraints import node_matches
+from pyswarm.rules.tasks.states import running
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
-from pyswarm.validation.constraints import node_matches
 from tests.sim import cluster
 from tests.sim.history import Outcome, play
 

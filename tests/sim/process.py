@@ -19,8 +19,8 @@ def fakes(
 ) -> dict[str, object]:
     """Return the replacements for the product's clock, its threads, the git program and a git job's surroundings."""
     return {
-        "pyswarm.clock.SystemClock.now": lambda _: EPOCH + loop.time(),
-        "pyswarm.clock.SystemClock.monotonic": lambda _: loop.time(),
+        "pyswarm.plumbing.clock.SystemClock.now": lambda _: EPOCH + loop.time(),
+        "pyswarm.plumbing.clock.SystemClock.monotonic": lambda _: loop.time(),
         "asyncio.to_thread": _call_directly,
         "manager.releases.git.remote.opened": lambda *_: nullcontext(repository),
         "deployer.git_job.sys": SimpleNamespace(stderr=io.TextIOWrapper(io.BytesIO())),

@@ -14,8 +14,6 @@ from manager.domains.certificates.reconciler import CertificateReconciler
 from manager.domains.certificates.served import proxy_certificates, proxy_challenges
 from manager.domains.certificates.worker import CertificateWorker
 from manager.domains.routing.certificate_sources import routes
-from pyswarm.clock import RandomIds, SystemClock
-from pyswarm.concurrency import run_concurrently
 from pyswarm.objects import (
     Certificate,
     Cluster,
@@ -29,6 +27,8 @@ from pyswarm.objects import (
     Secret,
     Service,
 )
+from pyswarm.plumbing.clock import RandomIds, SystemClock
+from pyswarm.plumbing.concurrency import run_concurrently
 from pyswarm.specs import STACK_LABEL, AcmeSettings, ClusterSpec, Route, SecretSpec, ServiceSpec
 from tests.memory_store import MemoryStore
 from tests.unit.leader import SEAL, unseal

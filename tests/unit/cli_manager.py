@@ -41,9 +41,9 @@ from pyswarm.api import (
     NodeReply,
 )
 from pyswarm.api.node_commands import BuildImage
-from pyswarm.clock import RandomIds, SystemClock
 from pyswarm.errors import NotFound, PyswarmError
 from pyswarm.objects import Node, Object, ProxyReport, Task, TaskStatus
+from pyswarm.plumbing.clock import RandomIds, SystemClock
 from pyswarm.transport.rpc import SERVER_OPTIONS, Peer, add_servicer, identify_local
 from tests.memory_store import MemoryServer, MemoryStore
 from tests.servicers import Calls

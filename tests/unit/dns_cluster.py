@@ -16,8 +16,8 @@ from manager.domains.dns_records.provider import Account, ProviderError
 from manager.domains.dns_records.zone import Change, Record, Zone
 from manager.domains.routing.certificate_sources import routes
 from manager.leader import api
-from pyswarm.clock import SystemClock
 from pyswarm.objects import Cluster, DnsName, Network, NodeState, ProxyReport, RouteTraffic
+from pyswarm.plumbing.clock import SystemClock
 from pyswarm.specs import NetworkSpec
 from tests.unit import cli_manager, stack_releases
 from tests.unit.cli_manager import CliManager

@@ -23,7 +23,6 @@ from typing import Any
 from urllib.parse import parse_qs, unquote, urlsplit
 
 from engine_api import structs
-from pyswarm.clock import SystemClock
 from pyswarm.objects import (
     AllocatedPool,
     Config,
@@ -47,6 +46,7 @@ from pyswarm.objects import (
     VirtualIP,
     Volume,
 )
+from pyswarm.plumbing.clock import SystemClock
 from pyswarm.specs import (
     ConfigSpec,
     ContainerSpec,

@@ -18,7 +18,6 @@ from manager.dispatcher.service import Dispatcher
 from manager.leader.api import control_handlers
 from manager.leader.parts import LeaderParts
 from pyswarm.api import SessionRequest
-from pyswarm.clock import SeededIds, SystemClock
 from pyswarm.objects import (
     Cluster,
     JoinTokens,
@@ -30,6 +29,7 @@ from pyswarm.objects import (
     TaskState,
     TaskStatus,
 )
+from pyswarm.plumbing.clock import SeededIds, SystemClock
 from pyswarm.specs import ClusterSpec, NodeSpec
 from pyswarm.transport.rpc import Peer
 from tests.memory_store import MemoryStore

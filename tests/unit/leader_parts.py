@@ -8,7 +8,7 @@ import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 
-from pyswarm.concurrency import end
+from pyswarm.plumbing.concurrency import end
 from tests.unit.cli_manager import CliManager
 
 

@@ -14,9 +14,9 @@ from aiohttp.test_utils import TestClient, TestServer
 from engine_api.app import application
 from engine_api.http.request import Backend
 from pyswarm.client import Client
-from pyswarm.clock import SystemClock
 from pyswarm.host.nodeconfig import NodeConfig
 from pyswarm.objects import Object
+from pyswarm.plumbing.clock import SystemClock
 from tests.unit.cli_manager import CliManager
 
 

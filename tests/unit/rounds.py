@@ -7,7 +7,6 @@ from dataclasses import replace
 from typing import TypeVar
 
 from manager.core.state import Changed, Key, Plan, Reconciler, State, View
-from pyswarm.clock import SeededIds
 from pyswarm.objects import (
     Meta,
     Network,
@@ -22,6 +21,7 @@ from pyswarm.objects import (
     TaskStatus,
     kind_of,
 )
+from pyswarm.plumbing.clock import SeededIds
 from pyswarm.specs import (
     ContainerSpec,
     EndpointSpec,

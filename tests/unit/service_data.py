@@ -6,9 +6,9 @@ from dataclasses import replace
 from types import SimpleNamespace
 
 from manager.dispatcher.records import report
-from pyswarm.data.contents import declared_place
 from pyswarm.objects import DatabaseFiles, TaskStatusUpdate
-from pyswarm.rules.tasks import running
+from pyswarm.rules.data.contents import declared_place
+from pyswarm.rules.tasks.states import running
 from tests.unit.stack_releases import service
 
 DATA = "/var/lib/postgresql/data"

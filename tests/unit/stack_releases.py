@@ -11,10 +11,10 @@ from dataclasses import replace
 from pathlib import Path
 
 from manager.mounts.mount_contents import record_contents
-from pyswarm.data.contents import declared_place
 from pyswarm.errors import Unavailable
 from pyswarm.objects import Cluster, DatabaseFiles, Node, PreflightResult, Task, TaskState, TaskStatus, alive
-from pyswarm.rules.tasks import live
+from pyswarm.rules.data.contents import declared_place
+from pyswarm.rules.tasks.states import live
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason, with_error
 from tests.unit import docker_engine

@@ -4,7 +4,7 @@ from manager import risks
 from manager.core.planner import Transaction
 from manager.core.staged import Staged
 from manager.core.state import State
-from pyswarm.clock import RandomIds
+from pyswarm.plumbing.clock import RandomIds
 
 
 def risks_of(objects, change, now=0.0):

@@ -8,9 +8,9 @@ import pytest
 
 from deployer.projects import specs as project_specs
 from node_agent.task.pre_start import hook_container
-from pyswarm.message import own_fields
-from pyswarm.one_off import one_off
+from pyswarm.identity.one_off import one_off
 from pyswarm.operations.databases.jobs import describe_job
+from pyswarm.plumbing.message import own_fields
 from pyswarm.specs import (
     ContainerSpec,
     EndpointSpec,

@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from pyswarm.diagnosis.overview import Overview
 from pyswarm.diagnosis.stacks import Problem
+from pyswarm.remote.overview import Overview
 from tests.failures import servers
 from tests.failures.catalog import FAILURES, apps_for, select
 from tests.failures.evidence import Evidence, Finding, Reading, Visits

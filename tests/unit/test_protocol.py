@@ -24,10 +24,10 @@ from pyswarm.api import (
     methods,
 )
 from pyswarm.client import Client
-from pyswarm.clock import SystemClock
 from pyswarm.errors import Conflict, NotAdmitted, NotFound, Unavailable
 from pyswarm.objects import Cluster, Node, NodeDescription, NodeState, NodeStatus
 from pyswarm.operations.upgrades.rolling import check_releases
+from pyswarm.plumbing.clock import SystemClock
 from pyswarm.protocol import PROTOCOL, release_of
 from pyswarm.specs import NodeSpec
 from pyswarm.transport import rpc, wire

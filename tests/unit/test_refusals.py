@@ -20,10 +20,10 @@ from manager.notifications.alarms.deploying import update_alarms
 from manager.releases import pre_deploy
 from manager.releases.auto_update import ImageUpdater
 from pyswarm.client import Client
-from pyswarm.clock import SystemClock
 from pyswarm.errors import Unconfirmed
 from pyswarm.host.nodeconfig import NodeConfig
 from pyswarm.objects import Argument, Reason, Service
+from pyswarm.plumbing.clock import SystemClock
 from pyswarm.specs import with_container
 from pyswarm.status.risks import RISK_NAMES, VERDICTS, RiskCode, Verdict, risk_name
 from tests.unit.leader_parts import call, eventually, part

@@ -16,8 +16,6 @@ from manager.volumes.changes import bind_volume
 from pyswarm import __version__, api
 from pyswarm.api import methods
 from pyswarm.client import Client, update_request
-from pyswarm.clock import SystemClock
-from pyswarm.consent import Consent
 from pyswarm.errors import Unconfirmed, accept_flags
 from pyswarm.host.nodeconfig import NodeConfig
 from pyswarm.objects import (
@@ -31,8 +29,10 @@ from pyswarm.objects import (
     TaskStatus,
     Volume,
 )
+from pyswarm.plumbing.clock import SystemClock
 from pyswarm.specs import BackupSpec, DataBackupSpec, VolumeSpec, with_container
 from pyswarm.status.risks import risk_id
+from pyswarm.transport.consent import Consent
 from pyswarm.transport.rpc import Peer
 from tests.unit.leader_parts import call
 from tests.unit.manager.volumes.staged_volumes import DATABASE, REPLICATED, staged

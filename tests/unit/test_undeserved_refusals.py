@@ -10,11 +10,11 @@ import pytest
 
 from manager.core.planner import Transaction
 from manager.mounts.mount_contents import record_contents
-from pyswarm.data.contents import place_of
-from pyswarm.data.mounts import is_written
-from pyswarm.data.versions import list_data_directories, server_of
 from pyswarm.objects import Cluster, DatabaseFiles, MountContent, Task
-from pyswarm.rules.tasks import running
+from pyswarm.rules.data.contents import place_of
+from pyswarm.rules.data.mounts import is_written
+from pyswarm.rules.data.versions import list_data_directories, server_of
+from pyswarm.rules.tasks.states import running
 from tests.unit import stack_releases
 from tests.unit.cli_manager import CliManager
 

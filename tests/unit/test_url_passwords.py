@@ -5,12 +5,12 @@ import pytest
 from engine_api.containers.execs import _event_command
 from manager.notifications import outbox
 from pyswarm.objects import Channel, Notice
-from pyswarm.rules.change_sentences import sentences
-from pyswarm.rules.spec_diff import diff
+from pyswarm.plumbing.url_passwords import mask_passwords
+from pyswarm.rules.services.change_sentences import sentences
+from pyswarm.rules.services.spec_diff import diff
 from pyswarm.specs import ContainerSpec
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
-from pyswarm.url_passwords import mask_passwords
 from tests.unit.stack_releases import service, write
 
 URLS = [

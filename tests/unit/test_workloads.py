@@ -9,10 +9,10 @@ from deployer.loading import load
 from deployer.projects import specs as local
 from engine_api.containers.host_config import service_spec
 from manager.tasks.records import blank_task
-from pyswarm.abridged import abridged
+from pyswarm.identity.one_off import one_off
+from pyswarm.identity.workloads import COMPOSE, ONE_OFF, RUN, STACK, SWARM, workload_of
 from pyswarm.objects import Service
-from pyswarm.one_off import one_off
-from pyswarm.workloads import COMPOSE, ONE_OFF, RUN, STACK, SWARM, workload_of
+from pyswarm.objects.abridged import abridged
 from tests.golden.stage import Stage
 
 

@@ -31,7 +31,7 @@ def run_in_virtual_time(main: Coroutine[Any, Any, T]) -> T:
     async def with_clock() -> T:
         loop, began = asyncio.get_running_loop(), math.ceil(time.time())
         virtual = SimpleNamespace(time=lambda: began + loop.time(), monotonic=loop.time)
-        with mock.patch("pyswarm.clock.time", virtual):
+        with mock.patch("pyswarm.plumbing.clock.time", virtual):
             return await main
 
     return clock.run(with_clock())

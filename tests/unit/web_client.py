@@ -12,8 +12,8 @@ from typing import Any
 from aiohttp.test_utils import TestClient, TestServer
 
 from pyswarm.client import Client
-from pyswarm.clock import SystemClock
 from pyswarm.objects import Object
+from pyswarm.plumbing.clock import SystemClock
 from tests.unit.cli_manager import CliManager
 from web.app import application
 from web.auth.authenticator import TokenAuth

@@ -10,7 +10,7 @@ from typing import Literal, Protocol
 from pyswarm.client import Client
 from pyswarm.errors import PermissionDenied
 from pyswarm.objects import Grant, PersonRole
-from pyswarm.validation.roles import ROLES
+from pyswarm.rules.users.roles import ROLES
 
 
 @dataclass(frozen=True, slots=True)

@@ -12,9 +12,9 @@ from dataclasses import dataclass
 from typing import Literal
 
 from pyswarm.client import Client
-from pyswarm.clock import Clock
 from pyswarm.errors import PermissionDenied
 from pyswarm.objects import Grant
+from pyswarm.plumbing.clock import Clock
 from pyswarm.transport.rpc import Peer
 from web.auth.authenticator import SignedInUser, highest
 

@@ -7,7 +7,6 @@ from collections.abc import Awaitable, Callable, Iterable
 from aiohttp import web
 
 from pyswarm.api import SetUpBackupsRequest
-from pyswarm.concurrency import run_concurrently, until_first
 from pyswarm.errors import Conflict, Invalid
 from pyswarm.objects import Volume
 from pyswarm.operations.backups import events
@@ -15,6 +14,7 @@ from pyswarm.operations.backups.on_request import back_up_cluster, back_up_volum
 from pyswarm.operations.backups.setup import set_up_backups
 from pyswarm.operations.backups.volume_restore import list_backups, restore_volume
 from pyswarm.operations.backups.wording import amount, describe
+from pyswarm.plumbing.concurrency import run_concurrently, until_first
 from pyswarm.specs import DataBackupSpec
 from web.forms import Form
 from web.request import Call, Route, json_response

@@ -23,8 +23,8 @@ from deployer.events import BindDecided, Event, Notice
 from pyswarm.api import Release, StackSources
 from pyswarm.errors import Invalid
 from pyswarm.objects import DeployStart, StackRevision
-from pyswarm.rules.revisions import author_of, description, in_progress
-from pyswarm.validation.stacks import action_line, check_name
+from pyswarm.rules.stacks.names import action_line, check_name
+from pyswarm.rules.stacks.revisions import author_of, description, in_progress
 from web.forms import Form
 from web.request import Call, Route, json_response
 

@@ -9,14 +9,14 @@ from aiohttp import web
 
 from pyswarm import specs
 from pyswarm.api import Domain
-from pyswarm.diagnosis import dns
-from pyswarm.diagnosis import domains as described
 from pyswarm.errors import Conflict, Invalid, NotFound
 from pyswarm.objects import Service
-from pyswarm.rules.readiness import FIRST_RANDOM_PORT, describe_ports, find_open_ports
-from pyswarm.rules.route_ports import first_http, image_port, published_port
-from pyswarm.validation.constraints import node_matches
-from pyswarm.validation.domains import UI_SERVICE_ID, split_address
+from pyswarm.rules.domains import descriptions as described
+from pyswarm.rules.domains import dns_status
+from pyswarm.rules.domains.syntax import UI_SERVICE_ID, split_address
+from pyswarm.rules.tasks.constraints import node_matches
+from pyswarm.rules.tasks.readiness import FIRST_RANDOM_PORT, describe_ports, find_open_ports
+from pyswarm.rules.tasks.route_ports import first_http, image_port, published_port
 from web.forms import Form
 from web.request import Call, Route, json_response
 from web.views import dismissal
@@ -49,9 +49,9 @@ def _domain(domain: Domain, node_addresses: Sequence[str], now: float) -> Mappin
         "web_ui": domain.service_id == UI_SERVICE_ID,
         "certificate": described.certificate(domain),
         "expires": described.expiry(domain, now),
-        "dns_state": dns.domain_state(domain),
+        "dns_state": dns_status.domain_state(domain),
         "dns_addresses": domain.dns_addresses,
-        "dns_records": dns.by_type(domain.dns_addresses if domain.dns_zone else node_addresses),
+        "dns_records": dns_status.by_type(domain.dns_addresses if domain.dns_zone else node_addresses),
         "needs_attention": described.needs_attention(domain),
         "problem": described.problem(domain),
         "remedy": described.remedy(domain, now),

@@ -11,11 +11,11 @@ from aiohttp import web
 from pyswarm.api import ChangeGitRequest, ConnectGitRequest, GitInputs, SourceFile
 from pyswarm.client import Client
 from pyswarm.errors import AlreadyExists, Invalid, NotFound, PermissionDenied, Unconfirmed
+from pyswarm.identity.stack_names import stack_labels
 from pyswarm.objects import GitSettings, GitSource
+from pyswarm.rules.stacks.git import uses_ssh
+from pyswarm.rules.stacks.names import check_name
 from pyswarm.specs import SecretSpec
-from pyswarm.stack_names import stack_labels
-from pyswarm.validation.git import uses_ssh
-from pyswarm.validation.stacks import check_name
 from web.forms import Form
 from web.request import Call, Route, json_response
 from web.routes.variables import parse_variables

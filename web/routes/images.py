@@ -7,10 +7,10 @@ from collections.abc import Sequence
 from aiohttp import web
 
 from pyswarm.api.node_commands import ListImages, PruneImages, PullImage, RemoveImages
-from pyswarm.concurrency import run_concurrently, until_first
 from pyswarm.errors import Invalid
 from pyswarm.images.references import familiar, tagged
 from pyswarm.objects import Node, TaskState
+from pyswarm.plumbing.concurrency import run_concurrently, until_first
 from pyswarm.remote.node_client import ask, remove_images
 from web.request import Call, Route, json_response
 

@@ -17,10 +17,10 @@ from typing import TYPE_CHECKING
 from aiohttp import web
 
 from pyswarm.api import LogMessage, LogsRequest
-from pyswarm.concurrency import run_concurrently, together
 from pyswarm.errors import Invalid
 from pyswarm.logs.tails import Replica, replica_of
 from pyswarm.objects import Task
+from pyswarm.plumbing.concurrency import run_concurrently, together
 from pyswarm.remote.log_lines import Prefix, lines, log_sources
 from pyswarm.remote.wait import last_lines
 from web.request import Call, Route, Socket, json_response

@@ -9,13 +9,13 @@ from aiohttp import web
 
 from pyswarm.api import JoinTokensResponse, RemoveRequest, RotateRequest
 from pyswarm.api.node_commands import DescribeProgram, DiskUse
-from pyswarm.diagnosis.peer_paths import PathMap
 from pyswarm.errors import Invalid
 from pyswarm.objects import Node
 from pyswarm.operations.draining import drain_node
 from pyswarm.operations.rebooting import request_reboots
 from pyswarm.remote.node_client import ask
 from pyswarm.remote.peer_paths import fetch_paths
+from pyswarm.rules.networks.peer_paths import PathMap
 from pyswarm.status.wording import advice
 from web.consent import describe_risks
 from web.request import Call, Route, json_response

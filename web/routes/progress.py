@@ -9,11 +9,11 @@ from typing import Any
 from aiohttp import web
 
 from deployer.events import Converged, Converging, Event
-from pyswarm.concurrency import run_concurrently, until_first
-from pyswarm.diagnosis.convergence.progress import Progress
 from pyswarm.errors import NotFound
+from pyswarm.plumbing.concurrency import run_concurrently, until_first
 from pyswarm.remote import releases
 from pyswarm.remote.wait import MOST_REASONS, NotConverged, notes, reason_of
+from pyswarm.rules.services.convergence.progress import Progress
 from web.request import Call, Route
 from web.routes.releases import revision_number
 

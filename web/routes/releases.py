@@ -12,10 +12,10 @@ from typing import Any
 from aiohttp import web
 
 from pyswarm.api import RevisionContent, SourceFile
-from pyswarm.diagnosis.failed_releases import failure_text, skip_hint
 from pyswarm.errors import Conflict, Invalid, NoSuchObject, NotFound
 from pyswarm.objects import StackRevision
-from pyswarm.rules.revisions import (
+from pyswarm.rules.stacks.failed_releases import failure_text, skip_hint
+from pyswarm.rules.stacks.revisions import (
     author_of,
     current,
     description,

@@ -7,9 +7,9 @@ from collections.abc import Mapping, Sequence
 from aiohttp import web
 
 from pyswarm.api import ChangeGitRequest, ConnectGitRequest
-from pyswarm.diagnosis.repositories import commit_status, state_of
 from pyswarm.errors import NoSuchObject
 from pyswarm.objects import GitSource, StackRevision
+from pyswarm.rules.stacks.repositories import commit_status, state_of
 from web.forms import Form
 from web.request import Call, Route, json_response
 

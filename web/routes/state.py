@@ -10,10 +10,10 @@ from typing import cast
 from aiohttp import web
 
 from pyswarm.api import EventMessage
-from pyswarm.clock import Clock
-from pyswarm.concurrency import run_concurrently
-from pyswarm.diagnosis.addresses import Entrance
 from pyswarm.errors import PermissionDenied, Unavailable
+from pyswarm.plumbing.clock import Clock
+from pyswarm.plumbing.concurrency import run_concurrently
+from pyswarm.rules.domains.addresses import Entrance
 from web.auth.authenticator import Authenticator, SignedInUser
 from web.request import Call, Route
 from web.views.watch import SIGN_IN_TIMEOUT, Watch

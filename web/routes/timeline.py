@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 from aiohttp import web
 
-from pyswarm.concurrency import together
+from pyswarm.plumbing.concurrency import together
 from web.request import Call, Route
 from web.time_range import range_start
 from web.views.event_text import EventFormatter

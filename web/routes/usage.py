@@ -9,7 +9,7 @@ from typing import cast
 from aiohttp import web
 
 from pyswarm.api import FiguresResponse, Use
-from pyswarm.message import own_fields
+from pyswarm.plumbing.message import own_fields
 from web.request import Call, Route, json_response
 from web.time_range import range_start
 

@@ -9,7 +9,7 @@ from aiohttp import web
 
 from pyswarm.api import SaveUserRequest
 from pyswarm.errors import Invalid
-from pyswarm.validation.roles import GUEST, grants, roles_of
+from pyswarm.rules.users.roles import GUEST, grants, roles_of
 from web.request import Call, Route, json_response
 
 

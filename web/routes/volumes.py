@@ -12,9 +12,9 @@ from pyswarm.operations.backups.fetch_protection import fetch_protection
 from pyswarm.operations.backups.on_request import back_up_volume
 from pyswarm.operations.backups.progress import transfer_of
 from pyswarm.operations.backups.volume_restore import start_restore
+from pyswarm.operations.volumes.copies import Copy, all_copies
+from pyswarm.operations.volumes.deletion import remove_volume
 from pyswarm.remote.node_client import ready
-from pyswarm.remote.volume_deletion import remove_volume
-from pyswarm.remote.volumes import Copy, all_copies
 from pyswarm.specs import VolumeSpec
 from web.forms import Form
 from web.request import Call, Route, json_response

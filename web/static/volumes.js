@@ -15,7 +15,7 @@ const SLOT_OF = "pyswarm.slot-of";
 const DISCARD = "pyswarm.anonymous-volume.discard";
 const RENEWED = "pyswarm.anonymous-volume.renewed";
 
-/** Returns the name that users see, like `display_name` in pyswarm/volume_owners.py. */
+/** Returns the name that users see, like `display_name` in pyswarm/rules/volumes/volume_owners.py. */
 const displayName = ({ owner, spec }) => (owner ? `${owner.service}${owner.replica === "1" ? "" : `.${owner.replica}`}:${owner.path}` : spec.name);
 
 const containerOf = (service) => service.spec.task?.container ?? {};

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from pyswarm.data import engines
-from pyswarm.data.contents import contents_of_service
-from pyswarm.dumps.tools import TOOLS
 from pyswarm.objects import Service
+from pyswarm.rules.data import engines
+from pyswarm.rules.data.contents import contents_of_service
+from pyswarm.rules.databases.dumps.tools import TOOLS
 
 
 def describe_database(service: Service) -> dict[str, object] | None:

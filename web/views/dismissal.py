@@ -11,11 +11,11 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
 from pyswarm.api import Domain
-from pyswarm.diagnosis.convergence.progress import Progress, Verb
 from pyswarm.diagnosis.health import Health
 from pyswarm.objects import Node, NodeState, Reason, Service, Task, TaskState
-from pyswarm.rules.tasks import live, lost, running
-from pyswarm.rules.up_to_date import Known
+from pyswarm.rules.services.convergence.progress import Progress, Verb
+from pyswarm.rules.tasks.states import live, lost, running
+from pyswarm.rules.tasks.up_to_date import Known
 from pyswarm.status.codes import Code
 
 

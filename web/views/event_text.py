@@ -10,11 +10,9 @@ from collections.abc import Iterator
 from dataclasses import dataclass, field
 from typing import Any, Literal
 
-from pyswarm.abridged import abridged
 from pyswarm.api import EventMessage, ObjectBox
 from pyswarm.api.control import unbox
-from pyswarm.backups.volume_state import failing, move_outcome, on_its_way
-from pyswarm.message import own_fields
+from pyswarm.identity.stack_names import stack_of
 from pyswarm.objects import (
     Cluster,
     Config,
@@ -29,8 +27,10 @@ from pyswarm.objects import (
     UpdateStatus,
     Volume,
 )
-from pyswarm.rules.tasks import WENT_WRONG
-from pyswarm.stack_names import stack_of
+from pyswarm.objects.abridged import abridged
+from pyswarm.plumbing.message import own_fields
+from pyswarm.rules.tasks.states import WENT_WRONG
+from pyswarm.rules.volumes.volume_state import failing, move_outcome, on_its_way
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import update_state
 

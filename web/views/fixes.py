@@ -6,9 +6,9 @@ from collections.abc import Iterator, Mapping, Sequence
 
 from pyswarm.diagnosis.explanations import can_roll_back
 from pyswarm.diagnosis.health import Health
+from pyswarm.identity.workloads import recorded_stack
 from pyswarm.objects import Node, NodeState, Reason, Service, Volume
 from pyswarm.status.codes import Code
-from pyswarm.workloads import recorded_stack
 
 Fix = tuple[str, str]
 """One button: its action, and the name or id of the object that the action applies to ("" if it needs no object)."""

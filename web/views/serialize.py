@@ -11,8 +11,8 @@ from collections.abc import Callable, Mapping
 from functools import cache
 from typing import Any
 
-from pyswarm.message import default_of, own_fields
 from pyswarm.objects import Cluster, Config, Node, NodeDescription, Object, Secret, Service, Task, TaskState
+from pyswarm.plumbing.message import default_of, own_fields
 from pyswarm.transport import wire
 
 # `Any` is used because, like the wire codec, this module is generic over all message classes and fields.

@@ -8,10 +8,10 @@ from typing import Any
 
 from pyswarm.api import Domain
 from pyswarm.diagnosis import stacks
-from pyswarm.diagnosis.addresses import Entrance
 from pyswarm.diagnosis.explanations import Snapshot
+from pyswarm.identity.stack_names import stack_of
 from pyswarm.objects import GitSource, Service, StackPreviews, StackRevision, Task, Volume
-from pyswarm.stack_names import stack_of
+from pyswarm.rules.domains.addresses import Entrance
 from web.views import summaries
 
 Tasks = Mapping[str, Mapping[str, Task]]

@@ -17,15 +17,8 @@ from typing import Any, cast
 
 from pyswarm.api import EventMessage
 from pyswarm.api.control import unbox
-from pyswarm.backups.volume_state import with_settings
 from pyswarm.client import Client
-from pyswarm.clock import Clock
-from pyswarm.concurrency import Background, run_concurrently
 from pyswarm.diagnosis import explanations, health, stacks
-from pyswarm.diagnosis.addresses import Entrance
-from pyswarm.diagnosis.domains import has_domains
-from pyswarm.diagnosis.drains import describe_drain
-from pyswarm.diagnosis.peer_paths import PathMap
 from pyswarm.errors import PyswarmError
 from pyswarm.objects import (
     KINDS,
@@ -38,8 +31,15 @@ from pyswarm.objects import (
     Volume,
     kind_of,
 )
+from pyswarm.plumbing.clock import Clock
+from pyswarm.plumbing.concurrency import Background, run_concurrently
 from pyswarm.remote.peer_paths import fetch_paths
-from pyswarm.rules.up_to_date import Known
+from pyswarm.rules.domains.addresses import Entrance
+from pyswarm.rules.domains.descriptions import has_domains
+from pyswarm.rules.networks.peer_paths import PathMap
+from pyswarm.rules.nodes.drains import describe_drain
+from pyswarm.rules.tasks.up_to_date import Known
+from pyswarm.rules.volumes.volume_state import with_settings
 from pyswarm.status.wording import MOVE_STEPS
 from web.views import dismissal, fixes, summaries
 from web.views.databases import describe_database

@@ -31,8 +31,8 @@ from compose.importing.traefik.settings import (
     sections,
 )
 from pyswarm.errors import Invalid
-from pyswarm.risks.traefik_labels import is_traefik
-from pyswarm.validation.domains import basic_auth_users
+from pyswarm.rules.domains.syntax import basic_auth_users
+from pyswarm.rules.domains.traefik_labels import is_traefik
 
 MAX_CANDIDATES, MAX_LABELS = 400, 2000
 """Limits on the work, as each candidate is compared with every other."""

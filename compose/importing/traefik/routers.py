@@ -19,8 +19,8 @@ from compose.importing.traefik.settings import (
     sections,
     split,
 )
+from pyswarm.rules.domains.syntax import route_problems, split_address
 from pyswarm.specs import Route
-from pyswarm.validation.domains import route_problems, split_address
 
 _ROUTER_KEYS = re.compile(
     r"rule|rulesyntax|entrypoints|middlewares|service|priority|observability\..*|tls(\.(certresolver|options|domains.*))?"

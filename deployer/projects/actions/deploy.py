@@ -10,8 +10,8 @@ from deployer.projects.observed import Observed
 from deployer.projects.scope import Scope
 from deployer.projects.stopping import find_unreachable, temporary_stop_timeout, wait_until_stopped
 from pyswarm.api import DeployAction
-from pyswarm.concurrency import run_all
 from pyswarm.objects import alive
+from pyswarm.plumbing.concurrency import run_all
 from pyswarm.specs import ServiceSpec
 
 _PROGRESS_VERBS = {"create": "Created", "update": "Recreated", "remove": "Removed"}

@@ -7,7 +7,7 @@ from dataclasses import replace
 from deployer.projects import steps
 from deployer.projects.scope import Scope
 from pyswarm.errors import Conflict, NotFound
-from pyswarm.remote.volume_deletion import remove_volume
+from pyswarm.operations.volumes.deletion import remove_volume
 from pyswarm.specs import ServiceSpec
 
 

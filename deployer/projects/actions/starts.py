@@ -19,13 +19,13 @@ from deployer.projects.stopping import set_stop_timeout
 from deployer.projects.waiter import Waiter
 from deployer.projects.walk import walk
 from pyswarm.api.node_commands import Restart
-from pyswarm.concurrency import run_all, unbroken
 from pyswarm.docker.container_state import is_up
 from pyswarm.errors import Conflict, NotFound
 from pyswarm.objects import Service
+from pyswarm.plumbing.concurrency import run_all, unbroken
 from pyswarm.remote import node_client
-from pyswarm.rules.steps import find_steps
-from pyswarm.rules.tasks import fits_nowhere
+from pyswarm.rules.services.steps import find_steps
+from pyswarm.rules.tasks.states import fits_nowhere
 from pyswarm.specs import ServiceSpec
 
 

@@ -12,9 +12,9 @@ from deployer.projects.options import DownOptions
 from deployer.projects.plan.stops import plan_removal, shut_down_providers
 from deployer.projects.steps import RemoveImage, RemoveUnused, RemoveVolume, Step, Warn
 from pyswarm.docker.labels import KEPT_OF
+from pyswarm.identity.stack_names import read_stack_label, stack_of
 from pyswarm.images.references import tagged
 from pyswarm.objects import SLOT_OF_LABEL, Service, Volume
-from pyswarm.stack_names import read_stack_label, stack_of
 
 if TYPE_CHECKING:
     from compose.project import Project

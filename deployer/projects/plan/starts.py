@@ -13,11 +13,11 @@ from deployer.projects.plan.successors import select_startable
 from deployer.projects.startup import find_current
 from deployer.projects.steps import Restart, ServiceStart, Start, Step
 from pyswarm.errors import NotFound
+from pyswarm.identity.workloads import is_project_service
 from pyswarm.objects import Service, alive
-from pyswarm.rules.tasks import live
+from pyswarm.rules.tasks.states import live
+from pyswarm.rules.volumes.volume_groups import namespace_owners
 from pyswarm.specs import Dependency
-from pyswarm.validation.volume_groups import namespace_owners
-from pyswarm.workloads import is_project_service
 
 
 def plan_start(

@@ -9,9 +9,9 @@ from functools import partial
 from deployer.projects.containers import service_containers, short_name
 from deployer.projects.observed import Observed
 from deployer.projects.steps import Amend, Warn
-from pyswarm.data.mounts import share_data
 from pyswarm.docker.labels import FILES_LABEL
 from pyswarm.objects import Service
+from pyswarm.rules.data.mounts import share_data
 from pyswarm.specs import ServiceSpec
 
 SUCCESSOR_LABEL = "pyswarm.successor"

@@ -22,13 +22,13 @@ from deployer.projects.plan.stops import plan_removal, stop_of
 from deployer.projects.plan.successors import record_successors
 from deployer.projects.steps import Amend, Deploy, Start, Step, Warn
 from pyswarm.errors import Conflict, NotFound
+from pyswarm.identity.stack_names import member_key, member_name
+from pyswarm.identity.workloads import is_project_service
 from pyswarm.objects import Service
 from pyswarm.objects.anonymous_volumes import ANONYMOUS, SLOT
-from pyswarm.rules.node_paths import pinned_node
+from pyswarm.rules.containers import docker_socket
+from pyswarm.rules.tasks.node_paths import pinned_node
 from pyswarm.specs import ServiceSpec
-from pyswarm.stack_names import member_key, member_name
-from pyswarm.validation import docker_socket
-from pyswarm.workloads import is_project_service
 
 if TYPE_CHECKING:
     from compose.convert import StackSpecs

@@ -18,15 +18,15 @@ from manager.domains.certificates.schedule import AttemptFailed
 from manager.domains.dns_records.challenges import ChallengeRecords, NotPublished
 from manager.domains.routing.dns_names import is_public
 from manager.domains.routing.proxy_nodes import proxy_nodes, runs_proxy
-from pyswarm import printable
-from pyswarm.concurrency import within
 from pyswarm.host.subprocesses import spawn
 from pyswarm.objects import DnsAddress, ProxyReport
+from pyswarm.plumbing import printable
+from pyswarm.plumbing.concurrency import within
+from pyswarm.rules.domains.dns_settings import zone_of
+from pyswarm.rules.domains.syntax import HTTP_PORT
 from pyswarm.specs import AcmeSettings
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
-from pyswarm.validation.dns import zone_of
-from pyswarm.validation.domains import HTTP_PORT
 
 log = logging.getLogger(__name__)
 

@@ -9,9 +9,9 @@ from ipaddress import ip_address, ip_network
 
 from manager.core.state import View
 from manager.domains.certificates import schedule
-from pyswarm.hostport import parse_ip
-from pyswarm.node_addresses import known_addresses
 from pyswarm.objects import Certificate, Reason
+from pyswarm.plumbing.hostport import parse_ip
+from pyswarm.rules.networks.node_addresses import known_addresses
 from pyswarm.specs import ProxySettings
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason

@@ -12,10 +12,10 @@ from manager.core.state import View
 from manager.domains.certificates import pem, schedule, status
 from manager.domains.routing import certificate_sources
 from pyswarm.api import DomainCAResponse, DomainsResponse, Empty, RenewCertificateRequest
-from pyswarm.clock import Clock
 from pyswarm.docker.names import did_you_mean
 from pyswarm.errors import Invalid, NoSuchObject
 from pyswarm.objects import Certificate, ProxyReport
+from pyswarm.plumbing.clock import Clock
 from pyswarm.transport.rpc import Peer
 
 

@@ -21,9 +21,9 @@ from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
 from manager.core.planner import Transaction
 from manager.domains.certificates.schedule import DAY, HOUR, Issued
-from pyswarm.diagnosis.domains import utc
 from pyswarm.errors import Invalid
 from pyswarm.objects import Certificate, Issuer
+from pyswarm.rules.domains.descriptions import utc
 from pyswarm.transport import pki
 
 CLUSTER_CA = "cluster"

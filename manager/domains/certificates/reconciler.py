@@ -8,8 +8,8 @@ from dataclasses import replace
 
 from manager.core.state import Changed, Key, Plan, View
 from manager.domains.routing import certificate_sources
-from pyswarm.backups.rehearsal import is_rehearsal
 from pyswarm.objects import Certificate, CertificateOrder, CertificateSource, Cluster, Secret, Service
+from pyswarm.rules.backups.rehearsal import is_rehearsal
 from pyswarm.specs import Route
 
 _KEY: Key = ("certificates", "")

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from manager.core.state import View
 from pyswarm.objects import Certificate, ProxyCertificate, ProxyChallenge
-from pyswarm.validation.domains import wildcard_for
+from pyswarm.rules.domains.syntax import wildcard_for
 
 
 def proxy_certificates(view: View) -> tuple[ProxyCertificate, ...]:

@@ -18,15 +18,15 @@ from manager.domains.routing.reachability import Reach, Reachability
 from manager.domains.routing.targets import chosen_port
 from manager.networks.members import healthy
 from pyswarm.api import Domain, DomainState
-from pyswarm.diagnosis.domains import utc
-from pyswarm.diagnosis.serving import find_outage
+from pyswarm.identity.stack_names import stack_of
 from pyswarm.objects import Certificate, DnsName, ProxyReport, Reason, RouteTraffic, Service
-from pyswarm.rules import startup
+from pyswarm.rules.domains.descriptions import utc
+from pyswarm.rules.domains.syntax import HTTP_PORT, HTTPS_PORT, UI_SERVICE_ID
+from pyswarm.rules.tasks import startup
+from pyswarm.rules.tasks.serving import find_outage
 from pyswarm.specs import Route
-from pyswarm.stack_names import stack_of
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason, task_error
-from pyswarm.validation.domains import HTTP_PORT, HTTPS_PORT, UI_SERVICE_ID
 
 EXPIRY_WARNING = 21 * schedule.DAY
 """A certificate gets a warning when it expires within this many seconds, or within a seventh of its lifetime if that is

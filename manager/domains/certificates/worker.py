@@ -25,12 +25,12 @@ from manager.domains.certificates.reconciler import is_paused
 from manager.domains.certificates.schedule import AttemptFailed, Issued
 from manager.domains.dns_records.challenges import ChallengeRecords
 from manager.domains.routing.certificate_sources import LETS_ENCRYPT
-from pyswarm import user_text
-from pyswarm.clock import Clock
-from pyswarm.concurrency import within
-from pyswarm.diagnosis.domains import utc
 from pyswarm.errors import Conflict, Invalid, Unavailable
 from pyswarm.objects import Certificate, CertificateOrder, Cluster, Issuer, ProxyReport, Reason, Secret
+from pyswarm.plumbing import user_text
+from pyswarm.plumbing.clock import Clock
+from pyswarm.plumbing.concurrency import within
+from pyswarm.rules.domains.descriptions import utc
 from pyswarm.specs import AcmeSettings
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason

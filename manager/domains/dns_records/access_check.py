@@ -12,9 +12,9 @@ from manager.domains.dns_records.neighbours import RecordsLost, list_again
 from manager.domains.dns_records.provider import Account, Connect, Provider, ProviderError
 from manager.domains.dns_records.quotas import DEFAULT_QUOTA, QUOTAS
 from manager.domains.dns_records.zone import CHECK_PREFIX, Change, Record, Zone
-from pyswarm.concurrency import unbroken
 from pyswarm.errors import Invalid
-from pyswarm.rules.dns_providers import harm
+from pyswarm.plumbing.concurrency import unbroken
+from pyswarm.rules.domains.dns_providers import harm
 from pyswarm.status.wording import advice
 
 _LISTING_PAUSES = (1.0, 2.0, 4.0)

@@ -17,14 +17,14 @@ from manager.domains.dns_records.provider import Account, Connect, Provider, Pro
 from manager.domains.dns_records.steps import challenge_obstacle
 from manager.domains.dns_records.zone import Change, Record
 from manager.domains.routing.dns_names import is_public
-from pyswarm.concurrency import within
-from pyswarm.diagnosis.dns import record_type
 from pyswarm.errors import PyswarmError
 from pyswarm.objects import DnsName, Reason
-from pyswarm.rules.dns_providers import stop_reason
+from pyswarm.plumbing.concurrency import within
+from pyswarm.rules.domains.dns_providers import stop_reason
+from pyswarm.rules.domains.dns_settings import zone_of
+from pyswarm.rules.domains.dns_status import record_type
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
-from pyswarm.validation.dns import zone_of
 
 log = logging.getLogger(__name__)
 

@@ -17,16 +17,16 @@ from manager.query import cluster_of
 from manager.secrets.changes import remove_if_unused
 from manager.secrets.setting_secrets import DNS_SECRET, DNS_SECRET_LABEL, secret_with
 from pyswarm.api import DnsResponse, Empty, SetUpDnsRequest, TakeOverDnsNameRequest
-from pyswarm.backups import rehearsal
-from pyswarm.clock import Clock
 from pyswarm.docker.names import did_you_mean
 from pyswarm.errors import Conflict, NoSuchObject
 from pyswarm.objects import DnsAddress, DnsName, Secret
-from pyswarm.rules import dns_providers
+from pyswarm.plumbing.clock import Clock
+from pyswarm.rules import validate
+from pyswarm.rules.backups import rehearsal
+from pyswarm.rules.domains import dns_providers
 from pyswarm.specs import ClusterSpec, SecretSpec
 from pyswarm.status.wording import advice
 from pyswarm.transport.rpc import Peer
-from pyswarm.validation import validate
 
 
 @dataclass(frozen=True)

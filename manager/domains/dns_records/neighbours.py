@@ -11,7 +11,7 @@ from manager.core.planner import Transaction
 from manager.domains.dns_records.provider import Provider, ProviderError
 from manager.domains.dns_records.zone import Record, Zone
 from pyswarm.errors import PyswarmError
-from pyswarm.printable import one_line
+from pyswarm.plumbing.printable import one_line
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
 

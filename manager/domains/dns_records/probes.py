@@ -13,7 +13,7 @@ from manager.core.controller import Controller
 from manager.core.state import View
 from pyswarm.host.addresses import source_towards
 from pyswarm.objects import DnsAddress, DnsName, ProxyReport
-from pyswarm.validation.domains import HEALTH_PATH, HTTP_PORT, HTTPS_PORT
+from pyswarm.rules.domains.syntax import HEALTH_PATH, HTTP_PORT, HTTPS_PORT
 
 PERIOD, TIMEOUT = 2.0, 3.0
 MAX_RATE = 20

@@ -17,16 +17,16 @@ from manager.core.state import View
 from manager.domains.dns_records.quotas import DEFAULT_QUOTA, QUOTAS
 from manager.domains.dns_records.zone import Change, Record, Zone
 from manager.domains.routing.certificate_sources import is_public_name
-from pyswarm.clock import SystemClock
-from pyswarm.concurrency import run_concurrently
 from pyswarm.errors import Invalid, PyswarmError
 from pyswarm.host.subprocesses import DIE_WITH_PARENT, spawn
 from pyswarm.objects import Reason, Secret
+from pyswarm.plumbing.clock import SystemClock
+from pyswarm.plumbing.concurrency import run_concurrently
+from pyswarm.rules.domains.dns_settings import provider_options
 from pyswarm.specs import DnsSettings
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
 from pyswarm.transport import node_proxy
-from pyswarm.validation.dns import provider_options
 
 LIST_TIMEOUT, CALL_TIMEOUT = 60.0, 30.0
 WRITE_DEADLINE = 5.0

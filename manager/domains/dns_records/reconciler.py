@@ -11,12 +11,12 @@ from operator import attrgetter
 from manager.core.state import Changed, Key, Plan, View
 from manager.domains.dns_records import dns_addresses
 from manager.domains.routing import dns_names
-from pyswarm.diagnosis.dns import record_type
 from pyswarm.objects import Cluster, DnsAddress, DnsName, Node, NodeState, ProxyReport, Service
+from pyswarm.rules.domains.dns_settings import zone_of
+from pyswarm.rules.domains.dns_status import record_type
 from pyswarm.specs import DnsSettings
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
-from pyswarm.validation.dns import zone_of
 
 _KEY: Key = ("dns", "")
 PERIOD = 1.0

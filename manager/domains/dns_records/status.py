@@ -8,10 +8,10 @@ from manager.core.state import View
 from manager.domains.dns_records.reconciler import chosen
 from manager.domains.routing import dns_names
 from pyswarm.api import DomainState, PlannedRecords
-from pyswarm.backups.rehearsal import is_rehearsal
-from pyswarm.diagnosis.dns import name_problem
 from pyswarm.objects import DnsAddress, DnsName, Reason
-from pyswarm.rules.dns_providers import stop_reason
+from pyswarm.rules.backups.rehearsal import is_rehearsal
+from pyswarm.rules.domains.dns_providers import stop_reason
+from pyswarm.rules.domains.dns_status import name_problem
 from pyswarm.specs import ServiceSpec
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason

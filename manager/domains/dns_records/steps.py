@@ -9,12 +9,12 @@ from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass, replace
 
 from manager.domains.dns_records.zone import ADDRESS_TYPES, Change, Record, Zone
-from pyswarm.backups.series import descends_from
-from pyswarm.diagnosis.dns import record_type
 from pyswarm.objects import DnsName, Reason
+from pyswarm.rules.backups.series import descends_from
+from pyswarm.rules.domains.dns_status import record_type
+from pyswarm.rules.domains.syntax import wildcard_for
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
-from pyswarm.validation.domains import wildcard_for
 
 _ALIASES = ("CNAME", "ALIAS", "ANAME", "LUA")
 """The types that give a name its addresses in another way."""

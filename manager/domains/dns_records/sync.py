@@ -11,9 +11,9 @@ from manager.domains.dns_records.neighbours import list_again
 from manager.domains.dns_records.provider import NoAnswer, Provider, ProviderError
 from manager.domains.dns_records.steps import Step, Writer, next_step
 from manager.domains.dns_records.zone import Change, Record, Zone
-from pyswarm.concurrency import run_concurrently
-from pyswarm.diagnosis.dns import record_type
 from pyswarm.objects import DnsName
+from pyswarm.plumbing.concurrency import run_concurrently
+from pyswarm.rules.domains.dns_status import record_type
 from pyswarm.status.codes import Code
 
 log = logging.getLogger(__name__)

@@ -7,9 +7,9 @@ from dataclasses import replace
 from manager.core.planner import Transaction
 from manager.core.state import View
 from pyswarm.api import Withdrawal
-from pyswarm.backups.rehearsal import is_rehearsal
-from pyswarm.diagnosis.dns import withdrawal
 from pyswarm.objects import DnsAddress, DnsName
+from pyswarm.rules.backups.rehearsal import is_rehearsal
+from pyswarm.rules.domains.dns_status import withdrawal
 
 LEASE = 120.0
 """Seconds after its last request at which a node that has not left returns to the records."""

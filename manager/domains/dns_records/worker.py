@@ -20,11 +20,11 @@ from manager.domains.dns_records.quotas import DEFAULT_QUOTA, QUOTAS
 from manager.domains.dns_records.steps import Writer
 from manager.domains.dns_records.sync import Outcome, Sync
 from manager.store import Deposed
-from pyswarm.backups.rehearsal import is_rehearsal
-from pyswarm.clock import Clock
-from pyswarm.concurrency import within
 from pyswarm.errors import Conflict, Unavailable
 from pyswarm.objects import Cluster, DnsAddress, DnsName, Reason, Secret
+from pyswarm.plumbing.clock import Clock
+from pyswarm.plumbing.concurrency import within
+from pyswarm.rules.backups.rehearsal import is_rehearsal
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import same
 

@@ -9,7 +9,7 @@ from dataclasses import dataclass, field
 from itertools import takewhile
 from typing import Literal
 
-from pyswarm.printable import plain
+from pyswarm.plumbing.printable import plain
 
 ADDRESS_TYPES = ("A", "AAAA")
 _REFERRING = ("MX", "NS", "SRV")

@@ -10,10 +10,10 @@ from manager.core.state import View
 from manager.domains.routing import ui_domain
 from manager.domains.routing.previews import served_route
 from pyswarm.objects import CertificateSource, Secret, Service
+from pyswarm.rules.domains.dns_settings import zone_of
+from pyswarm.rules.domains.syntax import wildcard_for
 from pyswarm.specs import AcmeSettings, Route, TlsMode
 from pyswarm.transport.wire import to_bytes
-from pyswarm.validation.dns import zone_of
-from pyswarm.validation.domains import wildcard_for
 
 LETS_ENCRYPT = "https://acme-v02.api.letsencrypt.org/directory"
 _LOCAL = ("localhost", "internal")

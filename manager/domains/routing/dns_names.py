@@ -10,14 +10,14 @@ from ipaddress import ip_address, ip_network
 from manager.core.state import View
 from manager.domains.routing import certificate_sources
 from manager.domains.routing.proxy_nodes import runs_proxy
-from pyswarm.data_path import TUNNEL_RANGE, is_private_address
 from pyswarm.errors import Invalid
-from pyswarm.node_addresses import advertises_nat_address
+from pyswarm.identity.stack_names import stack_of
 from pyswarm.objects import DnsName, Node, Service
+from pyswarm.rules.domains.dns_settings import ADDRESS_LABEL, labelled_addresses, zone_of
+from pyswarm.rules.domains.syntax import wildcard_for
+from pyswarm.rules.networks.data_path import TUNNEL_RANGE, is_private_address
+from pyswarm.rules.networks.node_addresses import advertises_nat_address
 from pyswarm.specs import DnsSettings
-from pyswarm.stack_names import stack_of
-from pyswarm.validation.dns import ADDRESS_LABEL, labelled_addresses, zone_of
-from pyswarm.validation.domains import wildcard_for
 
 _SHARED_IPV4, _GLOBAL_IPV6 = ip_network("100.64.0.0/10"), ip_network("2000::/3")
 

@@ -10,8 +10,14 @@ from dataclasses import dataclass, replace
 from itertools import islice
 
 from pyswarm.objects import Service, Task
-from pyswarm.rules.exposure import MAX_NEW_ADDRESSES, RouteIndex, add_guards, match_routes, narrow_route
-from pyswarm.rules.route_ports import image_port, published_port, resolve_routes
+from pyswarm.rules.domains.exposure import (
+    MAX_NEW_ADDRESSES,
+    RouteIndex,
+    add_guards,
+    match_routes,
+    narrow_route,
+)
+from pyswarm.rules.tasks.route_ports import image_port, published_port, resolve_routes
 from pyswarm.specs import Route
 
 

@@ -6,8 +6,9 @@ from __future__ import annotations
 from dataclasses import replace
 
 from manager.core.state import View
+from pyswarm.identity.stack_names import member_key, member_name, stack_of
 from pyswarm.objects import Preview, PreviewSettings, Secret, Service
-from pyswarm.rules.exposure import (
+from pyswarm.rules.domains.exposure import (
     Specs,
     add_guards,
     find_openings,
@@ -16,7 +17,6 @@ from pyswarm.rules.exposure import (
     narrow_sign_in,
 )
 from pyswarm.specs import SIGN_IN_GUARD, Route, ServiceSpec
-from pyswarm.stack_names import member_key, member_name, stack_of
 
 _ROBOTS = "X-Robots-Tag"
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from manager.core.state import View
 from pyswarm.objects import Node
-from pyswarm.validation.constraints import node_matches
+from pyswarm.rules.tasks.constraints import node_matches
 
 
 def runs_proxy(view: View, node: Node | None) -> bool:

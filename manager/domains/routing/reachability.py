@@ -10,9 +10,9 @@ from manager.core.state import View
 from manager.domains.routing.proxy_nodes import proxy_nodes
 from manager.domains.routing.targets import route_targets
 from manager.networks.members import ingress_network
-from pyswarm.data_path import needs_tunnel
 from pyswarm.docker import human
 from pyswarm.objects import ProxyReport, ProxyTarget, Reason, Service, Task
+from pyswarm.rules.networks.data_path import needs_tunnel
 from pyswarm.specs import Route
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason

@@ -10,9 +10,9 @@ from manager.domains.routing.outdated_tasks import OutdatedTask
 from manager.domains.routing.previews import served_route
 from manager.networks.members import healthy, ingress_target
 from pyswarm.objects import ProxyService, ProxyTarget, Secret, Service
-from pyswarm.rules import canary
-from pyswarm.rules.route_ports import image_port, published_port
-from pyswarm.rules.up_to_date import up_to_date
+from pyswarm.rules.services import canary
+from pyswarm.rules.tasks.route_ports import image_port, published_port
+from pyswarm.rules.tasks.up_to_date import up_to_date
 from pyswarm.specs import Route
 
 

@@ -9,7 +9,6 @@ from dataclasses import replace
 from manager.core.state import View
 from manager.domains.routing.proxy_nodes import proxy_nodes
 from pyswarm.api import DomainState
-from pyswarm.node_addresses import manager_host
 from pyswarm.objects import (
     Gate,
     Node,
@@ -22,11 +21,12 @@ from pyswarm.objects import (
     User,
     Visitor,
 )
-from pyswarm.rules.sign_in import session_id
+from pyswarm.rules.domains.sign_in import session_id
+from pyswarm.rules.domains.syntax import UI_LINK_PORT, UI_SERVICE_ID, UI_SERVICE_NAME
+from pyswarm.rules.networks.node_addresses import manager_host
 from pyswarm.specs import Route, ServiceSpec
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
-from pyswarm.validation.domains import UI_LINK_PORT, UI_SERVICE_ID, UI_SERVICE_NAME
 
 _TIMEOUT = 300.0
 """Seconds for which the web UI may be silent, as during a deploy that resolves many images."""

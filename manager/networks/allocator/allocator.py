@@ -35,6 +35,7 @@ from manager.networks.allocator.ports import (
 )
 from manager.networks.allocator.subnets import SubnetAllocator, connected_subnets, has_addresses, has_vips
 from pyswarm.errors import Conflict, Invalid
+from pyswarm.identity.workloads import CHANGES_IN_PLACE
 from pyswarm.objects import (
     Cluster,
     Endpoint,
@@ -46,11 +47,10 @@ from pyswarm.objects import (
     TaskState,
     VirtualIP,
 )
-from pyswarm.rules.tasks import awaits_addresses_of, live, lost
+from pyswarm.rules.tasks.states import awaits_addresses_of, live, lost
 from pyswarm.specs import EndpointSpec, NetworkAttachmentSpec, PortConfig, TaskSpec, ports_of_slot
 from pyswarm.status import reasons
 from pyswarm.status.codes import Code
-from pyswarm.workloads import CHANGES_IN_PLACE
 
 PENDING_MESSAGE = "pending task scheduling"
 PORTS: Key = ("ports", "")

@@ -14,9 +14,9 @@ from manager.core.state import View
 from manager.networks.allocator.addresses import IPNetwork
 from pyswarm.errors import Conflict, Invalid
 from pyswarm.objects import AllocatedPool, Network
+from pyswarm.rules.networks.address_pools import checked_pools
+from pyswarm.rules.networks.lan_networks import lan_of
 from pyswarm.specs import ClusterSpec, NetworkSpec
-from pyswarm.validation.address_pools import checked_pools
-from pyswarm.validation.lan_networks import lan_of
 
 FIRST_VNI = 4096
 LAST_VNI = (1 << 24) - 1

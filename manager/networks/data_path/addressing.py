@@ -8,13 +8,13 @@ from ipaddress import ip_address
 
 from manager.core.state import View
 from manager.networks.data_path.paths import live_nodes
-from pyswarm import hostport
 from pyswarm.api import SessionRequest
-from pyswarm.data_path import MAX_NODE_NUMBER, is_private_address, tunnel_address
 from pyswarm.errors import Conflict
-from pyswarm.node_addresses import transfer_host
 from pyswarm.objects import Node, NodeAddresses, NodeState
-from pyswarm.risks.encryption import tunnel_obstacle
+from pyswarm.plumbing import hostport
+from pyswarm.rules.networks.data_path import MAX_NODE_NUMBER, is_private_address, tunnel_address
+from pyswarm.rules.networks.encryption import tunnel_obstacle
+from pyswarm.rules.networks.node_addresses import transfer_host
 
 MAX_LOCAL_ADDRESSES = 64
 

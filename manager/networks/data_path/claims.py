@@ -10,10 +10,10 @@ from dataclasses import replace
 from ipaddress import ip_address
 
 from manager.core.state import View
-from pyswarm.data_path import canonical_key
 from pyswarm.errors import Conflict
 from pyswarm.objects import Finding, Node, NodeDescription, NodeState
 from pyswarm.objects.nodes import ADDRESS_CHECK, KEY_CHECK
+from pyswarm.rules.networks.data_path import canonical_key
 
 
 def _address_of(node: Node) -> str:

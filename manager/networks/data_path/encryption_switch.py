@@ -13,10 +13,10 @@ from manager.core.state import Changed, View
 from manager.networks.data_path import steps
 from manager.networks.data_path.paths import list_paths
 from pyswarm.api import PathsRequest, PathsResponse
-from pyswarm.clock import Clock
 from pyswarm.errors import Conflict, Unavailable
 from pyswarm.objects import Cluster, Node, PathReport
-from pyswarm.risks.encryption import mode_of
+from pyswarm.plumbing.clock import Clock
+from pyswarm.rules.networks.encryption import mode_of
 from pyswarm.transport.rpc import Peer
 
 STEP_PAUSE = 0.5

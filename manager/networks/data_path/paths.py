@@ -7,9 +7,9 @@ from dataclasses import replace
 
 from manager.core.state import View
 from manager.networks.data_path.peers import registered_nodes
-from pyswarm.data_path import encrypts, needs_tunnel
 from pyswarm.objects import Node, NodeState, PathReport, PeerPath
-from pyswarm.risks.encryption import tunnel_obstacle
+from pyswarm.rules.networks.data_path import encrypts, needs_tunnel
+from pyswarm.rules.networks.encryption import tunnel_obstacle
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
 

@@ -7,8 +7,8 @@ from dataclasses import replace
 
 from manager.core.state import Changed, View
 from manager.networks.data_path import claims
-from pyswarm.data_path import is_private, is_private_address, needs_tunnel
 from pyswarm.objects import Cluster, Network, Node, NodeState, PathReport, PeerEntry, PeerPath, PeerTable
+from pyswarm.rules.networks.data_path import is_private, is_private_address, needs_tunnel
 
 MAX_CANDIDATES = 8
 

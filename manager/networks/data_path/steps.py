@@ -12,7 +12,6 @@ from itertools import chain, islice
 from manager.core.state import View
 from manager.networks.data_path.paths import list_paths, live_nodes
 from manager.networks.data_path.peers import registered_nodes
-from pyswarm.data_path import needs_tunnel
 from pyswarm.errors import Conflict
 from pyswarm.objects import (
     ENCRYPTED_SCHEMA,
@@ -22,7 +21,8 @@ from pyswarm.objects import (
     PathReport,
     Reason,
 )
-from pyswarm.risks.encryption import encrypting_nodes, mode_of, tunnel_obstacle
+from pyswarm.rules.networks.data_path import needs_tunnel
+from pyswarm.rules.networks.encryption import encrypting_nodes, mode_of, tunnel_obstacle
 from pyswarm.specs import ENCRYPTION_MODES, EncryptionMode
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason

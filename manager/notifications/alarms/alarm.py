@@ -8,8 +8,8 @@ from dataclasses import dataclass
 from manager.core.state import View
 from manager.notifications.quoting import body_of
 from pyswarm.diagnosis.explanations import Answer
+from pyswarm.identity.stack_kinds import REPORTS_PROBLEMS
 from pyswarm.objects import Notice, StackRevision, Topic
-from pyswarm.stack_kinds import REPORTS_PROBLEMS
 
 MINOR_GRACE = 600.0
 """The `extra_grace` of a problem that stops no service. Upgrades and drains cause such problems for a while."""

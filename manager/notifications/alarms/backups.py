@@ -8,15 +8,15 @@ from manager.core.state import View
 from manager.notifications.alarms.alarm import MINOR_GRACE, Alarm, notice_of
 from manager.notifications.quoting import body_of
 from pyswarm.api import StateBackup
-from pyswarm.backups.protection import Status, protection
-from pyswarm.backups.volume_state import failures, late
 from pyswarm.diagnosis import explanations, health
+from pyswarm.diagnosis.backup_protection import Status, protection
 from pyswarm.diagnosis.explanations import Snapshot
+from pyswarm.identity.stack_names import stack_of
 from pyswarm.objects import (
     Notice,
     Reason,
 )
-from pyswarm.stack_names import stack_of
+from pyswarm.rules.volumes.volume_state import failures, late
 from pyswarm.status.codes import Code
 
 _NOT_RETRIED = (Code.FAILOVER_BLOCKED, Code.VOLUME_UNPROTECTED)

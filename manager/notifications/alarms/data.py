@@ -7,12 +7,13 @@ from dataclasses import replace
 
 from manager.core.state import View
 from manager.notifications.alarms.alarm import Alarm
-from pyswarm.diagnosis import domains, explanations, volume_groups
+from pyswarm.diagnosis import explanations
 from pyswarm.diagnosis.explanations import Snapshot
+from pyswarm.identity.stack_names import read_stack_label, stack_of
 from pyswarm.objects import Notice, Volume
-from pyswarm.risks import left_data
-from pyswarm.stack_names import read_stack_label, stack_of
-from pyswarm.volume_owners import display_name
+from pyswarm.rules.domains import descriptions as domain_descriptions
+from pyswarm.rules.volumes import group_messages, left_data
+from pyswarm.rules.volumes.volume_owners import display_name
 
 
 def data_alarms(view: View, cluster: Snapshot) -> Iterator[Alarm]:
@@ -46,7 +47,7 @@ def _empty_starts(cluster: Snapshot) -> Iterator[Alarm]:
 def _failovers(view: View, cluster: Snapshot) -> Iterator[Alarm]:
     for volume in cluster.volumes:
         if volume.started_from and volume.failed_over_from:
-            if volume.id != volume_groups.with_same_failover(volume, cluster.volumes)[0].id:
+            if volume.id != group_messages.with_same_failover(volume, cluster.volumes)[0].id:
                 continue  # that member's message covers this one
             newest = view.revisions(stack_of(volume))[-1:]
             body = explanations.lost_writes(volume, replace(cluster, revisions=newest))
@@ -57,7 +58,7 @@ def _failovers(view: View, cluster: Snapshot) -> Iterator[Alarm]:
                 topic="service",
                 level="warning",
                 stack=stack_of(volume),
-                title=f"Volume {display_name(volume)} failed over to its copy from {domains.utc(volume.started_from)}",
+                title=f"Volume {display_name(volume)} failed over to its copy from {domain_descriptions.utc(volume.started_from)}",
                 body=body,
                 final=True,
             )
@@ -75,14 +76,14 @@ def _group_since_failover(volume: Volume, cluster: Snapshot) -> list[str]:
         for other in cluster.volumes
         if (other.started_from, stack_of(other)) == (volume.started_from, stack_of(volume))
     )
-    group = (volume, *volume_groups.members(volume, cluster.volumes), *same_moment)
+    group = (volume, *group_messages.members(volume, cluster.volumes), *same_moment)
     return list(dict.fromkeys(member.id for member in group))
 
 
 def _held_back_failovers(cluster: Snapshot) -> Iterator[Alarm]:
     for volume in cluster.volumes:
         if choice := explanations.held_back_failover(volume, cluster):
-            group = volume_groups.members(volume, cluster.volumes)
+            group = group_messages.members(volume, cluster.volumes)
             named = next(member for member in group if explanations.held_back_failover(member, cluster))
             if named.id == volume.id:
                 title = f"The failover of volume {display_name(volume)} needs a decision"

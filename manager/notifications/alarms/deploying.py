@@ -11,15 +11,15 @@ from manager.core.state import View
 from manager.notifications.alarms.alarm import MINOR_GRACE, Alarm
 from manager.notifications.deploys import held_commit
 from manager.notifications.quoting import body_of
-from pyswarm.contexts import context_expiry
 from pyswarm.diagnosis import explanations
+from pyswarm.identity.workloads import recorded_stack
 from pyswarm.objects import (
     GitSource,
     ImageWatch,
     Notice,
     Service,
 )
-from pyswarm.workloads import recorded_stack
+from pyswarm.rules.users import context_expiry
 
 TEMPORARY_CONTEXT = 2 * 86_400.0
 """A context that is valid for fewer seconds is meant to expire, which is not reported."""

@@ -11,18 +11,25 @@ from manager.notifications.alarms.alarm import MINOR_GRACE, Alarm, is_reported, 
 from manager.notifications.alarms.services import is_switched_off, outage_of
 from manager.notifications.quoting import body_of
 from pyswarm.api import Domain
-from pyswarm.diagnosis import dns, domains, explanations
+from pyswarm.diagnosis import explanations
 from pyswarm.diagnosis.explanations import Answer, Snapshot
 from pyswarm.objects import (
     DnsName,
     Notice,
 )
-from pyswarm.rules.dns_providers import stop_reason
+from pyswarm.rules.domains import descriptions as domain_descriptions
+from pyswarm.rules.domains import dns_status
+from pyswarm.rules.domains.dns_providers import stop_reason
 from pyswarm.status.codes import Code
 from pyswarm.status.wording import advice
 
 _EXPIRY = (Code.CERTIFICATE_EXPIRING, Code.CERTIFICATE_EXPIRED)
-_REPORTED_ELSEWHERE = (*dns.NAME_PROBLEMS, Code.GUARD_UNCONFIRMED, Code.NO_HEALTHY_TASK, Code.REQUESTS_FAIL)
+_REPORTED_ELSEWHERE = (
+    *dns_status.NAME_PROBLEMS,
+    Code.GUARD_UNCONFIRMED,
+    Code.NO_HEALTHY_TASK,
+    Code.REQUESTS_FAIL,
+)
 """The reasons that follow from a problem of the DNS records, a node or the service."""
 _PENDING = (Code.CERTIFICATE_PENDING, Code.PROXY_PENDING)
 
@@ -48,7 +55,7 @@ def domain_alarms(view: View, cluster: Snapshot) -> Iterator[Alarm]:
 def _certificate_title(domain: Domain, now: float) -> str | None:
     if any(why.code in _EXPIRY for why in domain.reasons):
         verb = "expires" if domain.not_after > now else "expired"
-        return f"The certificate of {domain.host} {verb} {domains.expiry(domain, now)}"
+        return f"The certificate of {domain.host} {verb} {domain_descriptions.expiry(domain, now)}"
     return f"The certificate of {domain.host} could not be obtained" if domain.attempt_failed else None
 
 
@@ -91,7 +98,7 @@ def _record_alarms(view: View) -> Iterator[Alarm]:
     """Yield one problem for each name's conflict, and one for each zone at which the provider fails."""
     failures_by_zone: dict[str, dict[str, Notice]] = {}
     for name in sorted((n for n in view.all(DnsName) if is_reported(view, n.stack)), key=lambda n: n.id):
-        key, state = f"dns/name/{name.id}", dns.name_state(name)
+        key, state = f"dns/name/{name.id}", dns_status.name_state(name)
         body = body_of(str(name.reason), advice(name.reason, name=name.id))
         notice = Notice(topic="certificate", stack=name.stack, body=body)
         if state == "conflict" and not name.unused_since:

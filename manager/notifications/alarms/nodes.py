@@ -10,10 +10,8 @@ from manager.notifications.alarms.alarm import MINOR_GRACE, Alarm, is_reported, 
 from manager.notifications.quoting import body_of
 from pyswarm.diagnosis import explanations
 from pyswarm.diagnosis.explanations import Answer, Snapshot
-from pyswarm.diagnosis.peer_paths import PathMap
-from pyswarm.diagnosis.reboots import describe_reboot
 from pyswarm.docker import human
-from pyswarm.grouping import group_by
+from pyswarm.identity.stack_names import stack_of
 from pyswarm.objects import (
     Finding,
     Node,
@@ -23,7 +21,9 @@ from pyswarm.objects import (
     Topic,
 )
 from pyswarm.objects.nodes import CLONE_CHECK, DATA_DISK_CHECK
-from pyswarm.stack_names import stack_of
+from pyswarm.plumbing.grouping import group_by
+from pyswarm.rules.networks.peer_paths import PathMap
+from pyswarm.rules.nodes.reboot_status import describe_reboot
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import node_status
 

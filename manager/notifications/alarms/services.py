@@ -8,18 +8,18 @@ from dataclasses import replace
 from manager.core.state import View
 from manager.notifications.alarms.alarm import MINOR_GRACE, Alarm, notice_of
 from manager.notifications.quoting import body_of
-from pyswarm.diagnosis.convergence.progress import start_is_overdue
 from pyswarm.diagnosis.explanations import Snapshot
-from pyswarm.diagnosis.lapses import CRASH_LOOP_THRESHOLD
 from pyswarm.diagnosis.stacks import Problem, ServiceVerdict, State, judge_service
+from pyswarm.identity.stack_names import stack_of
+from pyswarm.identity.workloads import REPORTS_CRASHES, recorded_stack
 from pyswarm.objects import Service, StackRevision
-from pyswarm.rules import jobs
-from pyswarm.rules.restarts import STABLE
-from pyswarm.rules.revisions import current, in_progress
-from pyswarm.rules.tasks import awaited_disk, ended_at, fits_nowhere, live, running
-from pyswarm.stack_names import stack_of
+from pyswarm.rules.services import jobs
+from pyswarm.rules.services.convergence.progress import start_is_overdue
+from pyswarm.rules.services.lapses import CRASH_LOOP_THRESHOLD
+from pyswarm.rules.stacks.revisions import current, in_progress
+from pyswarm.rules.tasks.restarts import STABLE
+from pyswarm.rules.tasks.states import awaited_disk, ended_at, fits_nowhere, live, running
 from pyswarm.status.codes import Code
-from pyswarm.workloads import REPORTS_CRASHES, recorded_stack
 
 LONG_HOLD = 3600.0
 """A replica that `docker stop` has kept stopped for these seconds is reported. Backup tools cause shorter stops."""

@@ -14,13 +14,13 @@ from manager.core.factory import ObjectFactory
 from manager.core.state import View
 from pyswarm.api import GitInputs, NodeCommand
 from pyswarm.api.node_commands import BuildImage, BuildInSandbox, BuildSubject, read
-from pyswarm.backups.image_rules import images_of
 from pyswarm.errors import Conflict, Invalid, PermissionDenied
+from pyswarm.identity.stack_names import stack_of
 from pyswarm.images.build_network import BuildNetwork
 from pyswarm.images.references import parse
 from pyswarm.objects import Preview
-from pyswarm.rules.previews import image_prefix, sandbox_of
-from pyswarm.stack_names import stack_of
+from pyswarm.rules.backups.image_rules import images_of
+from pyswarm.rules.stacks.previews import image_prefix, sandbox_of
 from pyswarm.transport.wire import from_bytes
 
 

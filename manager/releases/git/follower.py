@@ -31,16 +31,16 @@ from manager.releases import deploys, logs, retries, unattended
 from manager.releases.git import branches, remote, sources
 from manager.releases.git.remote import GitFailed, Remote
 from pyswarm.api import GitInputs, GitJob, GitJobResult, PlanGitRequest, PlanReport
-from pyswarm.backups.rehearsal import is_rehearsal
-from pyswarm.clock import Clock
-from pyswarm.concurrency import within
 from pyswarm.errors import Conflict, Invalid, PyswarmError, Unavailable
+from pyswarm.identity.stack_kinds import GETS_GIT_INPUTS, StackKind, classify_stack
+from pyswarm.identity.stack_names import owner_of, shared_name
 from pyswarm.logs.bounded import BoundedLog
 from pyswarm.objects import BrokenCommit, Cluster, GitSource, StackPreviews, StackRevision
-from pyswarm.stack_kinds import GETS_GIT_INPUTS, StackKind, classify_stack
-from pyswarm.stack_names import owner_of, shared_name
+from pyswarm.plumbing.clock import Clock
+from pyswarm.plumbing.concurrency import within
+from pyswarm.plumbing.url_passwords import mask_passwords
+from pyswarm.rules.backups.rehearsal import is_rehearsal
 from pyswarm.transport.wire import from_bytes, to_bytes
-from pyswarm.url_passwords import mask_passwords
 
 log = logging.getLogger(__name__)
 

@@ -34,16 +34,16 @@ from pyswarm.api import (
     PlanGitRequest,
     PlanReport,
 )
-from pyswarm.backups import rehearsal
-from pyswarm.clock import Clock
 from pyswarm.errors import Conflict, Invalid, NotFound, PermissionDenied
+from pyswarm.identity.stack_kinds import CHOOSES_REPOSITORY
+from pyswarm.identity.stack_names import previewed_name
 from pyswarm.objects import GitSource, StackPreviews
-from pyswarm.stack_kinds import CHOOSES_REPOSITORY
-from pyswarm.stack_names import previewed_name
+from pyswarm.plumbing.clock import Clock
+from pyswarm.rules.backups import rehearsal
+from pyswarm.rules.stacks.git import check_settings
 from pyswarm.status.risks import require_accepted
 from pyswarm.transport.rpc import Peer
 from pyswarm.transport.wire import to_bytes
-from pyswarm.validation.git import check_settings
 
 MAX_INPUTS = 256 * 1024
 

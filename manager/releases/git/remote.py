@@ -18,12 +18,12 @@ from cryptography.exceptions import UnsupportedAlgorithm
 from cryptography.hazmat.primitives.serialization import load_ssh_private_key
 
 from manager.core import child_process
-from pyswarm import user_text
 from pyswarm.errors import Invalid, PyswarmError
 from pyswarm.objects import GitSettings
-from pyswarm.printable import one_line
+from pyswarm.plumbing import user_text
+from pyswarm.plumbing.printable import one_line
+from pyswarm.rules.stacks.git import COMMIT, PROTOCOLS, uses_ssh
 from pyswarm.transport import node_proxy
-from pyswarm.validation.git import COMMIT, PROTOCOLS, uses_ssh
 
 LIST_TIMEOUT, FETCH_TIMEOUT = 30.0, 600.0
 MAX_BYTES, MAX_FILES = 1 << 30, 200_000

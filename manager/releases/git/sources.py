@@ -16,10 +16,10 @@ from manager.images.lookup import OUTAGE
 from manager.releases import deploys, retries
 from manager.releases.rejected_images import record_settings
 from pyswarm.api import PLAN_ATTEMPT, PRIVILEGED_PLAN_ATTEMPT, DeployRequest, DeployResponse
-from pyswarm.backups.rehearsal import is_rehearsal
 from pyswarm.errors import Conflict, NotFound, PermissionDenied
 from pyswarm.objects import GitSource, Grant, Reason, Secret, StackRevision
-from pyswarm.rules.revisions import in_progress
+from pyswarm.rules.backups.rehearsal import is_rehearsal
+from pyswarm.rules.stacks.revisions import in_progress
 from pyswarm.transport.rpc import author_peer
 
 MAX_NOTES, MAX_NOTE_LENGTH = 100, 500

@@ -36,9 +36,9 @@ from pyswarm.api import (
     Empty,
     RemoveStackRequest,
 )
-from pyswarm.backups import rehearsal
-from pyswarm.clock import Clock
 from pyswarm.errors import NotFound, PermissionDenied
+from pyswarm.plumbing.clock import Clock
+from pyswarm.rules.backups import rehearsal
 from pyswarm.transport.rpc import Peer
 
 T = TypeVar("T")

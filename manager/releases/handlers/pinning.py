@@ -16,11 +16,11 @@ from manager.releases.digests import Choice, choose_digests, image_of, mention_n
 from manager.releases.handlers.skipped_builds import keep_running_builds
 from manager.releases.rejected_images import SKIPPED, find_fallbacks, find_second_chances
 from pyswarm.api import DeployRequest
-from pyswarm.diagnosis.repositories import commit_status
 from pyswarm.errors import Invalid, ManifestUnknown
+from pyswarm.identity.stack_names import stack_of
 from pyswarm.objects import GitSource, Reason
+from pyswarm.rules.stacks.repositories import commit_status
 from pyswarm.specs import ServiceSpec, marked_as_built, with_container
-from pyswarm.stack_names import stack_of
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
 from pyswarm.transport.rpc import Peer

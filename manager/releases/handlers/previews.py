@@ -20,10 +20,10 @@ from manager.stacks import previews
 from manager.stacks.variables import check_stack_name
 from pyswarm.api import AllowInPreviewsRequest, DeployRequest, Empty, PreviewRequest, PreviewsResponse
 from pyswarm.errors import Conflict, Invalid, NotFound, PermissionDenied
+from pyswarm.identity.stack_names import member_key, previewed_name
 from pyswarm.objects import Preview, Service, StackPreviews
-from pyswarm.rules.exposure import keep_in_previews
+from pyswarm.rules.domains.exposure import keep_in_previews
 from pyswarm.specs import JOB_KINDS, ServiceSpec
-from pyswarm.stack_names import member_key, previewed_name
 from pyswarm.transport.rpc import Peer
 
 

@@ -13,10 +13,10 @@ from manager.releases import logs
 from manager.releases.git.follower import GitFollower
 from manager.releases.supervisor import RevisionSupervisor
 from pyswarm.api import DeployRequest, LogSection, ReleaseLog, ReleaseLogRequest
-from pyswarm.clock import Clock
 from pyswarm.errors import NoSuchObject, NotFound
 from pyswarm.objects import GitSource, StackRevision
-from pyswarm.rules.revisions import in_progress, with_broken_commits
+from pyswarm.plumbing.clock import Clock
+from pyswarm.rules.stacks.revisions import in_progress, with_broken_commits
 from pyswarm.transport.rpc import Peer
 
 

@@ -30,9 +30,9 @@ from pyswarm.api import (
     RollbackStackRequest,
     StackSources,
 )
-from pyswarm.clock import Clock
 from pyswarm.objects import StackRevision
-from pyswarm.rules.revisions import files_revision, in_progress
+from pyswarm.plumbing.clock import Clock
+from pyswarm.rules.stacks.revisions import files_revision, in_progress
 from pyswarm.transport.rpc import Peer
 
 

@@ -12,10 +12,10 @@ from manager.core.state import View
 from manager.images.lookup import Images
 from manager.releases.content import services_of
 from pyswarm.api import DeployRequest
+from pyswarm.identity.stack_names import stack_of
 from pyswarm.images.references import tagged
 from pyswarm.objects import Reason
 from pyswarm.specs import ServiceSpec, with_images
-from pyswarm.stack_names import stack_of
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
 

@@ -15,12 +15,14 @@ from dataclasses import replace
 
 from manager.core.state import Changed, Key, Plan, View
 from manager.tasks.jobs_state import only_retrying
-from pyswarm.backups.rehearsal import is_rehearsal
-from pyswarm.diagnosis.domains import utc
 from pyswarm.errors import Invalid
 from pyswarm.objects import Cluster, JobStatus, Node, Reason, Service, Task
-from pyswarm.rules.jobs import is_active, may_still_work, schedule_start
-from pyswarm.rules.tasks import (
+from pyswarm.rules.backups.rehearsal import is_rehearsal
+from pyswarm.rules.domains.descriptions import utc
+from pyswarm.rules.services.jobs import is_active, may_still_work, schedule_start
+from pyswarm.rules.services.schedules import parse
+from pyswarm.rules.tasks.constraints import takes_new_tasks
+from pyswarm.rules.tasks.states import (
     age_order,
     by_slot,
     is_global,
@@ -35,8 +37,6 @@ from pyswarm.rules.tasks import (
 from pyswarm.specs import CronSchedule
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason, task_waiting
-from pyswarm.validation.constraints import takes_new_tasks
-from pyswarm.validation.schedules import parse
 
 LATE_AFTER = 300.0
 """Seconds after which a run that waits for the previous one counts as missed, unless the next is due earlier."""

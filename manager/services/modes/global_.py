@@ -8,7 +8,7 @@ from collections.abc import Container
 from manager.services.rollouts import shutdowns, update
 from manager.tasks.slots import ServiceContext, Slot, fill, group, release, settle, shut_down_exited
 from pyswarm.objects import Node, TaskState
-from pyswarm.validation.constraints import keeps_tasks, takes_new_tasks
+from pyswarm.rules.tasks.constraints import keeps_tasks, takes_new_tasks
 
 
 def reconcile(context: ServiceContext) -> None:

@@ -24,11 +24,11 @@ from manager.tasks.slots import (
     shut_down_exited,
 )
 from pyswarm.objects import JobStatus, Node, Service, Task, TaskState
-from pyswarm.rules.jobs import with_outcome
-from pyswarm.rules.tasks import is_global, iteration_of
+from pyswarm.rules.services.jobs import with_outcome
+from pyswarm.rules.tasks.constraints import keeps_tasks, takes_new_tasks
+from pyswarm.rules.tasks.states import is_global, iteration_of
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason, started
-from pyswarm.validation.constraints import keeps_tasks, takes_new_tasks
 
 
 def reconcile(context: ServiceContext) -> None:

@@ -10,7 +10,7 @@ from manager.services.modes.scale_down import slots_to_remove
 from manager.services.rollouts import drain, update
 from manager.tasks.records import has_only_replica
 from manager.tasks.slots import ServiceContext, Slot, create_without_start, fill, group, settle
-from pyswarm.workloads import keeps_replica_containers
+from pyswarm.identity.workloads import keeps_replica_containers
 
 MAX_NEW_TASKS = 500
 """The maximum number of tasks created in one pass of the control loop. The rest follow in the next pass, which keeps

@@ -7,9 +7,9 @@ from collections.abc import Sequence
 from manager.core.state import View
 from manager.scheduler.place import removal_order
 from manager.tasks.slots import Slot
+from pyswarm.identity.workloads import HAS_COMPOSE_NAMES, is_project_service
 from pyswarm.objects import Service, Task
-from pyswarm.rules.tasks import running
-from pyswarm.workloads import HAS_COMPOSE_NAMES, is_project_service
+from pyswarm.rules.tasks.states import running
 
 
 def slots_to_remove(view: View, service: Service, slots: Sequence[Slot], count: int) -> list[Slot]:

@@ -19,9 +19,9 @@ from manager.domains.routing.proxy_nodes import runs_proxy
 from manager.mounts.volume_affinity import exclusive_volume
 from manager.services.rollouts.update import rolled_back
 from pyswarm.objects import ProxyReport, Reason, Service, Task, UpdateStatus
-from pyswarm.rules import canary
-from pyswarm.rules.tasks import SELF_ENDED, ended_at, is_global, lost, lost_in_reboot, running_since
-from pyswarm.rules.up_to_date import up_to_date
+from pyswarm.rules.services import canary
+from pyswarm.rules.tasks.states import SELF_ENDED, ended_at, is_global, lost, lost_in_reboot, running_since
+from pyswarm.rules.tasks.up_to_date import up_to_date
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason, task_error
 

@@ -14,7 +14,7 @@ from manager.scheduler.usage import Usage
 from manager.tasks.records import blank_task
 from manager.tasks.slots import ServiceContext, Slot
 from pyswarm.objects import NetworkAttachment, Node, Reason, Task
-from pyswarm.rules.tasks import is_global, wanted
+from pyswarm.rules.tasks.states import is_global, wanted
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import no_suitable_node, reason
 

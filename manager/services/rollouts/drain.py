@@ -21,12 +21,20 @@ from manager.mounts.volume_affinity import Homes, local_volumes
 from manager.services.rollouts import replacement, shutdowns
 from manager.services.rollouts.capacity import CapacityCheck
 from manager.tasks.slots import ROLLED_OUT, ServiceContext, Slot, settle
+from pyswarm.identity.workloads import FOLLOWS_AVAILABILITY
 from pyswarm.objects import Node, NodeState, Service, Task, TaskState
-from pyswarm.rules import restarts
-from pyswarm.rules.configured_waits import waits_end
-from pyswarm.rules.rollouts import update_settings
-from pyswarm.rules.tasks import SELF_ENDED, ended_at, fits_nowhere, live, running, running_since, updating
-from pyswarm.workloads import FOLLOWS_AVAILABILITY
+from pyswarm.rules.services.rollouts import update_settings
+from pyswarm.rules.tasks import restarts
+from pyswarm.rules.tasks.configured_waits import waits_end
+from pyswarm.rules.tasks.states import (
+    SELF_ENDED,
+    ended_at,
+    fits_nowhere,
+    live,
+    running,
+    running_since,
+    updating,
+)
 
 RETRY_DELAY = 10.0
 """Seconds between a replacement's failure and the next attempt, while the old task serves."""

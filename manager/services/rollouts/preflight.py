@@ -14,7 +14,7 @@ from dataclasses import replace
 
 from manager.tasks.slots import ServiceContext, Slot
 from pyswarm.objects import Reason, Task, TaskState
-from pyswarm.rules.tasks import awaited_disk, in_preflight
+from pyswarm.rules.tasks.states import awaited_disk, in_preflight
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason, same, with_error, with_waiting
 

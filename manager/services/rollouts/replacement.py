@@ -12,8 +12,8 @@ from dataclasses import replace
 from manager.services.rollouts.capacity import CapacityCheck
 from manager.tasks.slots import ServiceContext, Slot, blocked_by, create, create_successor, release
 from pyswarm.objects import Service, Task, TaskState
-from pyswarm.rules.rollouts import update_settings
-from pyswarm.rules.tasks import running
+from pyswarm.rules.services.rollouts import update_settings
+from pyswarm.rules.tasks.states import running
 from pyswarm.specs import UpdateConfig
 
 PROGRESS_DEADLINE = 600.0

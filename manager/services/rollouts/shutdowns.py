@@ -7,8 +7,8 @@ from __future__ import annotations
 
 from manager.core.state import Changed, View
 from pyswarm.objects import NodeState, Task
-from pyswarm.rules.stopping import stops_before
-from pyswarm.rules.tasks import holds_resources, live
+from pyswarm.rules.tasks.states import holds_resources, live
+from pyswarm.rules.tasks.stopping import stops_before
 
 
 def awaits_dependents(view: View, task: Task) -> bool:

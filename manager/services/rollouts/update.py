@@ -53,11 +53,13 @@ from manager.tasks.slots import (
     probation_end,
 )
 from pyswarm.objects import Reason, Service, Task, TaskState, UpdateStatus
-from pyswarm.rules import canary, startup
-from pyswarm.rules.configured_waits import waits_end
-from pyswarm.rules.exposure import keep_in_rollback
-from pyswarm.rules.rollouts import rollout_config
-from pyswarm.rules.tasks import (
+from pyswarm.rules.domains.exposure import keep_in_rollback
+from pyswarm.rules.services import canary
+from pyswarm.rules.services.rollouts import rollout_config
+from pyswarm.rules.tasks import startup
+from pyswarm.rules.tasks.configured_waits import waits_end
+from pyswarm.rules.tasks.constraints import takes_new_tasks
+from pyswarm.rules.tasks.states import (
     PAUSED_UPDATE,
     SELF_ENDED,
     awaited_disk,
@@ -84,7 +86,6 @@ from pyswarm.status.reasons import (
     update_state,
     with_update_reason,
 )
-from pyswarm.validation.constraints import takes_new_tasks
 
 MAX_SKIPPED_SLOTS = 100
 """The maximum number of slots (replicas) that an update skips in one pass because their new task fits on no node.

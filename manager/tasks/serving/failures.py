@@ -12,8 +12,8 @@ from __future__ import annotations
 
 from manager.tasks.serving.traffic import RecentRequests, Requests
 from pyswarm.objects import Reason, RouteAnswer, Task
-from pyswarm.rules import route_checks
-from pyswarm.rules.tasks import running_since
+from pyswarm.rules.tasks import route_checks
+from pyswarm.rules.tasks.states import running_since
 from pyswarm.specs import Route
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason, same, started

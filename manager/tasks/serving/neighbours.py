@@ -5,10 +5,10 @@ from __future__ import annotations
 import math
 
 from manager.core.state import View
+from pyswarm.identity.stack_names import stack_of
 from pyswarm.objects import Service, Task
-from pyswarm.rules.restarts import is_step
-from pyswarm.rules.tasks import fits_nowhere, live, running, running_since, updating
-from pyswarm.stack_names import stack_of
+from pyswarm.rules.tasks.restarts import is_step
+from pyswarm.rules.tasks.states import fits_nowhere, live, running, running_since, updating
 
 
 def find_stopped_dependency(view: View, service: Service) -> str:

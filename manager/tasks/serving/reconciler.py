@@ -10,11 +10,11 @@ from manager.tasks.serving import failures, neighbours
 from manager.tasks.serving.traffic import RecentRequests
 from manager.tasks.serving.trials import Judge
 from manager.tasks.slots import monitor_period
+from pyswarm.identity.workloads import PROVES_IT_SERVES
 from pyswarm.objects import ProxyReport, Service, Task, TaskState, Trial
-from pyswarm.rules import route_checks
-from pyswarm.rules.tasks import live, running, running_since, slot_key
-from pyswarm.rules.up_to_date import up_to_date
-from pyswarm.workloads import PROVES_IT_SERVES
+from pyswarm.rules.tasks import route_checks
+from pyswarm.rules.tasks.states import live, running, running_since, slot_key
+from pyswarm.rules.tasks.up_to_date import up_to_date
 
 CHECK_PERIOD = 1.0
 """Seconds between looks at the proxies' reports while a task is in doubt."""

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable
 from dataclasses import dataclass
 
-from pyswarm.grouping import group_by
 from pyswarm.objects import ProxyReport
+from pyswarm.plumbing.grouping import group_by
 
 NEARLY_ALL = 0.85
 """The share of failed requests at which a task does not serve, as in Envoy's outlier detection."""

@@ -14,8 +14,8 @@ from dataclasses import dataclass, replace
 from manager.tasks.awaited_ports import MIN_PATIENCE
 from manager.tasks.serving.traffic import MIN_ERRORS, RecentRequests, Requests
 from pyswarm.objects import Reason, RouteAnswer, Task, Trial
-from pyswarm.rules import route_checks, startup
-from pyswarm.rules.tasks import ended_at, live, running, running_since
+from pyswarm.rules.tasks import route_checks, startup
+from pyswarm.rules.tasks.states import ended_at, live, running, running_since
 from pyswarm.specs import Route
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason

@@ -21,11 +21,11 @@ from node_agent.images.transfer.pull import Pulls
 from node_agent.images.transfer.wire_format import Download, read_manifests, write_manifests
 from node_agent.threads import in_thread
 from pyswarm.api import node_commands as ask
-from pyswarm.backups import image_snapshots
-from pyswarm.backups.meter import Meter
-from pyswarm.backups.restic import Repository
-from pyswarm.concurrency import run_concurrently
 from pyswarm.images.references import parse
+from pyswarm.plumbing.concurrency import run_concurrently
+from pyswarm.restic import image_snapshots
+from pyswarm.restic.meter import Meter
+from pyswarm.restic.repository import Repository
 
 
 @dataclass(eq=False, repr=False)

@@ -25,12 +25,12 @@ from node_agent.images.store.library import Library
 from node_agent.interfaces import NetworkPort, Paths
 from node_agent.threads import in_thread
 from pyswarm.api import node_commands as ask
-from pyswarm.concurrency import run_concurrently, unbroken, within
 from pyswarm.errors import Invalid, NotFound
 from pyswarm.images.access import RegistryAccess, without_login
 from pyswarm.images.build_network import BuildNetwork, parse_joined_task
 from pyswarm.images.context_listing import MAIN
 from pyswarm.images.dockerfiles import PACKED
+from pyswarm.plumbing.concurrency import run_concurrently, unbroken, within
 
 SLOW_UPLOAD = 0.3
 """Seconds after which the base images no longer wait for the context."""

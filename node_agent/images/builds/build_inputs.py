@@ -24,8 +24,8 @@ from node_agent.images.store.image_store import ImageStore, StoredImage
 from node_agent.images.store.platforms import node_platform
 from node_agent.images.store.program import Progress
 from node_agent.threads import in_thread
-from pyswarm.concurrency import run_all
 from pyswarm.images.instructions import naming_line
+from pyswarm.plumbing.concurrency import run_all
 
 
 class BuildInputs:

@@ -31,9 +31,9 @@ from node_agent.images.store.program import Progress
 from node_agent.threads import in_thread
 from pyswarm.api import BuildEvent
 from pyswarm.api.node_commands import BuildImage
-from pyswarm.clock import RandomIds
 from pyswarm.errors import Invalid
 from pyswarm.images.references import parse
+from pyswarm.plumbing.clock import RandomIds
 
 
 async def _never_wait() -> None:

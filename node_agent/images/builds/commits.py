@@ -17,11 +17,11 @@ from node_agent.images.store.stripping import stripped, triggers
 from node_agent.storage.tree_copy import copy_tree
 from node_agent.threads import in_thread
 from pyswarm.api.node_commands import BuildImage
-from pyswarm.clock import RandomIds
 from pyswarm.errors import Invalid
 from pyswarm.images.instructions import instructions
 from pyswarm.images.references import parse
 from pyswarm.images.visibility import VISIBLE_TO
+from pyswarm.plumbing.clock import RandomIds
 
 _CHANGES = (
     "CMD",

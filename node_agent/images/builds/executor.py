@@ -17,8 +17,8 @@ from node_agent.images.builds.plan.steps import FromImage, FromStage, Origin, Pl
 from node_agent.images.builds.step_layers import StepLayers
 from node_agent.images.store.image_store import StoredImage
 from pyswarm.api import BuildStep
-from pyswarm.concurrency import run_all
 from pyswarm.errors import Invalid, PyswarmError, reworded
+from pyswarm.plumbing.concurrency import run_all
 
 _MAX_INSTRUCTION = 64 * 1024
 """The number of characters of an instruction that events carry."""

@@ -19,10 +19,10 @@ from pathlib import Path
 from node_agent.images.builds.context_files import ContextFiles, read_listing
 from node_agent.images.builds.mirror_update import MirrorUpdate, read_part
 from node_agent.threads import in_thread
-from pyswarm.clock import Clock
-from pyswarm.concurrency import unbroken
 from pyswarm.errors import Invalid, Unavailable
 from pyswarm.images.context_listing import MAX_ENTRIES, Entry, part_digest, part_of, split
+from pyswarm.plumbing.clock import Clock
+from pyswarm.plumbing.concurrency import unbroken
 
 MAX_MIRRORS = 32
 MAX_IDLE = 7 * 86_400.0

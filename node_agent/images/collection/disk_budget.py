@@ -13,7 +13,7 @@ from node_agent.images.collection.collector import Collector, Loss
 from node_agent.images.collection.space import GIB, MIB, NoSpace, Space, keeping_free, measure
 from node_agent.images.store.library import Library
 from node_agent.images.store.program import Progress
-from pyswarm.concurrency import within
+from pyswarm.plumbing.concurrency import within
 
 log = logging.getLogger(__name__)
 _T = TypeVar("_T")

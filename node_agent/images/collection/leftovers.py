@@ -12,8 +12,8 @@ from node_agent.images.store.image_store import HOLDER, complete_layers
 from node_agent.images.store.library import Library
 from node_agent.storage import mounts
 from node_agent.volumes.store import remove_tree
-from pyswarm.concurrency import within
 from pyswarm.errors import Invalid
+from pyswarm.plumbing.concurrency import within
 
 _COMMAND_TIMEOUT = 5.0
 

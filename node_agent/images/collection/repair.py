@@ -17,10 +17,10 @@ from node_agent.images.collection import verifying
 from node_agent.images.store import syncing
 from node_agent.images.store.image_store import HOLDER, Layer, file_name
 from node_agent.storage import mounts
-from pyswarm.clock import Clock
 from pyswarm.errors import Invalid
 from pyswarm.host import durable, json_records
 from pyswarm.images.references import parse
+from pyswarm.plumbing.clock import Clock
 
 log = logging.getLogger(__name__)
 

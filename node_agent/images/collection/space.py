@@ -10,9 +10,9 @@ from contextlib import asynccontextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
-from pyswarm.concurrency import run_concurrently
 from pyswarm.docker.human import binary_size
 from pyswarm.errors import Invalid
+from pyswarm.plumbing.concurrency import run_concurrently
 
 MIB, GIB = 1 << 20, 1 << 30
 _BYTES_PER_INODE = 16 * 1024

@@ -8,10 +8,10 @@ from collections.abc import Awaitable, Callable, Collection, Iterable
 from pathlib import Path
 
 from pyswarm.api.node_commands import BuildImage
-from pyswarm.clock import Clock
-from pyswarm.concurrency import unbroken
 from pyswarm.host import durable, json_records
 from pyswarm.images.references import parse
+from pyswarm.plumbing.clock import Clock
+from pyswarm.plumbing.concurrency import unbroken
 
 CACHE_LIFETIME = 30 * 86_400.0
 """Seconds after which unused build cache is removed."""

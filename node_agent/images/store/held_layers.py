@@ -15,8 +15,8 @@ from node_agent.images.store.library import Library
 from node_agent.images.store.manifests import Blob
 from node_agent.images.store.platforms import node_architecture
 from node_agent.threads import in_thread
-from pyswarm.clock import rfc3339
 from pyswarm.errors import Fatal, Invalid
+from pyswarm.plumbing.clock import rfc3339
 
 _COMMENT = "holds layers for pyswarm"
 

@@ -21,11 +21,11 @@ from node_agent.images.store.parsed_file import ParsedFile
 from node_agent.images.store.platforms import node_architecture
 from node_agent.interfaces import ImageConfig
 from node_agent.threads import in_thread
-from pyswarm.concurrency import unbroken
 from pyswarm.docker.time_parsing import parse_rfc3339
 from pyswarm.errors import Conflict, Fatal, Invalid
 from pyswarm.host import durable
 from pyswarm.images.references import Reference, image_id, parse
+from pyswarm.plumbing.concurrency import unbroken
 from pyswarm.specs import Healthcheck
 
 _PLAIN_NAME = re.compile(r"[A-Za-z0-9_.-]+\Z")

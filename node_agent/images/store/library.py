@@ -18,11 +18,11 @@ from node_agent.images.store.provenance import Provenance
 from node_agent.images.store.registry import Registry
 from node_agent.interfaces import Paths
 from node_agent.threads import in_thread
-from pyswarm.clock import Clock
 from pyswarm.errors import Invalid, NoSuchObject
 from pyswarm.host import durable, json_records
 from pyswarm.images.access import RegistryAccess
 from pyswarm.images.references import Reference, insecure, parse, tagged
+from pyswarm.plumbing.clock import Clock
 
 
 class Library:

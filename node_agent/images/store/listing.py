@@ -12,8 +12,8 @@ from node_agent.images.store.image_store import StoredImage, unix_time
 from node_agent.images.store.library import Library
 from node_agent.images.store.mounts import Holders
 from node_agent.images.store.naming import familiar_names
-from pyswarm.clock import rfc3339
 from pyswarm.images.references import familiar
+from pyswarm.plumbing.clock import rfc3339
 
 COMMIT_PREFIX = "made of container "
 """The start of the history comment of an image made by `docker commit`. The comment continues with the id of the

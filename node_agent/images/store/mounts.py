@@ -14,8 +14,8 @@ from node_agent.images.store.stripping import stripped
 from node_agent.interfaces import ImageConfig
 from node_agent.storage import mounts
 from node_agent.threads import in_thread
-from pyswarm.concurrency import SingleFlight
 from pyswarm.errors import Invalid, PyswarmError
+from pyswarm.plumbing.concurrency import SingleFlight
 
 _ID_LENGTH = 40
 

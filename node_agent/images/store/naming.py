@@ -15,10 +15,10 @@ from pathlib import Path
 from node_agent.images.store.image_store import ImageStore, StoredImage
 from node_agent.images.store.program import Buildah
 from node_agent.threads import in_thread
-from pyswarm.clock import Clock
-from pyswarm.concurrency import unbroken
 from pyswarm.host import durable, json_records
 from pyswarm.images.references import Reference, familiar, other_spelling
+from pyswarm.plumbing.clock import Clock
+from pyswarm.plumbing.concurrency import unbroken
 
 
 class Names:

@@ -13,9 +13,9 @@ from collections.abc import Mapping
 from pathlib import Path
 
 from node_agent.images.store.image_store import ImageStore, StoredImage
-from pyswarm.concurrency import unbroken
 from pyswarm.host import durable, json_records
 from pyswarm.images.references import Reference, familiar, parse
+from pyswarm.plumbing.concurrency import unbroken
 
 
 class Origins:

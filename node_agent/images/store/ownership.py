@@ -15,10 +15,10 @@ from node_agent.images.store.cache_use import CACHE_LIFETIME
 from node_agent.images.store.image_store import ImageStore
 from node_agent.images.store.operation_counter import OperationCounter
 from pyswarm.api.node_commands import BuildImage
-from pyswarm.clock import Clock
-from pyswarm.concurrency import unbroken
 from pyswarm.host import durable, json_records
 from pyswarm.images.references import parse
+from pyswarm.plumbing.clock import Clock
+from pyswarm.plumbing.concurrency import unbroken
 
 BUILD_GRACE, COPY_GRACE = 6 * 3600.0, 60.0
 """Seconds for which a new build or copy is kept if the leader never lists it. Its deploy may still be running."""

@@ -7,7 +7,7 @@ import platform
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
-from pyswarm.validation.constraints import WIDER_ARCHITECTURES, normal_architecture
+from pyswarm.rules.tasks.constraints import WIDER_ARCHITECTURES, normal_architecture
 
 _WITHOUT_DEFAULT_VARIANT = {"linux/amd64/v1": "linux/amd64", "linux/arm64/v8": "linux/arm64"}
 """BuildKit omits these variants, so Dockerfiles do not expect them in TARGETPLATFORM."""

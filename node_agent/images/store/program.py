@@ -20,12 +20,12 @@ from node_agent.images.store.operation_counter import OperationCounter
 from node_agent.images.store.syncing import StoreSync, copy_indexes
 from node_agent.interfaces import Paths
 from node_agent.threads import in_thread
-from pyswarm.clock import RandomIds
-from pyswarm.concurrency import both, unbroken
 from pyswarm.errors import Fatal, Invalid, PyswarmError
 from pyswarm.host.subprocesses import require_program, spawn
 from pyswarm.images.access import RegistryAccess
 from pyswarm.images.references import insecure as is_insecure
+from pyswarm.plumbing.clock import RandomIds
+from pyswarm.plumbing.concurrency import both, unbroken
 
 Progress = Callable[[str], None]
 """Receives each line that a long-running command prints."""

@@ -12,9 +12,9 @@ from pathlib import Path
 
 from node_agent.images.store.image_store import ImageStore, StoredImage
 from node_agent.images.store.manifests import looks_published
-from pyswarm.concurrency import unbroken
 from pyswarm.host import durable, json_records
 from pyswarm.images.references import parse
+from pyswarm.plumbing.concurrency import unbroken
 
 Repositories = Mapping[str, Sequence[str]]
 """For each digest, the repositories that it was pulled from or pushed to. One that was made in the cluster has none."""

@@ -15,8 +15,8 @@ from pathlib import Path
 
 from node_agent.images.store.image_store import complete_layers
 from node_agent.storage import mounts
-from pyswarm.concurrency import run_concurrently, within
 from pyswarm.host import durable
+from pyswarm.plumbing.concurrency import run_concurrently, within
 
 MARKER = "pyswarm-synced"
 """A marker file in a layer's directory, next to its content. buildah removes it with the layer."""

@@ -26,8 +26,8 @@ from node_agent.volumes.peer_transfer import (
     PeerTransfers,
     Target,
 )
-from pyswarm.concurrency import run_concurrently, until_first
 from pyswarm.errors import PyswarmError, Unavailable
+from pyswarm.plumbing.concurrency import run_concurrently, until_first
 
 T = TypeVar("T")
 Relay = Callable[[str, Sequence[str], str], AsyncGenerator[Piece]]

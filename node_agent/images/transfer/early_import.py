@@ -9,7 +9,7 @@ from pathlib import Path
 from node_agent.images.store import held_layers
 from node_agent.images.store.library import Library
 from node_agent.images.store.manifests import Blob, layers_in
-from pyswarm.concurrency import Background
+from pyswarm.plumbing.concurrency import Background
 
 MIN_SIZE = 16 * 1024 * 1024
 """Another run of buildah pays off only if this many bytes have arrived, and as many are still to come."""

@@ -6,7 +6,7 @@ import asyncio
 from collections.abc import Container, Generator, Mapping
 from contextlib import contextmanager
 
-from pyswarm.concurrency import within
+from pyswarm.plumbing.concurrency import within
 
 MIN_SHARED_SIZE = 512 * 1024
 """Receiving fewer bytes than this a second time is faster than waiting for another transfer."""

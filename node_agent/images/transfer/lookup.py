@@ -17,9 +17,9 @@ from node_agent.images.store.platforms import known_platforms, node_platforms
 from node_agent.images.store.registry import MANIFEST_TYPES, Manifest, RateLimited, Registry
 from node_agent.threads import in_thread
 from pyswarm.api.node_commands import Located
-from pyswarm.data.versions import select_variables
 from pyswarm.errors import Conflict, NotFound, PermissionDenied, PyswarmError, Unavailable
 from pyswarm.images.references import HUB_INDEX, Reference, parse
+from pyswarm.rules.data.versions import select_variables
 
 _PLATFORMS_CACHED = 1_000
 _RENEW_LOGIN = "A service keeps its old login until you deploy it with `--with-registry-auth`"

@@ -30,10 +30,10 @@ from node_agent.images.transfer.registry_turns import RegistryTurns
 from node_agent.images.transfer.wire_format import FROM_DEPLOY, Download, Piece
 from node_agent.interfaces import ImageConfig
 from node_agent.threads import in_thread
-from pyswarm.concurrency import SingleFlight
 from pyswarm.docker.units import parse_duration
 from pyswarm.errors import Invalid, PyswarmError, Unavailable
 from pyswarm.images.references import parse
+from pyswarm.plumbing.concurrency import SingleFlight
 from pyswarm.status.codes import PullProblem
 from pyswarm.status.external import pull_problem
 

@@ -14,9 +14,9 @@ from node_agent.images.store.library import Library
 from node_agent.images.store.manifests import layers_in, members_of
 from node_agent.images.store.platforms import node_platform, normal_platform
 from node_agent.images.store.registry import Registry
-from pyswarm.concurrency import within
 from pyswarm.errors import PyswarmError
 from pyswarm.images.references import HUB_DOMAIN, Reference, parse
+from pyswarm.plumbing.concurrency import within
 
 _MIN_SIZE = 64 * 1024
 """Smaller layers are not worth waiting for. Unrelated images often share an empty one."""

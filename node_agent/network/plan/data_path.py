@@ -7,8 +7,8 @@ from dataclasses import dataclass, field, replace
 
 from node_agent.network.plan.addresses import Node, is_v4
 from node_agent.network.tunnel.plan import TunnelNode, TunnelPlan
-from pyswarm.data_path import encrypts, needs_tunnel
 from pyswarm.objects import PeerEntry, PeerTable
+from pyswarm.rules.networks.data_path import encrypts, needs_tunnel
 
 VXLAN_OVERHEAD, VXLAN6_OVERHEAD = 50, 70
 MIN_IPV6_MTU = 1280

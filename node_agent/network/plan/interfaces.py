@@ -9,8 +9,8 @@ from node_agent.network.plan.addresses import LOCAL_SUBNET, is_v4, outbound6, ta
 from node_agent.network.plan.overlay import NetworkPlan
 from pyswarm.errors import Unavailable
 from pyswarm.objects import Network, NetworkAttachment, NetworkTable, Task
+from pyswarm.rules.networks.lan_networks import Lan, lan_of
 from pyswarm.specs import NetworkAttachmentSpec
-from pyswarm.validation.lan_networks import Lan, lan_of
 
 
 def reaches_outside(task: Task, tables: Mapping[str, NetworkTable]) -> bool:

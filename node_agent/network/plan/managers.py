@@ -8,7 +8,7 @@ from contextlib import suppress
 from dataclasses import dataclass, replace
 
 from node_agent.network.plan.published_ports import PortPlan
-from pyswarm import hostport
+from pyswarm.plumbing import hostport
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -29,9 +29,9 @@ from node_agent.network.plan.data_path import (
 )
 from node_agent.network.plan.rules import Ruleset, balance, gateways_to_host
 from pyswarm.errors import Invalid
-from pyswarm.grouping import group_by
 from pyswarm.objects import IngressPort, Member, Network, NetworkTable, ServiceEntry
-from pyswarm.validation.lan_networks import Lan, lan_of
+from pyswarm.plumbing.grouping import group_by
+from pyswarm.rules.networks.lan_networks import Lan, lan_of
 
 LOCAL_BRIDGE = "local"
 LOCAL_INDEX = 1 << 28

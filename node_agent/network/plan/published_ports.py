@@ -16,9 +16,9 @@ from node_agent.network.plan.interfaces import default_route, reaches_outside
 from node_agent.network.plan.rules import Ruleset, balance
 from pyswarm.errors import Invalid
 from pyswarm.objects import IngressPort, NetworkTable, Task
+from pyswarm.rules.networks.lan_networks import lan_of
+from pyswarm.rules.validate import is_ip
 from pyswarm.specs import PortConfig
-from pyswarm.validation.lan_networks import lan_of
-from pyswarm.validation.validate import is_ip
 
 _MAX_DEDICATED_CHAINS = 16
 _Groups = dict[tuple[str, str, tuple[str, ...]], dict[int, int]]

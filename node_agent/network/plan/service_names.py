@@ -15,8 +15,8 @@ from dataclasses import dataclass, field, replace
 from node_agent.network.plan.addresses import by_address
 from node_agent.network.plan.overlay import serving, vips_of
 from pyswarm.docker.replica_names import FullNames
-from pyswarm.grouping import group_by
 from pyswarm.objects import Member, NetworkTable, ServiceEntry, Task
+from pyswarm.plumbing.grouping import group_by
 
 Names = Mapping[str, tuple[str, ...]]
 """Maps a lower-case DNS name to its addresses; () for a name that exists but has no healthy task."""

@@ -9,8 +9,8 @@ from __future__ import annotations
 from dataclasses import dataclass
 from functools import cached_property
 
-from pyswarm.data_path import canonical_key, is_private_address, tunnel_address, tunnel_prefix
 from pyswarm.objects import PeerEntry
+from pyswarm.rules.networks.data_path import canonical_key, is_private_address, tunnel_address, tunnel_prefix
 
 DIRECT = 0
 """Stands for the direct path where a relay's number (`via`) is expected."""

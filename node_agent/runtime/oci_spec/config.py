@@ -20,10 +20,10 @@ from node_agent.runtime.oci_spec.process import process_part
 from node_agent.runtime.oci_spec.resources import disk_paths, resources_part
 from node_agent.runtime.oci_spec.security import read_security
 from pyswarm.errors import Invalid
+from pyswarm.rules.containers import capabilities
+from pyswarm.rules.containers.devices import is_name
+from pyswarm.rules.containers.system_paths import MASKED, READ_ONLY
 from pyswarm.specs import ContainerSpec
-from pyswarm.validation import capabilities
-from pyswarm.validation.devices import is_name
-from pyswarm.validation.system_paths import MASKED, READ_ONLY
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

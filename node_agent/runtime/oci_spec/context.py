@@ -9,8 +9,8 @@ from typing import Any
 from node_agent.interfaces import Launch
 from node_agent.runtime.cgroups import CgroupLayout
 from node_agent.runtime.oci_spec.oom_scale import OomScale
+from pyswarm.rules.containers import capabilities
 from pyswarm.specs import ContainerSpec, ResourceRequirements
-from pyswarm.validation import capabilities
 
 Json = dict[str, Any]  # arbitrary JSON
 

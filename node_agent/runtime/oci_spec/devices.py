@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from node_agent.runtime.oci_spec.context import Context, DeviceNode, Json
 from pyswarm.errors import Invalid
+from pyswarm.rules.containers.devices import is_name
 from pyswarm.specs import DeviceMapping
-from pyswarm.validation.devices import is_name
 
 
 def _allow(access: str, kind: str = "a", major: int | None = None, minor: int | None = None) -> Json:

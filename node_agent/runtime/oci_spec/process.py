@@ -11,8 +11,8 @@ from node_agent.runtime.oci_spec.context import Context, Json
 from node_agent.runtime.oci_spec.mounts import INIT_TARGET
 from node_agent.runtime.oci_spec.oom_scale import reservation_of
 from pyswarm.errors import Invalid
+from pyswarm.rules.validate import ULIMITS
 from pyswarm.specs import Ulimit
-from pyswarm.validation.validate import ULIMITS
 
 DEFAULT_PATH = "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 INFINITY = (1 << 64) - 1

@@ -13,7 +13,7 @@ from node_agent.runtime.oci_spec.devices import device_rules
 from node_agent.runtime.oci_spec.oom_scale import reservation_of
 from pyswarm.errors import Invalid
 from pyswarm.objects import Task
-from pyswarm.risks.ignored_limits import ignored_settings
+from pyswarm.rules.services.ignored_limits import ignored_settings
 from pyswarm.specs import BlkioDevice
 
 CPU_PERIOD = 100_000

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from node_agent.runtime.oci_spec.context import Context, Security
 from pyswarm.errors import Invalid
-from pyswarm.validation.system_paths import listed
+from pyswarm.rules.containers.system_paths import listed
 
 
 def read_security(context: Context) -> Security:

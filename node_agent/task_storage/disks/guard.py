@@ -15,13 +15,13 @@ from node_agent.task_storage.disks.path_records import Change, PathRecords
 from node_agent.task_storage.disks.rules import MissingDisk, PathRecord, PathState
 from node_agent.threads import in_daemon_thread, in_thread
 from node_agent.volumes.store import VolumeStore
-from pyswarm.concurrency import SingleFlight
-from pyswarm.data.mounts import is_system_path
 from pyswarm.errors import Invalid, NotFound
 from pyswarm.objects import Reason, Task, Volume
 from pyswarm.objects.anonymous_volumes import clean_path, generated_name, uncovered_paths
-from pyswarm.rules.generations import has_data
-from pyswarm.rules.node_paths import bound_device
+from pyswarm.plumbing.concurrency import SingleFlight
+from pyswarm.rules.data.mounts import is_system_path
+from pyswarm.rules.tasks.node_paths import bound_device
+from pyswarm.rules.volumes.generations import has_data
 from pyswarm.specs import Driver, Mount
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason

@@ -15,9 +15,9 @@ from node_agent.storage.mounts import MountEntry, MountTable
 from node_agent.task_storage.disks.fstab import FstabEntry, read_fstab
 from node_agent.task_storage.disks.rules import FileSystem, PathState
 from node_agent.task_storage.inspection import holds_files, inspect
-from pyswarm.data.engines import is_server
 from pyswarm.errors import Invalid
 from pyswarm.host.descriptors import closing_fd
+from pyswarm.rules.data.engines import is_server
 
 FSTAB = Path("/etc/fstab")
 _BY_UUID = Path("/dev/disk/by-uuid")

@@ -18,7 +18,7 @@ from node_agent.bundles.cache import UnpackedBundle
 from node_agent.storage import confined, mounts
 from node_agent.task_storage.project import record, tree
 from node_agent.task_storage.project.record import ABSENT, Summary, Version
-from pyswarm.bundle_format import Entry
+from pyswarm.rules.bundles.bundle_format import Entry
 
 _MAX_FSYNCS = 100
 """Above this many entries, one sync of the file system is used instead of a sync for each."""

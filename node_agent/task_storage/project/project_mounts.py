@@ -20,12 +20,12 @@ from node_agent.task_storage.project.volume import ProjectVolume, has_changed_fi
 from node_agent.task_storage.task_mounts import bind_subpath
 from node_agent.threads import in_thread
 from node_agent.volumes.store import VolumeStore, remove_tree
-from pyswarm.bundles import is_project_mount
 from pyswarm.errors import Invalid
+from pyswarm.identity.workloads import RUN, workload_of
 from pyswarm.objects import Task
 from pyswarm.objects.anonymous_volumes import clean_path
+from pyswarm.rules.bundles.names import is_project_mount
 from pyswarm.specs import Mount
-from pyswarm.workloads import RUN, workload_of
 
 Bundles = Mapping[str, UnpackedBundle]
 """A task's bundles, by id."""

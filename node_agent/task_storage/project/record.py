@@ -14,9 +14,9 @@ from typing import Any, NamedTuple
 
 from node_agent.storage import confined
 from node_agent.task_storage.project import tree
-from pyswarm.bundles import CONTENT
 from pyswarm.errors import Invalid
 from pyswarm.host import durable
+from pyswarm.rules.bundles.names import CONTENT
 
 _DIRECTORY = ".pyswarm"
 _SUMMARY = "summary.json"

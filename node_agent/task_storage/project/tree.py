@@ -11,7 +11,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from node_agent.storage import confined
-from pyswarm.bundle_format import Entry
+from pyswarm.rules.bundles.bundle_format import Entry
 from pyswarm.specs import Mount
 
 Owner = tuple[int, int]

@@ -14,8 +14,8 @@ from node_agent.storage import confined
 from node_agent.task_storage.project import record, tree
 from node_agent.task_storage.project.delivery import Delivery
 from node_agent.task_storage.project.record import Claim, Summary
-from pyswarm.bundles import CONTENT
 from pyswarm.errors import Invalid
+from pyswarm.rules.bundles.names import CONTENT
 from pyswarm.specs import Mount
 
 _log = logging.getLogger(__name__)

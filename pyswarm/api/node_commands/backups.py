@@ -7,7 +7,7 @@ from dataclasses import field
 from typing import Literal, NotRequired, TypedDict
 
 from pyswarm.api.node_commands.request import NodeRequest, Nothing
-from pyswarm.message import dataclass
+from pyswarm.plumbing.message import dataclass
 
 
 class BackedUp(TypedDict):
@@ -43,7 +43,7 @@ class BackUpVolume(NodeRequest[BackedUp]):
     group: tuple[str, ...] = ()
     """See `Backup.group`."""
     requested: bool = False
-    """Whether a user has asked for this backup. See `pyswarm.backups.retention`."""
+    """Whether a user has asked for this backup. See `pyswarm.rules.backups.retention`."""
     dumps: Mapping[str, str] = field(default_factory=dict[str, str])
     """The dumps to add: by a service's name, the arguments of a `DumpDatabase` command."""
 

@@ -7,7 +7,7 @@ from dataclasses import field
 from typing import TypedDict
 
 from pyswarm.api.node_commands.request import Identified, NodeRequest
-from pyswarm.message import dataclass
+from pyswarm.plumbing.message import dataclass
 
 
 class BuildSecret(TypedDict, total=False):

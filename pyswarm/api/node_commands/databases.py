@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TypedDict
 
 from pyswarm.api.node_commands.request import NodeRequest
-from pyswarm.message import dataclass
+from pyswarm.plumbing.message import dataclass
 
 
 class Dumped(TypedDict):
@@ -18,7 +18,7 @@ class Dumped(TypedDict):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class DumpDatabase(NodeRequest[Dumped]):
-    """Stream a dump in the format of `pyswarm.dumps.framing`."""
+    """Stream a dump in the format of `pyswarm.rules.databases.dumps.framing`."""
 
     verb = "database.dump"
     task: str

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from typing import NotRequired, TypedDict
 
 from pyswarm.api.node_commands.request import Identified, NodeRequest, Nothing, Pruned, Struct
-from pyswarm.message import dataclass
+from pyswarm.plumbing.message import dataclass
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Literal, TypedDict
 
 from pyswarm.api.node_commands.request import Answer, NodeRequest, Nothing
-from pyswarm.message import dataclass
+from pyswarm.plumbing.message import dataclass
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

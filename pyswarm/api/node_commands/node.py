@@ -7,7 +7,7 @@ from dataclasses import field
 from typing import Any, NotRequired, TypedDict
 
 from pyswarm.api.node_commands.request import NodeRequest, Nothing, Struct
-from pyswarm.message import dataclass
+from pyswarm.plumbing.message import dataclass
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -7,7 +7,7 @@ from dataclasses import field
 from typing import TypedDict
 
 from pyswarm.api.node_commands.request import NodeRequest, Nothing
-from pyswarm.message import dataclass
+from pyswarm.plumbing.message import dataclass
 
 
 class PathStatus(TypedDict):

@@ -12,7 +12,7 @@ from typing import Any, ClassVar, Generic, TypedDict, TypeVar, Union, cast
 
 from pyswarm.api import NodeCommand
 from pyswarm.errors import Invalid
-from pyswarm.message import Message, dataclass, default_of, own_fields
+from pyswarm.plumbing.message import Message, dataclass, default_of, own_fields
 
 Answer = TypeVar("Answer")
 Ask = TypeVar("Ask", bound="NodeRequest[Any]")

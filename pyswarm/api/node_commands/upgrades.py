@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import NotRequired, TypedDict
 
 from pyswarm.api.node_commands.request import NodeRequest, Nothing
-from pyswarm.message import dataclass
+from pyswarm.plumbing.message import dataclass
 
 
 class Outcome(TypedDict):

@@ -8,7 +8,7 @@ from typing import Any
 
 from pyswarm.docker.time_parsing import duration_text as duration_text
 from pyswarm.errors import Invalid
-from pyswarm.printable import escape_controls
+from pyswarm.plumbing.printable import escape_controls
 
 # Values of templates are whatever JSON can hold, and callables: nothing narrower than Any describes them.
 Value = Any

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
-from pyswarm.backups.protection import Protection, protection
+from pyswarm.diagnosis.backup_protection import Protection, protection
 
 if TYPE_CHECKING:
     from pyswarm.client import Client

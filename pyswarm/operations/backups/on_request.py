@@ -10,29 +10,29 @@ from itertools import takewhile
 from typing import TYPE_CHECKING
 
 from pyswarm.api.node_commands import ListBackups
-from pyswarm.backups.image_rules import pending_images
-from pyswarm.backups.reference import LATEST
-from pyswarm.backups.series import same_writer
-from pyswarm.backups.volume_rules import (
-    backup_settings,
-    choose_backup,
-)
-from pyswarm.clock import Clock, SystemClock
-from pyswarm.concurrency import run_concurrently
-from pyswarm.diagnosis.domains import utc
 from pyswarm.errors import Conflict, PyswarmError
-from pyswarm.grouping import group_by
 from pyswarm.objects import ImageBackup, Volume
 from pyswarm.operations.backups import events
 from pyswarm.operations.backups.events import Notice, OnEvent
 from pyswarm.operations.backups.progress import follow_group
 from pyswarm.operations.backups.setup import left_out_warnings
 from pyswarm.operations.events import ignore
+from pyswarm.plumbing.clock import Clock, SystemClock
+from pyswarm.plumbing.concurrency import run_concurrently
+from pyswarm.plumbing.grouping import group_by
 from pyswarm.remote import node_client
+from pyswarm.rules.backups.image_rules import pending_images
+from pyswarm.rules.backups.reference import LATEST
+from pyswarm.rules.backups.series import same_writer
+from pyswarm.rules.domains.descriptions import utc
+from pyswarm.rules.volumes.backup_rules import (
+    backup_settings,
+    choose_backup,
+)
+from pyswarm.rules.volumes.volume_owners import display_name
 from pyswarm.specs import ClusterSpec
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import backup_failure
-from pyswarm.volume_owners import display_name
 
 if TYPE_CHECKING:
     from pyswarm.client import Client

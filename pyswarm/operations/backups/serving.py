@@ -7,21 +7,21 @@ from collections.abc import Collection, Sequence
 from contextlib import suppress
 from typing import TYPE_CHECKING
 
-from pyswarm.clock import Clock
-from pyswarm.concurrency import run_concurrently, until_first
-from pyswarm.diagnosis.convergence.progress import Progress
 from pyswarm.errors import Unavailable
-from pyswarm.grouping import group_by
 from pyswarm.objects import Service, Volume, alive
 from pyswarm.objects.anonymous_volumes import mounts_of
 from pyswarm.objects.volumes import volume_name
 from pyswarm.operations.backups.events import Notice, OnEvent, Starting
-from pyswarm.remote.volumes import ReplacedData
+from pyswarm.operations.volumes.copies import ReplacedData
+from pyswarm.plumbing.clock import Clock
+from pyswarm.plumbing.concurrency import run_concurrently, until_first
+from pyswarm.plumbing.grouping import group_by
 from pyswarm.remote.wait import NotConverged, Wait, converged, reason_of
-from pyswarm.risks.database_versions import explain_failure
-from pyswarm.rules.tasks import PAUSED_UPDATE, is_job, live
+from pyswarm.rules.databases.database_versions import explain_failure
+from pyswarm.rules.services.convergence.progress import Progress
+from pyswarm.rules.tasks.states import PAUSED_UPDATE, is_job, live
+from pyswarm.rules.volumes.volume_owners import display_name
 from pyswarm.status.wording import advice
-from pyswarm.volume_owners import display_name
 
 if TYPE_CHECKING:
     from pyswarm.client import Client

@@ -7,17 +7,17 @@ from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
 from pyswarm.api import SetUpBackupsRequest, SetUpBackupsResponse
-from pyswarm.backups.volume_rules import (
+from pyswarm.objects import Volume
+from pyswarm.rules.volumes.backup_rules import (
     Exclusion,
     as_used_by,
     backup_settings,
     exclusion,
 )
-from pyswarm.changed_files import holds_unchanged_file
-from pyswarm.objects import Volume
+from pyswarm.rules.volumes.changed_files import holds_unchanged_file
+from pyswarm.rules.volumes.volume_groups import users_by_volume
+from pyswarm.rules.volumes.volume_owners import display_name
 from pyswarm.specs import BackupSpec
-from pyswarm.validation.volume_groups import users_by_volume
-from pyswarm.volume_owners import display_name
 
 if TYPE_CHECKING:
     from pyswarm.client import Client

@@ -9,15 +9,6 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from pyswarm.api.node_commands import Backup, ListBackups
-from pyswarm.backups.reference import LATEST, BackupReference, restore_command
-from pyswarm.backups.series import is_copy, same_writer
-from pyswarm.backups.volume_rules import (
-    choose_backup,
-    choose_group,
-)
-from pyswarm.clock import Clock, SystemClock
-from pyswarm.concurrency import run_concurrently
-from pyswarm.consent import Consent
 from pyswarm.errors import Conflict, NotFound, PyswarmError
 from pyswarm.objects import Reason, Volume
 from pyswarm.operations.backups import events
@@ -25,9 +16,18 @@ from pyswarm.operations.backups.events import OnEvent
 from pyswarm.operations.backups.progress import follow_group
 from pyswarm.operations.backups.serving import wait_until_serving
 from pyswarm.operations.events import ignore
+from pyswarm.operations.volumes.copies import ReplacedData, arrived, replaced_data
+from pyswarm.plumbing.clock import Clock, SystemClock
+from pyswarm.plumbing.concurrency import run_concurrently
 from pyswarm.remote import node_client
-from pyswarm.remote.volumes import ReplacedData, arrived, replaced_data
-from pyswarm.volume_owners import display_name
+from pyswarm.rules.backups.reference import LATEST, BackupReference, restore_command
+from pyswarm.rules.backups.series import is_copy, same_writer
+from pyswarm.rules.volumes.backup_rules import (
+    choose_backup,
+    choose_group,
+)
+from pyswarm.rules.volumes.volume_owners import display_name
+from pyswarm.transport.consent import Consent
 
 if TYPE_CHECKING:
     from pyswarm.client import Client

@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from pyswarm.diagnosis.domains import utc
 from pyswarm.docker import human
 from pyswarm.operations.backups import events
+from pyswarm.rules.domains.descriptions import utc
+from pyswarm.rules.volumes.volume_owners import display_name
 from pyswarm.status.wording import MOVE_STEPS
-from pyswarm.volume_owners import display_name
 
 
 def describe(event: events.Event, now: float) -> str:

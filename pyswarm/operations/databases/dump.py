@@ -6,12 +6,12 @@ from collections.abc import AsyncGenerator, Callable
 from typing import TYPE_CHECKING
 
 from pyswarm.api.node_commands import Backup, DumpDatabase, Dumped, ExtractBackup
-from pyswarm.backups.volume_rules import backup_settings
 from pyswarm.errors import NotFound
 from pyswarm.objects import Service, volume_name
 from pyswarm.objects.anonymous_volumes import mounts_of
 from pyswarm.operations.databases.tools import Database
 from pyswarm.remote import node_client
+from pyswarm.rules.volumes.backup_rules import backup_settings
 
 if TYPE_CHECKING:
     from pyswarm.client import Client

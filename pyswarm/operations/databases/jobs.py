@@ -7,16 +7,16 @@ from contextlib import asynccontextmanager, suppress
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from pyswarm.clock import RandomIds, SystemClock
-from pyswarm.concurrency import within
-from pyswarm.diagnosis.convergence.deadline import ProgressDeadline
-from pyswarm.diagnosis.convergence.progress import assess
 from pyswarm.errors import NotFound, PyswarmError
+from pyswarm.identity.one_off import one_off
 from pyswarm.objects import Service, Task
-from pyswarm.one_off import one_off
+from pyswarm.plumbing.clock import RandomIds, SystemClock
+from pyswarm.plumbing.concurrency import within
 from pyswarm.remote.wait import NotConverged, reason_of
-from pyswarm.rules.tasks import holds_resources, running
-from pyswarm.rules.up_to_date import Known
+from pyswarm.rules.services.convergence.deadline import ProgressDeadline
+from pyswarm.rules.services.convergence.progress import assess
+from pyswarm.rules.tasks.states import holds_resources, running
+from pyswarm.rules.tasks.up_to_date import Known
 from pyswarm.specs import ContainerSpec, Placement, Resources, ServiceSpec
 
 if TYPE_CHECKING:

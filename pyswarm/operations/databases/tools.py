@@ -9,16 +9,16 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from pyswarm.api import ExecInputMessage, ExecStart
-from pyswarm.clock import SystemClock
-from pyswarm.concurrency import run_concurrently, until_first
-from pyswarm.data import engines
-from pyswarm.data.contents import contents_of_service
 from pyswarm.docker.container_state import state
-from pyswarm.dumps.framing import DumpHeader
-from pyswarm.dumps.scripts import ERROR_LIMIT, Tools, describe_failure
-from pyswarm.dumps.tools import SUPPORTED, TOOLS, dumpable
 from pyswarm.errors import Conflict, Invalid, Unavailable
 from pyswarm.objects import DatabaseFiles, MountContent, Service, Task
+from pyswarm.plumbing.clock import SystemClock
+from pyswarm.plumbing.concurrency import run_concurrently, until_first
+from pyswarm.rules.data import engines
+from pyswarm.rules.data.contents import contents_of_service
+from pyswarm.rules.databases.dumps.framing import DumpHeader
+from pyswarm.rules.databases.dumps.scripts import ERROR_LIMIT, Tools, describe_failure
+from pyswarm.rules.databases.dumps.tools import SUPPORTED, TOOLS, dumpable
 
 if TYPE_CHECKING:
     from pyswarm.client import Client

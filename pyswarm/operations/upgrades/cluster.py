@@ -10,14 +10,14 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from pyswarm.client import Client
-from pyswarm.clock import Clock, SystemClock
 from pyswarm.errors import Unavailable
 from pyswarm.host.spooling import spool_directory
 from pyswarm.objects import Node
 from pyswarm.operations.events import NodeUpgraded, OnUpgradeEvent, UpgradePlanned, ignore
 from pyswarm.operations.upgrades import packages
 from pyswarm.operations.upgrades.rolling import Upgrade
-from pyswarm.risks.encryption import plain_text_warnings
+from pyswarm.plumbing.clock import Clock, SystemClock
+from pyswarm.rules.networks.encryption import plain_text_warnings
 from pyswarm.self_update.installing import RECONNECT_TIMEOUT
 
 

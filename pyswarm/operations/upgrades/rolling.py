@@ -14,13 +14,13 @@ from typing import TYPE_CHECKING
 from pyswarm import __version__
 from pyswarm.api.node_commands import ConfirmUpgrade, DescribeProgram, TakePackage
 from pyswarm.api.node_commands import Upgrade as Install
-from pyswarm.clock import Clock
-from pyswarm.concurrency import run_concurrently
 from pyswarm.errors import Conflict, Invalid, Locked, PermissionDenied, PyswarmError, Unavailable
 from pyswarm.objects import Node, NodeState, TaskState
 from pyswarm.operations.events import NodeUpgraded, NodeUpgrading, OnUpgradeEvent, UpgradeStage
 from pyswarm.operations.upgrades import fetching, wheels
 from pyswarm.operations.upgrades.packages import Packages, read_chunks
+from pyswarm.plumbing.clock import Clock
+from pyswarm.plumbing.concurrency import run_concurrently
 from pyswarm.protocol import mismatch, release_numbers
 from pyswarm.remote.node_client import ask
 from pyswarm.self_update import packing

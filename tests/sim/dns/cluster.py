@@ -20,7 +20,6 @@ from manager.domains.dns_records.reconciler import DnsReconciler
 from manager.domains.dns_records.worker import DnsWorker
 from manager.migrations import migrate
 from manager.store import Deposed, Fence, Put
-from pyswarm.clock import SeededIds
 from pyswarm.errors import Unavailable
 from pyswarm.objects import (
     Cluster,
@@ -35,6 +34,7 @@ from pyswarm.objects import (
     Secret,
     Service,
 )
+from pyswarm.plumbing.clock import SeededIds
 from pyswarm.specs import ClusterSpec, DnsSettings, NodeSpec, Route, SecretSpec, ServiceSpec
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason

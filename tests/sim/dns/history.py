@@ -11,7 +11,7 @@ from itertools import count
 from unittest.mock import patch
 
 from manager.domains.dns_records.zone import Record
-from pyswarm.backups.series import copy_of, taken_over
+from pyswarm.rules.backups.series import copy_of, taken_over
 from tests.sim import clock
 from tests.sim.dns import invariants
 from tests.sim.dns.cluster import HOSTS, TOKEN, Machine, SimCluster, now

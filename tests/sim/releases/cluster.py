@@ -23,9 +23,9 @@ from manager.networks.allocator import check_network
 from manager.store import Change, Fence, Put
 from pyswarm.api import LogMessage, LogsRequest, Method, NodeCommand, NodeReply
 from pyswarm.client import Client
-from pyswarm.clock import SeededIds
 from pyswarm.errors import Unavailable
 from pyswarm.objects import Channel, Cluster, Node, NodeDescription, NodeState, NodeStatus, Task
+from pyswarm.plumbing.clock import SeededIds
 from pyswarm.specs import ClusterSpec
 from pyswarm.transport.handlers import Handlers
 from pyswarm.transport.rpc import Peer

@@ -13,7 +13,7 @@ from unittest.mock import patch
 from deployer import git_job
 from manager.core.child_process import Finished
 from pyswarm.api import GitJob
-from pyswarm.diagnosis import repositories
+from pyswarm.rules.stacks import repositories
 from pyswarm.transport.wire import from_bytes, to_bytes
 from tests.sim import clock, process
 from tests.sim.history import Outcome
@@ -29,7 +29,7 @@ TIMINGS = {
     "pyswarm.remote.releases.POLL": 3.0,
     "manager.releases.supervisor.PERIOD": 2.0,
     "pyswarm.remote.wait.TICK": 10.0,
-    "pyswarm.diagnosis.convergence.progress.DEADLINE": 60.0,
+    "pyswarm.rules.services.convergence.progress.DEADLINE": 60.0,
     "manager.releases.outcome.PHASE_LIMIT": 70.0,
     "manager.notifications.watcher.PERIOD": 30.0,
 }

@@ -12,8 +12,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Literal
 
-from pyswarm.diagnosis.repositories import CommitStatus
 from pyswarm.objects import Notice, StackRevision, Task, TaskState
+from pyswarm.rules.stacks.repositories import CommitStatus
 from tests.sim.invariants import Violated
 from tests.sim.releases.model import Release, Request, StackModel, Step, Version, now
 from tests.sim.releases.outside import Repository

@@ -9,10 +9,10 @@ import sys
 from dataclasses import replace
 
 from deployer.rollout import Rollout
-from pyswarm.diagnosis.repositories import commit_status
 from pyswarm.objects import StackRevision
 from pyswarm.remote import releases
-from pyswarm.rules.revisions import current
+from pyswarm.rules.stacks.repositories import commit_status
+from pyswarm.rules.stacks.revisions import current
 from tests.sim.releases.history import play
 from tests.sim.seeded_mutants import Mutant, print_seeds
 
@@ -54,7 +54,7 @@ MUTANTS = {
     ),
     "the newest commit is shown as live": Mutant(
         "truth",
-        "pyswarm.diagnosis.repositories.commit_status",
+        "pyswarm.rules.stacks.repositories.commit_status",
         lambda source, history: replace(commit_status(source, history), live=source.commit),
         seed=0,
     ),

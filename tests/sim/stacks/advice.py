@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 from random import Random
 
-from pyswarm.volume_owners import answers_to
+from pyswarm.rules.volumes.volume_owners import answers_to
 from tests.sim.stacks import actions
 from tests.sim.stacks.model import require
 from tests.sim.stacks.project import DATA, LOG

@@ -13,7 +13,6 @@ from types import SimpleNamespace
 from node_agent.task import written_volumes
 from node_agent.task.lifecycle import HealthPolicy, Step, started_before
 from node_agent.task.monitor import Monitor
-from pyswarm.concurrency import run_concurrently, until_first
 from pyswarm.objects import (
     Assignments,
     ProxyTable,
@@ -24,6 +23,7 @@ from pyswarm.objects import (
     TaskStatusUpdate,
     terminal,
 )
+from pyswarm.plumbing.concurrency import run_concurrently, until_first
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
 from tests.sim.agent import Agent, LocalTask

@@ -37,17 +37,18 @@ from manager.volumes import previews as preview_volumes
 from manager.volumes.restore_members import members_to_restore
 from node_agent.task_storage.disks import rules as disk_rules
 from pyswarm.api import ALL_RISKS
-from pyswarm.backups import protection
 from pyswarm.client import Client
-from pyswarm.consent import Consent
-from pyswarm.diagnosis.convergence import progress
+from pyswarm.diagnosis import backup_protection
 from pyswarm.docker import container_state
 from pyswarm.objects import Node, Preview
-from pyswarm.remote.volumes import arrived
-from pyswarm.risks import volume_writers
-from pyswarm.rules import generations, jobs, restarts, startup
-from pyswarm.rules.canary import versions
+from pyswarm.operations.volumes.copies import arrived
+from pyswarm.rules.services import jobs
+from pyswarm.rules.services.canary import versions
+from pyswarm.rules.services.convergence import progress
+from pyswarm.rules.tasks import restarts, startup
+from pyswarm.rules.volumes import generations, volume_writers
 from pyswarm.status import risks
+from pyswarm.transport.consent import Consent
 from tests.sim.stacks import guards
 from tests.sim.stacks.actions import (
     change_leader,
@@ -220,7 +221,7 @@ DATA_MUTANTS = {
         {"manager.volumes.replication._has_current_generation": volume_generations.copy_on},
     ),
     "a copied volume is protected by an empty backup": Mutant(
-        protection,
+        backup_protection,
         "has_current_backup",
         _always(True),
         "protected:",
@@ -233,7 +234,7 @@ DATA_MUTANTS = {
         lambda volume, _: volume,
         "silent loss:",
         History(("named volume",), (Step(restore_older_state),)),
-        {"pyswarm.rules.generations.may_serve": _always(True)},
+        {"pyswarm.rules.volumes.generations.may_serve": _always(True)},
     ),
     "a failover ignores constraints": Mutant(
         volume_failover,
@@ -255,7 +256,7 @@ DATA_MUTANTS = {
         _always([]),
         "migrations:",
         History(("pre_deploy",), (Step(deploy_slow_migration, 4, partition),)),
-        {"pyswarm.rules.jobs.may_be_cut_off": _always(False)},
+        {"pyswarm.rules.services.jobs.may_be_cut_off": _always(False)},
     ),
     "a restore ignores a cut-off writer": Mutant(
         volume_risks,
@@ -298,7 +299,7 @@ DATA_MUTANTS = {
         _always(False),
         "a working change fails",
         History(("large volumes",), (Step(name_volume),)),
-        {"pyswarm.rules.tasks.awaits_data": _always(False)},
+        {"pyswarm.rules.tasks.states.awaits_data": _always(False)},
     ),
     "a second database starts in silence": Mutant(
         volume_writers,
@@ -309,7 +310,7 @@ DATA_MUTANTS = {
     ),
 }
 """The faults that the histories for data must find."""
-_WITHOUT_PREVIEW = {"pyswarm.consent.Consent.announce": _always(None)}
+_WITHOUT_PREVIEW = {"pyswarm.transport.consent.Consent.announce": _always(None)}
 """A client that has seen the risks in a dry run would not send its request."""
 RISK_MUTANTS = {
     "a request needs no acceptance": Mutant(

@@ -39,7 +39,7 @@ from pyswarm.objects import (
     TaskTraffic,
     Volume,
 )
-from pyswarm.rules.route_checks import checked_routes
+from pyswarm.rules.tasks.route_checks import checked_routes
 from pyswarm.specs import STACK_LABEL
 from pyswarm.status.codes import Code
 from tests.sim.agent import LocalTask, cancel_all

@@ -8,7 +8,7 @@ from unittest.mock import patch
 
 from manager.auth.rbac import session_digest
 from pyswarm.errors import PermissionDenied, Unavailable
-from pyswarm.rules.sign_in import session_id
+from pyswarm.rules.domains.sign_in import session_id
 from pyswarm.transport.rpc import Peer
 from tests.sim.stacks.model import require
 from tests.sim.stacks.team import SETTLE, Team

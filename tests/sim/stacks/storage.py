@@ -8,10 +8,10 @@ from collections import defaultdict
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
 
-from pyswarm.clock import rfc3339
 from pyswarm.errors import Conflict, NotFound, Unavailable
 from pyswarm.objects import Generation, Volume
-from pyswarm.rules import generations
+from pyswarm.plumbing.clock import rfc3339
+from pyswarm.rules.volumes import generations
 from tests.sim.clock import VirtualClock
 from tests.sim.invariants import require
 from tests.sim.stacks.ledger import Ledger, Rows

@@ -10,8 +10,9 @@ from dataclasses import replace
 
 from manager.core.planner import Transaction
 from manager.services.desired import create_service, rollback_service, update_service
+from pyswarm.identity.workloads import DEFAULTS_LABEL
 from pyswarm.objects import Service
-from pyswarm.rules.restarts import IMPLICIT_LABEL
+from pyswarm.rules.tasks.restarts import IMPLICIT_LABEL
 from pyswarm.specs import (
     STACK_LABEL,
     ContainerSpec,
@@ -23,7 +24,6 @@ from pyswarm.specs import (
     UpdateConfig,
     with_container,
 )
-from pyswarm.workloads import DEFAULTS_LABEL
 from tests.sim import faults
 from tests.sim.history import STEPS_PER_HISTORY, converge, take_steps
 from tests.sim.invariants import Violated, lost, require

@@ -7,9 +7,9 @@ from collections.abc import Callable
 from enum import Enum, auto
 
 from pyswarm.errors import accept_flags
-from pyswarm.generated_values import is_value
 from pyswarm.objects import Channel, StackRevision, Volume
-from pyswarm.rules.revisions import in_progress
+from pyswarm.rules.stacks.generated_values import is_value
+from pyswarm.rules.stacks.revisions import in_progress
 from pyswarm.specs import STACK_LABEL
 from pyswarm.status.risks import RISK_NAMES
 from pyswarm.transport.rpc import Peer

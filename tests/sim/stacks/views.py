@@ -13,8 +13,8 @@ from prometheus_client.parser import text_string_to_metric_families
 
 from engine_api.app import ROUTES
 from engine_api.http.request import Backend, Call
-from pyswarm.diagnosis.addresses import Entrance
 from pyswarm.host.nodeconfig import NodeConfig
+from pyswarm.rules.domains.addresses import Entrance
 from tests.sim.stacks.project import STACK
 from tests.sim.stacks.terminal import Terminal
 from web.views.watch import Watch

@@ -8,8 +8,8 @@ from random import Random
 
 from cli.backups import recovery, volumes
 from cli.backups.survivors import Survey
-from pyswarm.clock import rfc3339
 from pyswarm.objects import Node, VolumeBackups
+from pyswarm.plumbing.clock import rfc3339
 from pyswarm.transport.rpc import Peer
 from tests.sim.stacks import actions
 from tests.sim.stacks.cluster import ADMIN

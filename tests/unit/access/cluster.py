@@ -28,11 +28,11 @@ from manager.store import Put
 from manager.users import passwords
 from pyswarm import api, objects, specs
 from pyswarm.api import methods
-from pyswarm.clock import RandomIds, SystemClock
-from pyswarm.concurrency import end
 from pyswarm.errors import Conflict, NotFound
 from pyswarm.host.nodeconfig import NodeConfig, Ports
 from pyswarm.objects import Grant, NodeState, NodeStatus, TaskState, TaskStatus, kind_of
+from pyswarm.plumbing.clock import RandomIds, SystemClock
+from pyswarm.plumbing.concurrency import end
 from pyswarm.status.note_codes import NoteCode
 from pyswarm.status.notes import lasting_note
 from pyswarm.status.risks import RiskCode, new_risk, risk_id

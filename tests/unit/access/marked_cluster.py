@@ -7,10 +7,10 @@ from dataclasses import replace
 
 from pyswarm import api, objects, specs
 from pyswarm.api import methods
-from pyswarm.diagnosis import disks
 from pyswarm.docker.labels import LENT_TO
 from pyswarm.errors import Conflict
 from pyswarm.objects import Grant, Task, TaskState
+from pyswarm.rules.nodes import disks
 from pyswarm.transport.rpc import Peer
 from tests.unit.access.cluster import IMAGE, NODE, SHOP, USERS, Cluster, finish_revisions, run_tasks, until
 

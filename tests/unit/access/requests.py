@@ -15,9 +15,9 @@ from yarl import URL
 
 from pyswarm import api
 from pyswarm.api import methods
-from pyswarm.concurrency import run_concurrently, until_first
 from pyswarm.errors import NotFound, PermissionDenied, PyswarmError, UnknownRequest, Unreachable
-from pyswarm.message import own_fields
+from pyswarm.plumbing.concurrency import run_concurrently, until_first
+from pyswarm.plumbing.message import own_fields
 from tests.unit.access.cluster import NODE, REGISTRATION, until
 
 OK, REFUSED, NOT_FOUND, ERROR = "ok", "refused", "not found", "error"

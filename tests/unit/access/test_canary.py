@@ -12,8 +12,8 @@ import pytest_asyncio
 
 from manager.core.state import View
 from pyswarm import api, specs
+from pyswarm.identity.stack_names import stack_of
 from pyswarm.objects import INTERNAL_KINDS, KINDS
-from pyswarm.stack_names import stack_of
 from tests.unit.access import table
 from tests.unit.access.cluster import SECRET, SHOP, VARIABLE, preview_deploy, preview_request, service, shop
 from tests.unit.access.marked_cluster import (

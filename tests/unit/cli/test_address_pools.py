@@ -2,8 +2,8 @@
 
 from manager.networks.allocator import Allocator
 from pyswarm.objects import Cluster
+from pyswarm.rules.networks.address_pools import new_cluster_pools
 from pyswarm.specs import ClusterSpec
-from pyswarm.validation.address_pools import new_cluster_pools
 from tests.unit.cli_manager import CliManager
 from tests.unit.rounds import Rounds, network
 

@@ -1,7 +1,7 @@
 """The destination of the cluster's automatic backups."""
 
-from pyswarm.changed_files import UNTIL_CHANGED_LABEL
 from pyswarm.objects import Cluster, Secret, Service, Volume
+from pyswarm.rules.volumes.changed_files import UNTIL_CHANGED_LABEL
 from pyswarm.specs import (
     BackupSpec,
     ClusterSpec,

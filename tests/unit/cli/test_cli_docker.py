@@ -17,8 +17,8 @@ from cli.commands.service import service
 from cli.commands.service_edit import BLANK
 from cli.parsing.service_flags import apply
 from engine_api import structs
-from pyswarm.clock import SystemClock
 from pyswarm.objects import Service
+from pyswarm.plumbing.clock import SystemClock
 from pyswarm.specs import ServiceSpec
 from tests.unit import docker_engine
 from tests.unit.cli_manager import CliManager

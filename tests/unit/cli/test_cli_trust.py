@@ -12,8 +12,8 @@ import pytest
 from manager.core.manager_info import ManagerInfo
 from manager.keys.ca import Authority
 from manager.keys.sealer import Sealer, new_key
-from pyswarm.clock import SystemClock
 from pyswarm.objects import Cluster, Node, NodeDescription, NodeState, NodeStatus
+from pyswarm.plumbing.clock import SystemClock
 from pyswarm.specs import ClusterSpec, NodeSpec
 from pyswarm.transport import pki
 from tests.unit import cli_manager

@@ -10,7 +10,7 @@ import pytest
 from pyswarm.contexts import context_store
 from pyswarm.errors import Invalid
 from pyswarm.objects import Cluster, Grant, ManagerStatus
-from pyswarm.validation.roles import grants, written
+from pyswarm.rules.users.roles import grants, written
 from tests.unit.cli_manager import CliManager
 from tests.unit.rounds import node
 

@@ -6,7 +6,7 @@ from types import SimpleNamespace
 import pytest
 
 from pyswarm.objects import Cluster, NodeAddresses
-from pyswarm.risks.database_ports import database_warnings
+from pyswarm.rules.databases.database_ports import database_warnings
 from pyswarm.specs import PortConfig
 from tests.unit import stack_releases
 from tests.unit.cli_manager import CliManager

@@ -6,8 +6,8 @@ from manager.domains.dns_records import withdrawals
 from manager.domains.dns_records.challenges import ChallengeRecords, NotPublished
 from manager.domains.dns_records.zone import Record
 from manager.notifications import watcher
-from pyswarm.clock import SystemClock
 from pyswarm.objects import Channel, Cluster
+from pyswarm.plumbing.clock import SystemClock
 from pyswarm.specs import ClusterSpec, DnsSettings
 from tests.unit import dns_cluster
 from tests.unit.dns_cluster import ADDRESSES, CONNECT, NODES, TOKEN, flat, site, stored

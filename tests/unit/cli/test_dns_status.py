@@ -11,9 +11,9 @@ from cli.output import domains, screen
 from manager.domains.dns_records.zone import Record
 from manager.notifications import watcher
 from pyswarm.api import PLAN_ATTEMPT, DeployRequest, Domain, Release
-from pyswarm.clock import SystemClock
-from pyswarm.diagnosis.domains import remedy
 from pyswarm.objects import Channel, Cluster, DnsAddress, DnsName
+from pyswarm.plumbing.clock import SystemClock
+from pyswarm.rules.domains.descriptions import remedy
 from pyswarm.specs import ClusterSpec, DnsSettings, Route
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason

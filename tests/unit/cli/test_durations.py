@@ -5,8 +5,8 @@ import pytest
 from cli.parsing.parameters import DURATION, SECONDS, WHOLE_SECONDS
 from node_agent.images.transfer.pull import max_age
 from pyswarm.docker.time_parsing import moment
-from pyswarm.validation.domains import parse_rate
-from pyswarm.validation.schedules import parse
+from pyswarm.rules.domains.syntax import parse_rate
+from pyswarm.rules.services.schedules import parse
 from web.forms import Form
 
 READERS = {

@@ -4,7 +4,7 @@ import asyncio
 from types import SimpleNamespace
 
 from pyswarm.objects import Cluster, Task
-from pyswarm.rules.tasks import running
+from pyswarm.rules.tasks.states import running
 from tests.unit.stack_releases import NODES, agents, pinned
 from tests.unit.web_client import web_client_over
 

@@ -20,7 +20,6 @@ from manager.startup.bootstrap import disconnected
 from manager.store.backup import Backup
 from manager.volumes.replication import backups_due
 from manager.volumes.transfer import list_request
-from pyswarm.backups.restic import Repository
 from pyswarm.client import Client
 from pyswarm.diagnosis import explanations
 from pyswarm.errors import Conflict, Invalid, PermissionDenied, PyswarmError
@@ -40,7 +39,8 @@ from pyswarm.objects import (
     Volume,
     VolumeCopy,
 )
-from pyswarm.rules.up_to_date import Known
+from pyswarm.restic.repository import Repository
+from pyswarm.rules.tasks.up_to_date import Known
 from pyswarm.specs import (
     BackupSpec,
     ClusterSpec,

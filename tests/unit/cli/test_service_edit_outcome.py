@@ -6,7 +6,7 @@ import pytest
 
 from pyswarm.objects import RouteAnswer, Service, TaskState
 from pyswarm.remote import releases
-from pyswarm.rules import route_checks
+from pyswarm.rules.tasks import route_checks
 from pyswarm.specs import with_container
 from tests.unit import stack_releases
 from tests.unit.previews import running_with_domains

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from cli.commands.events import event_attributes
-from pyswarm.abridged import abridged
 from pyswarm.api import EventMessage, ObjectBox
 from pyswarm.objects import AutoscaleStatus, Service
+from pyswarm.objects.abridged import abridged
 from pyswarm.specs import Autoscale, ServiceSpec
 
 

@@ -8,8 +8,8 @@ import pytest
 
 from cli.compose import run
 from pyswarm.api import methods
+from pyswarm.identity.one_off import ONE_OFF_LABEL
 from pyswarm.objects import NodeState, NodeStatus, Task, TaskState, TaskStatus, Volume
-from pyswarm.one_off import ONE_OFF_LABEL
 from pyswarm.specs import STACK_LABEL, BackupSpec, VolumeSpec
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason, with_node_reason

@@ -6,8 +6,8 @@ import pytest
 
 from cli.commands.volume_extract import stored_path
 from deployer.binds.deployed import content_path
-from pyswarm.bundles import PATH_LABEL
 from pyswarm.objects import Volume
+from pyswarm.rules.bundles.names import PATH_LABEL
 from pyswarm.specs import VolumeSpec
 
 

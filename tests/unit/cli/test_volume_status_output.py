@@ -8,7 +8,7 @@ from cli.commands.events import event_attributes
 from engine_api.metrics import Scrape, exposition
 from pyswarm.api import EventMessage, InfoResponse, ObjectBox
 from pyswarm.objects import Node, NodeState, NodeStatus, Volume, VolumeBackups, VolumeCopy, VolumeMove
-from pyswarm.remote.volumes import Copy
+from pyswarm.operations.volumes.copies import Copy
 from pyswarm.specs import BackupSpec, VolumeSpec
 from tests.unit.engine_api.metric_samples import samples, value
 from web.views.event_text import EventFormatter

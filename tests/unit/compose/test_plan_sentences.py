@@ -6,8 +6,8 @@ import pytest
 
 from compose.deployment import specs_of
 from compose.load import load_project
-from pyswarm.rules.change_sentences import sentences
-from pyswarm.rules.outside_changes import differences
+from pyswarm.rules.services.change_sentences import sentences
+from pyswarm.rules.stacks.outside_changes import differences
 
 
 def service(directory, lines):

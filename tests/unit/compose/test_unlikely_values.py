@@ -10,7 +10,12 @@ from compose.convert import convert_stack
 from compose.errors import Problem
 from compose.load import load_project
 from pyswarm.objects import Cluster
-from pyswarm.risks.unlikely_values import COPY_INTERVAL_RULES, DOMAIN_RULES, PREVIEW_RULES, SERVICE_RULES
+from pyswarm.rules.stacks.unlikely_values import (
+    COPY_INTERVAL_RULES,
+    DOMAIN_RULES,
+    PREVIEW_RULES,
+    SERVICE_RULES,
+)
 from tests.unit.cli_manager import CliManager
 from tests.unit.rounds import network, node
 

@@ -22,9 +22,9 @@ from node_agent.images.builds.context_files import read_listing
 from node_agent.images.builds.mirror_update import MirrorUpdate, read_part
 from node_agent.images.builds.mirrors import Mirrors
 from pyswarm.api.node_commands import BuildImage
-from pyswarm.clock import SystemClock
 from pyswarm.errors import Invalid, Unavailable
 from pyswarm.images.context_listing import Entry, hash_file, part_of
+from pyswarm.plumbing.clock import SystemClock
 from tests.unit.node_link import EndlessBudget, NodeLink, NoOwnership
 
 

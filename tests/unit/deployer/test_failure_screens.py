@@ -10,11 +10,11 @@ import pytest
 
 from node_agent.task.lifecycle import Health, HealthPolicy, failed_check, pull_error, waiting_message
 from pyswarm.api import LogMessage
-from pyswarm.diagnosis.convergence.progress import assess
-from pyswarm.diagnosis.failed_releases import failure_text
 from pyswarm.errors import Invalid
 from pyswarm.objects import NodeState, StackRevision, TaskState, TaskStatus
-from pyswarm.rules.up_to_date import Known
+from pyswarm.rules.services.convergence.progress import assess
+from pyswarm.rules.stacks.failed_releases import failure_text
+from pyswarm.rules.tasks.up_to_date import Known
 from pyswarm.status import wording
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import failed_image, no_suitable_node, reason, with_error

@@ -10,7 +10,7 @@ import pytest
 from node_agent.task.lifecycle import pull_error
 from pyswarm.errors import Invalid
 from pyswarm.objects import TaskState, TaskStatus
-from pyswarm.rules.tasks import wanted
+from pyswarm.rules.tasks.states import wanted
 from pyswarm.status.reasons import with_error
 from tests.unit import stack_releases
 from tests.unit.stack_releases import service, write

@@ -12,11 +12,11 @@ from deployer.loading import load
 from manager.store import Deposed
 from pyswarm import errors
 from pyswarm.client import Client
-from pyswarm.clock import SystemClock
 from pyswarm.errors import Conflict, Disconnected, Unreachable
 from pyswarm.objects import Volume, VolumeMove
+from pyswarm.operations.volumes.copies import arrived
+from pyswarm.plumbing.clock import SystemClock
 from pyswarm.remote import releases, resuming
-from pyswarm.remote.volumes import arrived
 from pyswarm.remote.wait import Wait, converged
 from pyswarm.specs import VolumeSpec
 from pyswarm.status.codes import Code

@@ -8,7 +8,7 @@ import pytest
 from aiohttp.test_utils import TestClient, TestServer
 
 from pyswarm.client import Client
-from pyswarm.clock import SystemClock
+from pyswarm.plumbing.clock import SystemClock
 from tests.unit.previews import running_with_domains
 from tests.unit.stack_releases import pinned, report_ports, specs
 from tests.unit.web_client import WebClient

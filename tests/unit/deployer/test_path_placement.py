@@ -11,7 +11,9 @@ from compose.convert import StackSpecs
 from deployer.binds.placement import NodeSurvey, PathPlacement
 from pyswarm.api.node_commands import PathStatus
 from pyswarm.errors import Invalid
-from pyswarm.rules.node_paths import SHARED_LABEL
+from pyswarm.identity.workloads import DEFAULTS_LABEL
+from pyswarm.rules.tasks.constraints import node_matches
+from pyswarm.rules.tasks.node_paths import SHARED_LABEL
 from pyswarm.specs import (
     ContainerSpec,
     Driver,
@@ -23,8 +25,6 @@ from pyswarm.specs import (
     VolumeSpec,
     with_container,
 )
-from pyswarm.validation.constraints import node_matches
-from pyswarm.workloads import DEFAULTS_LABEL
 from tests.unit.rounds import node
 
 NODES = [node("n1"), node("n2"), node("n3")]

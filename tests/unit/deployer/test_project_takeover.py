@@ -15,13 +15,13 @@ from deployer.projects import specs as local
 from manager import query
 from node_agent.volumes.store import LocalVolume, VolumeStore
 from pyswarm.api.node_commands import PathStatus, ProbePaths
-from pyswarm.backups.unsaved_data import unsaved_data
 from pyswarm.client import Client
 from pyswarm.objects import Cluster, Service, Volume, volume_name
 from pyswarm.objects.anonymous_volumes import ANONYMOUS, OWNER_SERVICE_LABEL, mounts_of
-from pyswarm.project_volumes import project_volumes
-from pyswarm.rules.tasks import fits_nowhere, live
-from pyswarm.rules.tasks import running as is_running
+from pyswarm.operations.backups.unsaved_data import unsaved_data
+from pyswarm.rules.tasks.states import fits_nowhere, live
+from pyswarm.rules.tasks.states import running as is_running
+from pyswarm.rules.volumes.project_volumes import project_volumes
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
 from pyswarm.status.wording import advice

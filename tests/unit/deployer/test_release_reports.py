@@ -13,12 +13,12 @@ from deployer.loading import load
 from manager.releases import logs
 from pyswarm.api import LogMessage, ReleaseLogRequest, RevisionsRequest, SaveUserRequest
 from pyswarm.client import Client
-from pyswarm.diagnosis.convergence.progress import assess
-from pyswarm.diagnosis.repositories import commit_status
 from pyswarm.errors import PermissionDenied
 from pyswarm.logs.bounded import GAP
 from pyswarm.objects import GitSource, Grant, StackRevision
-from pyswarm.rules.up_to_date import Known
+from pyswarm.rules.services.convergence.progress import assess
+from pyswarm.rules.stacks.repositories import commit_status
+from pyswarm.rules.tasks.up_to_date import Known
 from pyswarm.transport.rpc import Peer
 from tests.unit.leader_parts import call
 from tests.unit.stack_releases import NODES, history, service, states, write

@@ -9,7 +9,7 @@ import pytest
 
 from deployer import loading
 from deployer.deployment import Deployment
-from pyswarm.generated_values import find_placeholders, placeholder
+from pyswarm.rules.stacks.generated_values import find_placeholders, placeholder
 from tests import sops_files
 from tests.unit.previews import PREVIEWS, deploy_preview, running_with_domains, write_shop
 from tests.unit.stack_releases import service, specs, write

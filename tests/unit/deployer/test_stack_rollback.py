@@ -9,9 +9,9 @@ import pytest
 from manager.services.desired import new_service
 from manager.tasks import reaper
 from pyswarm.api import LogMessage
+from pyswarm.identity.one_off import ONE_OFF_LABEL, one_off
 from pyswarm.objects import StackRevision
-from pyswarm.one_off import ONE_OFF_LABEL, one_off
-from pyswarm.rules.revisions import rollback_target
+from pyswarm.rules.stacks.revisions import rollback_target
 from pyswarm.specs import with_container
 from tests.unit.stack_releases import (
     history,

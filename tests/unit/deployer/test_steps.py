@@ -5,7 +5,7 @@ import shlex
 
 import pytest
 
-from pyswarm.rules.tasks import live, running
+from pyswarm.rules.tasks.states import live, running
 from tests.unit import stack_releases
 from tests.unit.stack_releases import CRASH, history, pinned, service, states, write
 

@@ -16,9 +16,9 @@ from engine_api.response_cache import CachingStub
 from manager.control.authorization import Authorizer
 from manager.store import Put
 from pyswarm.client import Client
-from pyswarm.clock import SystemClock
 from pyswarm.errors import NotFound, PermissionDenied, Unavailable
 from pyswarm.objects import Cluster, Grant, Node, Task, User
+from pyswarm.plumbing.clock import SystemClock
 from pyswarm.specs import NodeSpec
 from pyswarm.transport.revision import SharedRevision
 from pyswarm.transport.rpc import Peer, add_servicer, identify_local

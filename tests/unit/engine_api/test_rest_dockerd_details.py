@@ -10,9 +10,9 @@ from dataclasses import replace
 import pytest
 
 from pyswarm import __version__
-from pyswarm.clock import rfc3339_nanos
 from pyswarm.errors import NotFound
 from pyswarm.objects import AllocatedPool, Cluster, Network, Task, TaskState, TaskStatus
+from pyswarm.plumbing.clock import rfc3339_nanos
 from pyswarm.remote import node_client
 from pyswarm.specs import Driver, IpamPool, NetworkSpec
 from tests.unit.cli_manager import NODE

@@ -11,9 +11,9 @@ from engine_api.http.request import Backend
 from engine_api.metrics import Scrape, exporting, exposition
 from pyswarm.api import InfoResponse
 from pyswarm.client import Client
-from pyswarm.clock import SystemClock
 from pyswarm.host.nodeconfig import NodeConfig
 from pyswarm.objects import ContainerStats, Node, Service, Task, UsageCounters
+from pyswarm.plumbing.clock import SystemClock
 from tests.unit.cli_manager import CliManager
 from tests.unit.docker_engine import NODE1, world
 from tests.unit.engine_api.metric_samples import samples, value

@@ -7,8 +7,8 @@ from dataclasses import replace
 import pytest
 
 from manager.users import passwords
+from pyswarm.identity.workloads import DEFAULTS_LABEL
 from pyswarm.specs import STACK_LABEL
-from pyswarm.workloads import DEFAULTS_LABEL
 from tests.golden import stage as stages
 from tests.unit import stack_releases
 from tests.unit.stack_releases import write

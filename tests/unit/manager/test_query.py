@@ -9,7 +9,6 @@ import pytest
 from manager import query
 from manager.core.state import State, View
 from pyswarm.api import Filter
-from pyswarm.clock import SeededIds
 from pyswarm.errors import Conflict, Invalid, NotFound
 from pyswarm.objects import (
     Config,
@@ -23,6 +22,7 @@ from pyswarm.objects import (
     Task,
     TaskState,
 )
+from pyswarm.plumbing.clock import SeededIds
 from pyswarm.specs import (
     ConfigSpec,
     ContainerSpec,

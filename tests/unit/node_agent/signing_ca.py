@@ -7,8 +7,8 @@ from pathlib import Path
 
 from manager.keys.ca import Authority
 from manager.keys.sealer import Sealer, new_key
-from pyswarm.clock import SystemClock
 from pyswarm.host.nodeconfig import NodeConfig, write_private
+from pyswarm.plumbing.clock import SystemClock
 from pyswarm.specs import ClusterSpec
 from pyswarm.transport import pki
 from pyswarm.transport.rpc import TLS

@@ -36,9 +36,9 @@ from pyswarm.api import (
     SessionRequest,
     UpdateStatusRequest,
 )
-from pyswarm.clock import SystemClock
 from pyswarm.errors import NotFound, PyswarmError, Unavailable
 from pyswarm.objects import Assignments, NodeDescription, TaskState, TaskStatus, TaskStatusUpdate
+from pyswarm.plumbing.clock import SystemClock
 from pyswarm.transport.rpc import SERVER_OPTIONS, TLS, Peer, add_servicer, channel
 from tests.servicers import faked
 from tests.unit.timing import DEADLINE, NEVER

@@ -5,9 +5,9 @@ from pathlib import Path
 import pytest
 
 from node_agent.bundles.unpacking import unpack
-from pyswarm import bundles
-from pyswarm.bundle_format import MAX_CHUNK, Part, chunk_id, decode, digest_of, encode
 from pyswarm.errors import Invalid
+from pyswarm.rules.bundles import names as bundle_names
+from pyswarm.rules.bundles.bundle_format import MAX_CHUNK, Part, chunk_id, decode, digest_of, encode
 
 
 def file(name: str, size: int = 1) -> Part:
@@ -36,7 +36,7 @@ MALFORMED = {
 
 @pytest.mark.parametrize("parts", MALFORMED.values(), ids=MALFORMED)
 def test_a_malformed_bundle_is_refused(parts: list[Part], tmp_path: Path, monkeypatch) -> None:
-    monkeypatch.setattr(bundles, "MAX_FILES", 3)
+    monkeypatch.setattr(bundle_names, "MAX_FILES", 3)
     chunk = encode(parts, (bytes(part.size) for part in parts))
     with pytest.raises(Invalid):
         unpack(decode(chunk_id(parts), chunk), tmp_path / "root")

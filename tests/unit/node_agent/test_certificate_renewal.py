@@ -23,11 +23,11 @@ from manager.store import Put
 from node_agent import certificate_renewal as module
 from node_agent.certificate_renewal import Identity, reconnect_on_trust_change, wanted_role, with_trust
 from pyswarm.api import IssueResponse, RenewRequest, RotateCARequest, methods
-from pyswarm.clock import SystemClock
 from pyswarm.errors import PermissionDenied, Unavailable
 from pyswarm.host.nodeconfig import NodeConfig, write_private
 from pyswarm.objects import ManagerStatus, Node, NodeDescription
-from pyswarm.rules.root_rotation import settled
+from pyswarm.plumbing.clock import SystemClock
+from pyswarm.rules.nodes.root_rotation import settled
 from pyswarm.specs import NodeSpec
 from pyswarm.transport import pki
 from pyswarm.transport.rpc import FOR_KEY, FORWARDED_KEY, TLS, Peer, Stub, add_servicer, channel, identify_tls

@@ -7,9 +7,9 @@ import pytest
 from node_agent.node_settings import NodeSettings
 from node_agent.session.listener import CLONE_STOP_GRACE, NodeListener
 from node_agent.session.registration import NodeRegistration
-from pyswarm.clock import SystemClock
 from pyswarm.errors import Cloned, Contested
 from pyswarm.objects import NodeDescription
+from pyswarm.plumbing.clock import SystemClock
 from tests.unit.node_agent.signing_ca import Ca
 
 

@@ -16,9 +16,9 @@ from node_agent.health import stalls
 from node_agent.interfaces import Paths
 from node_agent.proxy.log_socket import PIPE_SIZE, log_socket
 from node_agent.task.records import Records
-from pyswarm.clock import SystemClock
 from pyswarm.host.log_writer import MAX_QUEUED, LogWriter
 from pyswarm.objects import TaskState, TaskStatus
+from pyswarm.plumbing.clock import SystemClock
 from tests.unit.timing import DEADLINE
 
 

@@ -15,8 +15,8 @@ from node_agent.images.store.syncing import StoreSync
 from node_agent.volumes.copies import VolumeCopies, Writer
 from node_agent.volumes.store import LocalVolume, VolumeStore
 from node_agent.volumes.trash import Trash
-from pyswarm.clock import SystemClock
 from pyswarm.host import durable
+from pyswarm.plumbing.clock import SystemClock
 from tests.e2e.cluster import until
 
 

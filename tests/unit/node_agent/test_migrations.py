@@ -14,7 +14,7 @@ import pytest
 from node_agent.images.store.syncing import MARKER
 from node_agent.migrations import NEWEST, migrate, steps
 from pyswarm.host import durable
-from pyswarm.rules.previews import sandbox_of
+from pyswarm.rules.stacks.previews import sandbox_of
 
 OBSOLETE = {
     f"sandboxes/previews{'0' * 24}/store/secret",

@@ -8,8 +8,8 @@ import socket
 import pytest
 
 from node_agent.proxy import probes
-from pyswarm.concurrency import first_result
 from pyswarm.objects import ProbeResult, ProxyService, ProxyTable, ProxyTarget, TaskTraffic
+from pyswarm.plumbing.concurrency import first_result
 from pyswarm.specs import Route
 from tests.unit.timing import DEADLINE
 

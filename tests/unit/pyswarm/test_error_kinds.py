@@ -12,9 +12,9 @@ from engine_api.structs.errors import docker_message
 from pyswarm import errors
 from pyswarm.api import NodeReply
 from pyswarm.errors import AlreadyExists, InUse, InvalidFields, NoSuchFile
+from pyswarm.rules import validate
+from pyswarm.rules.networks.address_pools import checked_pools
 from pyswarm.specs import ContainerSpec, IpamPool, Mount, NetworkSpec, Placement, ServiceSpec, TaskSpec
-from pyswarm.validation import validate
-from pyswarm.validation.address_pools import checked_pools
 
 
 @pytest.mark.parametrize(

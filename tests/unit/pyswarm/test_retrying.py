@@ -4,9 +4,9 @@ import asyncio
 
 import pytest
 
-from pyswarm.concurrency import within
 from pyswarm.errors import Conflict, Unavailable
-from pyswarm.retrying import poll, retry
+from pyswarm.plumbing.concurrency import within
+from pyswarm.plumbing.retrying import poll, retry
 from tests.sim.clock import run
 
 

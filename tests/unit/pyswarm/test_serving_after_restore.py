@@ -7,8 +7,6 @@ from dataclasses import replace
 import pytest
 
 from pyswarm.client import Client
-from pyswarm.clock import SystemClock
-from pyswarm.concurrency import run_concurrently
 from pyswarm.objects import (
     DatabaseFiles,
     Meta,
@@ -21,7 +19,9 @@ from pyswarm.objects import (
 )
 from pyswarm.operations.backups import serving
 from pyswarm.operations.backups.events import Starting
-from pyswarm.remote.volumes import ReplacedData
+from pyswarm.operations.volumes.copies import ReplacedData
+from pyswarm.plumbing.clock import SystemClock
+from pyswarm.plumbing.concurrency import run_concurrently
 from pyswarm.remote.wait import NotConverged
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason

@@ -23,7 +23,7 @@ from pyswarm.objects import (
     TaskStatus,
     Volume,
 )
-from pyswarm.rules.up_to_date import Known
+from pyswarm.rules.tasks.up_to_date import Known
 from pyswarm.specs import (
     ConfigSpec,
     ContainerSpec,

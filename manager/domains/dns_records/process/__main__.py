@@ -17,7 +17,7 @@ from manager.domains.dns_records.process.adapters import Adapter
 from manager.domains.dns_records.process.errors import Refused, describe
 from manager.domains.dns_records.process.retry_after import gate
 from manager.domains.dns_records.zone import Record
-from pyswarm.clock import SystemClock
+from pyswarm.plumbing.clock import SystemClock
 
 
 class Session:

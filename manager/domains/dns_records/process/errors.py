@@ -9,7 +9,7 @@ from urllib.parse import quote, quote_plus
 
 import requests
 
-from pyswarm.printable import one_line
+from pyswarm.plumbing.printable import one_line
 
 _MAX_TEXT = 400
 _MIN_SECRET = 4

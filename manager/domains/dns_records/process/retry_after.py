@@ -8,7 +8,7 @@ from collections.abc import Mapping
 from email.utils import parsedate_to_datetime
 
 from manager.domains.dns_records.process.errors import Refused
-from pyswarm.clock import SystemClock
+from pyswarm.plumbing.clock import SystemClock
 
 MAX_WAIT = 5
 """Seconds that a request waits in all for a rate limit. A change must not arrive long after it was decided."""

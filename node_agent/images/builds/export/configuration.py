@@ -12,7 +12,7 @@ from node_agent.images.builds.layers.snapshot import Layer
 from node_agent.images.builds.plan.steps import Stage
 from node_agent.images.store.image_store import StoredImage
 from node_agent.images.store.lineage import Config
-from pyswarm.clock import rfc3339
+from pyswarm.plumbing.clock import rfc3339
 
 
 @dataclass(frozen=True, slots=True)

@@ -10,8 +10,8 @@ from node_agent.images.builds.export.exporter import Exporter
 from node_agent.images.builds.layers.snapshot import Layer
 from node_agent.images.store.image_store import StoredImage
 from node_agent.images.store.program import Progress
-from pyswarm.concurrency import run_concurrently, within
 from pyswarm.errors import PyswarmError
+from pyswarm.plumbing.concurrency import run_concurrently, within
 
 PERIOD = 0.5
 """Seconds between two checks for new layers. A shorter build reports none."""

@@ -21,8 +21,8 @@ from node_agent.images.store.library import Library
 from node_agent.images.store.manifests import Blob
 from node_agent.images.store.offers import Offer
 from node_agent.threads import in_stoppable_thread
-from pyswarm.concurrency import unbroken
 from pyswarm.images.references import parse
+from pyswarm.plumbing.concurrency import unbroken
 
 MIN_OFFERED_SIZE = 4 * 1024 * 1024
 """A smaller layer is imported so quickly that fetching it apart from its image would only cost time."""

@@ -25,10 +25,10 @@ from node_agent.images.store.program import Progress
 from node_agent.storage.tree_copy import copy_tree
 from node_agent.threads import in_thread
 from pyswarm.api.node_commands import BuildImage
-from pyswarm.clock import rfc3339
 from pyswarm.errors import Invalid, NotFound, PyswarmError
 from pyswarm.images import registries
 from pyswarm.images.references import Reference, parse
+from pyswarm.plumbing.clock import rfc3339
 
 
 class RegistryCache:

@@ -34,9 +34,9 @@ from node_agent.threads import entered, in_thread
 from node_agent.volumes.disk import usage
 from node_agent.volumes.store import remove_tree
 from pyswarm.api.node_commands import BuildImage
-from pyswarm.clock import Clock, RandomIds
 from pyswarm.host import durable, json_records
 from pyswarm.host.boot import boot_id
+from pyswarm.plumbing.clock import Clock, RandomIds
 
 _RECORD, _PACKED, _SIZE, _SYNCED = "record.json", "packed.json", "size.json", "synced"
 _PATH_MAX = 4096

@@ -9,7 +9,7 @@ from pathlib import Path
 from node_agent.images.builds.layers.overlay import make_root
 from node_agent.threads import in_thread
 from node_agent.volumes.store import remove_tree
-from pyswarm.clock import RandomIds
+from pyswarm.plumbing.clock import RandomIds
 
 FILES = "files"
 """The subdirectory of an entry that steps write to. The entry itself is out of their reach."""

@@ -15,7 +15,7 @@ from pyswarm.docker.units import GO_TIME_UNITS, parse_duration
 from pyswarm.errors import Invalid
 from pyswarm.images.budget import Budget
 from pyswarm.images.instructions import Instruction, exec_form
-from pyswarm.validation.signals import signal_number
+from pyswarm.rules.containers.signals import signal_number
 
 _PORTS = re.compile(r"(\d{1,5})(?:-(\d{1,5}))?(?:/(tcp|udp|sctp|))?")
 _PORT_COST = 32

@@ -18,10 +18,10 @@ from node_agent.images.builds.layers.overlay import in_user_namespace
 from node_agent.images.builds.step_errors import CommandFailed
 from node_agent.runtime import cgroups, host
 from node_agent.runtime.conmon import runtime_error_message
-from pyswarm.clock import RandomIds
-from pyswarm.concurrency import both, end, first_result, within
 from pyswarm.errors import Invalid
 from pyswarm.host.subprocesses import spawn
+from pyswarm.plumbing.clock import RandomIds
+from pyswarm.plumbing.concurrency import both, end, first_result, within
 
 _MAX_LINE = 1 << 16
 """A longer line of output is passed on in pieces."""

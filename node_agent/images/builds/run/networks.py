@@ -13,10 +13,10 @@ from node_agent.interfaces import NetworkPort, Paths
 from node_agent.network import namespaces
 from node_agent.network.tcp_proxy import Target, TcpProxy
 from node_agent.threads import in_thread
-from pyswarm.clock import RandomIds
-from pyswarm.concurrency import unbroken
 from pyswarm.errors import Invalid, reworded
 from pyswarm.objects import Task
+from pyswarm.plumbing.clock import RandomIds
+from pyswarm.plumbing.concurrency import unbroken
 from pyswarm.specs import ContainerSpec, TaskSpec
 
 LOCALHOST_HINT = (

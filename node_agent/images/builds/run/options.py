@@ -17,8 +17,8 @@ from pyswarm.docker.units import parse_size
 from pyswarm.errors import Invalid
 from pyswarm.images.access import RegistryAccess
 from pyswarm.images.build_network import BuildNetwork, parse_joined_task
+from pyswarm.rules.validate import ULIMITS
 from pyswarm.specs import ContainerSpec, ResourceRequirements, Resources, Ulimit
-from pyswarm.validation.validate import ULIMITS
 
 _Request = TypeVar("_Request", bound=BuildImage)
 

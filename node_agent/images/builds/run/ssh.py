@@ -10,9 +10,9 @@ from pathlib import Path
 
 from node_agent.storage import confined
 from node_agent.threads import in_thread
-from pyswarm.concurrency import Background
 from pyswarm.errors import Invalid
 from pyswarm.host.subprocesses import DIE_WITH_PARENT, require_program, spawn
+from pyswarm.plumbing.concurrency import Background
 
 # In the SSH agent protocol, a message is a length of four bytes, a type of one byte, and the content.
 _LENGTH_BYTES = 4

@@ -33,8 +33,8 @@ from node_agent.interfaces import BindMount as OciMount
 from node_agent.storage.confined import set_owner_and_mode
 from node_agent.storage.tree_copy import copy_tree
 from node_agent.threads import in_thread
-from pyswarm.clock import RandomIds
 from pyswarm.errors import Invalid
+from pyswarm.plumbing.clock import RandomIds
 
 
 @dataclass(frozen=True, slots=True)

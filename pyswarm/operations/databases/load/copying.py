@@ -9,19 +9,19 @@ from dataclasses import replace
 from datetime import UTC, datetime
 
 from pyswarm.client import Client, update_request
-from pyswarm.clock import RandomIds, SystemClock
-from pyswarm.concurrency import unbroken
 from pyswarm.docker.labels import BACKUP_LABEL
 from pyswarm.errors import Conflict, NotFound
+from pyswarm.identity.stack_names import stack_labels, stack_of
 from pyswarm.objects import Service, TaskState, Volume
 from pyswarm.operations.databases.jobs import describe_job, on_node, remove_job, wait_until_stopped
 from pyswarm.operations.databases.load.planning import Target
 from pyswarm.operations.restarting import restart_request, restart_services
-from pyswarm.remote.volume_deletion import remove_volume
+from pyswarm.operations.volumes.deletion import remove_volume
+from pyswarm.plumbing.clock import RandomIds, SystemClock
+from pyswarm.plumbing.concurrency import unbroken
 from pyswarm.remote.wait import last_lines
-from pyswarm.rules.tasks import age_order, is_job
+from pyswarm.rules.tasks.states import age_order, is_job
 from pyswarm.specs import Mount, RestartPolicy, VolumeSpec
-from pyswarm.stack_names import stack_labels, stack_of
 
 KEPT_DIRECTORY = "data"
 """Where a kept volume has the files. It gets this name only once they are complete."""

@@ -7,12 +7,6 @@ from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
-from pyswarm.clock import SystemClock
-from pyswarm.data import engines
-from pyswarm.dumps import mysql
-from pyswarm.dumps.framing import DumpHeader
-from pyswarm.dumps.loading import check_fit
-from pyswarm.dumps.recognition import Dump
 from pyswarm.errors import Conflict, Invalid, NotFound
 from pyswarm.objects import Service, Task, Volume
 from pyswarm.objects.anonymous_volumes import SLOT, clean_path, is_anonymous, is_within
@@ -24,9 +18,15 @@ from pyswarm.operations.databases.tools import (
     find_database,
 )
 from pyswarm.operations.databases.upgrade.writers import find_writers
-from pyswarm.operations.refilling import wait_for_refills
-from pyswarm.risks.database_remedies import can_pause, has_one_set_of_data
-from pyswarm.rules.tasks import age_order
+from pyswarm.operations.volumes.refilling import wait_for_refills
+from pyswarm.plumbing.clock import SystemClock
+from pyswarm.rules.data import engines
+from pyswarm.rules.databases.database_remedies import can_pause, has_one_set_of_data
+from pyswarm.rules.databases.dumps import mysql
+from pyswarm.rules.databases.dumps.framing import DumpHeader
+from pyswarm.rules.databases.dumps.loading import check_fit
+from pyswarm.rules.databases.dumps.recognition import Dump
+from pyswarm.rules.tasks.states import age_order
 from pyswarm.specs import Mount
 
 if TYPE_CHECKING:

@@ -7,10 +7,10 @@ import zlib
 from collections.abc import AsyncGenerator, AsyncIterator
 from dataclasses import dataclass
 
-from pyswarm.dumps.framing import MAGIC, Checksum
-from pyswarm.dumps.loading import Edit
-from pyswarm.dumps.recognition import HEAD_SIZE, TAIL_SIZE, Dump, recognize
 from pyswarm.errors import Invalid
+from pyswarm.rules.databases.dumps.framing import MAGIC, Checksum
+from pyswarm.rules.databases.dumps.loading import Edit
+from pyswarm.rules.databases.dumps.recognition import HEAD_SIZE, TAIL_SIZE, Dump, recognize
 
 CHUNK = 512 * 1024
 LONGEST_EDITED_LINE = 64 * 1024

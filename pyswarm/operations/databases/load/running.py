@@ -8,10 +8,9 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from pyswarm.api.node_commands import SeedVolume
-from pyswarm.clock import RandomIds
-from pyswarm.concurrency import within
 from pyswarm.docker.labels import KEPT_OF
 from pyswarm.errors import Invalid, PyswarmError, reworded
+from pyswarm.identity.workloads import RETURNS_AFTER_EVICTION
 from pyswarm.objects import Volume
 from pyswarm.objects.anonymous_volumes import clean_path
 from pyswarm.operations.databases.load import copying
@@ -22,12 +21,13 @@ from pyswarm.operations.databases.load.server import Carried, make_files, read_c
 from pyswarm.operations.databases.upgrade.jobs import plain_mount
 from pyswarm.operations.databases.upgrade.running import wait_until_serving
 from pyswarm.operations.events import ignore
-from pyswarm.operations.refilling import Refill, Replacement, wait_for_refills
+from pyswarm.operations.volumes.refilling import Refill, Replacement, wait_for_refills
+from pyswarm.plumbing.clock import RandomIds
+from pyswarm.plumbing.concurrency import within
 from pyswarm.remote import node_client
 from pyswarm.remote.wait import NotConverged
+from pyswarm.rules.volumes.volume_owners import display_name
 from pyswarm.specs import Mount
-from pyswarm.volume_owners import display_name
-from pyswarm.workloads import RETURNS_AFTER_EVICTION
 
 if TYPE_CHECKING:
     from pyswarm.client import Client

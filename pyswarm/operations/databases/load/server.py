@@ -8,10 +8,6 @@ from contextlib import aclosing, suppress
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
-from pyswarm.data import engines
-from pyswarm.dumps import mysql, postgresql
-from pyswarm.dumps.framing import DumpHeader
-from pyswarm.dumps.loading import Load, check_fit
 from pyswarm.errors import Conflict, Invalid, NotFound, Unavailable, reworded
 from pyswarm.objects import Task
 from pyswarm.objects.anonymous_volumes import clean_path, is_within
@@ -22,7 +18,11 @@ from pyswarm.operations.databases.load.planning import LoadPlan, Target
 from pyswarm.operations.databases.load.reading import DumpReader, edited
 from pyswarm.operations.databases.tools import ToolFailed, describe_server
 from pyswarm.remote.wait import last_lines
-from pyswarm.rules.tasks import running
+from pyswarm.rules.data import engines
+from pyswarm.rules.databases.dumps import mysql, postgresql
+from pyswarm.rules.databases.dumps.framing import DumpHeader
+from pyswarm.rules.databases.dumps.loading import Load, check_fit
+from pyswarm.rules.tasks.states import running
 from pyswarm.specs import ContainerSpec, Mount
 
 if TYPE_CHECKING:

@@ -7,8 +7,8 @@ from contextlib import asynccontextmanager
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
+from pyswarm.identity.one_off import REMOVE_ON_EXIT_LABEL
 from pyswarm.objects import Task
-from pyswarm.one_off import REMOVE_ON_EXIT_LABEL
 from pyswarm.operations.databases import tools
 from pyswarm.operations.databases.jobs import describe_job, running_job
 from pyswarm.specs import Mount, ServiceSpec

@@ -6,11 +6,11 @@ from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from pyswarm.data.versions import Server
 from pyswarm.errors import Invalid
 from pyswarm.objects import Service, Task
 from pyswarm.operations.databases.upgrade.events import OnEvent
 from pyswarm.operations.databases.upgrade.jobs import Job
+from pyswarm.rules.data.versions import Server
 from pyswarm.specs import ContainerSpec, Mount, ServiceSpec
 
 if TYPE_CHECKING:

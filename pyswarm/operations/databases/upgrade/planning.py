@@ -9,21 +9,10 @@ from contextlib import aclosing, suppress
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
-from pyswarm.data import engines
-from pyswarm.data.contents import contents_of_service, database_in, place_of
-from pyswarm.data.versions import (
-    READ_VARIABLES,
-    Mismatch,
-    Server,
-    find_obstacle,
-    find_server,
-    series_of,
-    server_of,
-)
 from pyswarm.docker import human
 from pyswarm.errors import Invalid, NoSpace, NotFound
-from pyswarm.grouping import group_by
 from pyswarm.host.full_disk import reserved_for_services
+from pyswarm.identity.stack_names import member_key, stack_of
 from pyswarm.objects import DatabaseFiles, MountContent, Node, Service, Task, Volume
 from pyswarm.objects.anonymous_volumes import clean_path, mount_at
 from pyswarm.operations.databases.tools import find_database
@@ -41,8 +30,20 @@ from pyswarm.operations.databases.upgrade.jobs import OLD_DATA, plain_mount, sta
 from pyswarm.operations.databases.upgrade.methods import Change, Facts, Method, Side
 from pyswarm.operations.databases.upgrade.writers import find_writers, require_one_replica
 from pyswarm.operations.events import ignore
-from pyswarm.operations.refilling import wait_for_refills
-from pyswarm.risks.database_remedies import (
+from pyswarm.operations.volumes.refilling import wait_for_refills
+from pyswarm.plumbing.grouping import group_by
+from pyswarm.rules.data import engines
+from pyswarm.rules.data.contents import contents_of_service, database_in, place_of
+from pyswarm.rules.data.versions import (
+    READ_VARIABLES,
+    Mismatch,
+    Server,
+    find_obstacle,
+    find_server,
+    series_of,
+    server_of,
+)
+from pyswarm.rules.databases.database_remedies import (
     TO_CHANGE_ENGINE,
     can_pause,
     can_refill,
@@ -50,10 +51,9 @@ from pyswarm.risks.database_remedies import (
     describe_dump_steps,
     describe_way_back,
 )
-from pyswarm.risks.sort_order import describe_harm, find_other_order
-from pyswarm.rules.tasks import live, running
+from pyswarm.rules.databases.sort_order import describe_harm, find_other_order
+from pyswarm.rules.tasks.states import live, running
 from pyswarm.specs import Mount, ServiceSpec, tag_of, with_container
-from pyswarm.stack_names import member_key, stack_of
 
 if TYPE_CHECKING:
     from pyswarm.client import Client

@@ -13,9 +13,6 @@ from dataclasses import dataclass
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
-from pyswarm.concurrency import both
-from pyswarm.data.engines import POSTGRESQL
-from pyswarm.dumps.postgresql import TOOLS
 from pyswarm.objects import Task
 from pyswarm.objects.anonymous_volumes import clean_path, is_within, mount_at
 from pyswarm.operations.databases import tools
@@ -25,6 +22,9 @@ from pyswarm.operations.databases.upgrade.containers import server_flags
 from pyswarm.operations.databases.upgrade.events import Notice, OnEvent, Step, StepBegun
 from pyswarm.operations.databases.upgrade.jobs import WORK_DIRECTORY, Job
 from pyswarm.operations.databases.upgrade.methods import Change, Facts, Method, Needs, RowCounts, refuse
+from pyswarm.plumbing.concurrency import both
+from pyswarm.rules.data.engines import POSTGRESQL
+from pyswarm.rules.databases.dumps.postgresql import TOOLS
 from pyswarm.specs import tag_of
 
 if TYPE_CHECKING:

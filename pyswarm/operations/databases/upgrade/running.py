@@ -9,10 +9,6 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from pyswarm.api.node_commands import SeedVolume
-from pyswarm.clock import SystemClock
-from pyswarm.concurrency import both
-from pyswarm.data.mounts import written_sources
-from pyswarm.diagnosis.convergence.progress import Progress
 from pyswarm.docker import human
 from pyswarm.docker.labels import KEPT_OF
 from pyswarm.errors import Conflict, NotFound, PyswarmError, reworded
@@ -25,10 +21,14 @@ from pyswarm.operations.databases.upgrade.methods import RowCounts, Side
 from pyswarm.operations.databases.upgrade.planning import PROBE_LIFETIME, UpgradePlan
 from pyswarm.operations.databases.upgrade.writers import find_writers, require_one_replica
 from pyswarm.operations.events import ignore
-from pyswarm.operations.refilling import Refill, Replacement, wait_for_refills
+from pyswarm.operations.volumes.copies import ReplacedData, arrived, copies_of
+from pyswarm.operations.volumes.refilling import Refill, Replacement, wait_for_refills
+from pyswarm.plumbing.clock import SystemClock
+from pyswarm.plumbing.concurrency import both
 from pyswarm.remote import node_client
-from pyswarm.remote.volumes import ReplacedData, arrived, copies_of
 from pyswarm.remote.wait import NotConverged, Wait, converged
+from pyswarm.rules.data.mounts import written_sources
+from pyswarm.rules.services.convergence.progress import Progress
 from pyswarm.specs import Mount, ServiceSpec
 
 if TYPE_CHECKING:

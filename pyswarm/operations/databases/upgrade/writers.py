@@ -5,13 +5,13 @@ from __future__ import annotations
 import re
 from typing import TYPE_CHECKING
 
-from pyswarm.data.mounts import written_sources
 from pyswarm.errors import Invalid
+from pyswarm.identity.stack_names import member_key, stack_filter, stack_of
 from pyswarm.objects import Service
-from pyswarm.risks.database_remedies import OWN_TOOLS, can_pause, has_one_set_of_data
-from pyswarm.rules.tasks import is_job, live
+from pyswarm.rules.data.mounts import written_sources
+from pyswarm.rules.databases.database_remedies import OWN_TOOLS, can_pause, has_one_set_of_data
+from pyswarm.rules.tasks.states import is_job, live
 from pyswarm.specs import ServiceSpec
-from pyswarm.stack_names import member_key, stack_filter, stack_of
 
 if TYPE_CHECKING:
     from pyswarm.client import Client

@@ -9,9 +9,9 @@ from cli.compose.scope import specs_of
 from cli.compose_files import Settings
 from deployer.projects.observed import Observed
 from deployer.projects.scope import Scope
-from pyswarm.clock import SystemClock
 from pyswarm.objects import TaskState, TaskStatus, alive
-from pyswarm.rules.tasks import live
+from pyswarm.plumbing.clock import SystemClock
+from pyswarm.rules.tasks.states import live
 from tests.unit.stack_releases import pass_preflight
 
 COMPOSE = """

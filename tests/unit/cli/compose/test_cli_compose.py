@@ -28,9 +28,9 @@ from deployer.projects import stopping, watch_rules
 from deployer.projects.anonymous_volumes import with_names
 from pyswarm.api import LogMessage
 from pyswarm.client import Client
-from pyswarm.concurrency import run_concurrently
 from pyswarm.errors import Invalid, NotFound
 from pyswarm.objects import Cluster, Meta, Node, Service, Task, TaskState, TaskStatus
+from pyswarm.plumbing.concurrency import run_concurrently
 from pyswarm.specs import Mount
 from tests.unit import docker_engine
 from tests.unit.cli.compose.shop_project import scope_of

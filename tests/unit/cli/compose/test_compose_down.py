@@ -11,7 +11,7 @@ import pytest
 
 from pyswarm.docker.labels import ANONYMOUS, KEPT_OF
 from pyswarm.objects import SLOT_OF_LABEL, Cluster, Node, Service, Task, TaskState, TaskStatus, Volume
-from pyswarm.risks.data_loss import anonymous_paths
+from pyswarm.rules.volumes.data_loss import anonymous_paths
 from pyswarm.specs import (
     PROJECT_LABEL,
     STACK_LABEL,

@@ -5,8 +5,8 @@ from pathlib import Path
 
 import pytest
 
-from pyswarm.data.contents import declared_place
-from pyswarm.rules.tasks import running
+from pyswarm.rules.data.contents import declared_place
+from pyswarm.rules.tasks.states import running
 from tests.git_server import POINTER
 from tests.unit.cli.compose.shop_project import tasks
 from tests.unit.service_data import POSTGRES_16

@@ -6,10 +6,10 @@ from deployer.projects.containers import container_of
 from deployer.projects.errors import NotStarted
 from deployer.projects.hooks import hook_failures
 from deployer.projects.startup import find_attempts, has_started
+from pyswarm.identity.stack_names import stack_labels
 from pyswarm.objects import Meta, Service, Task, TaskState, TaskStatus
 from pyswarm.objects.tasks import HookResult
 from pyswarm.specs import ServiceSpec
-from pyswarm.stack_names import stack_labels
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
 

@@ -17,10 +17,10 @@ from deployer.projects.waiter import Waiter
 from deployer.projects.walk import walk
 from pyswarm.api import LogMessage, LogsRequest
 from pyswarm.docker.labels import PROJECT_LABEL
+from pyswarm.identity.stack_names import stack_labels
 from pyswarm.objects import Meta, Service, Task, TaskState, TaskStatus
-from pyswarm.rules.tasks import live
+from pyswarm.rules.tasks.states import live
 from pyswarm.specs import ContainerSpec, Dependency, RestartPolicy, ServiceSpec, TaskSpec
-from pyswarm.stack_names import stack_labels
 from tests.unit.cli.compose.shop_project import container_spec, scope_of, tasks, write_services
 from tests.unit.timing import DEADLINE
 

@@ -7,7 +7,7 @@ from pyswarm.diagnosis import explanations
 from pyswarm.host import daemons, manager_findings
 from pyswarm.host.nodeconfig import NodeConfig
 from pyswarm.objects import ManagerStatus, Node, NodeState, NodeStatus
-from pyswarm.rules.up_to_date import Known
+from pyswarm.rules.tasks.up_to_date import Known
 
 
 def test_join_shows_once_what_keeps_its_manager_out(tmp_path, monkeypatch, capsys):

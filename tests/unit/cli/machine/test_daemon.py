@@ -21,10 +21,10 @@ import pytest
 
 from cli.machine import initializing, leaving
 from cli.machine.initializing import InitOptions
-from pyswarm import hostport
 from pyswarm.errors import Conflict, Fatal, Invalid, NotFound
 from pyswarm.host import daemons, nodeconfig
 from pyswarm.host.nodeconfig import NodeConfig, Ports, write_private
+from pyswarm.plumbing import hostport
 from pyswarm.specs import ExternalCA
 from tests.unit.cli.machine.sample_config import config
 

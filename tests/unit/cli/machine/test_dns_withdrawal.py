@@ -10,9 +10,9 @@ import pytest
 from cli.output.drain import show_drain
 from cli.output.status_line import StatusLine
 from pyswarm.api import Withdrawal
-from pyswarm.clock import SystemClock
 from pyswarm.errors import PyswarmError, Unavailable
 from pyswarm.operations import dns_withdrawal
+from pyswarm.plumbing.clock import SystemClock
 
 PENDING, CACHED, DONE = Withdrawal(pending=True), Withdrawal(seconds=30), Withdrawal()
 ELECTION = Unavailable("no leader")

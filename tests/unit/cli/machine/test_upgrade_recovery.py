@@ -16,13 +16,13 @@ from node_agent.commands.upgrades import Upgrades
 from node_agent.volumes.copies import mark_generation, stored_data
 from pyswarm.api import NodeCommand, NodeReply
 from pyswarm.api.node_commands import ConfirmUpgrade
-from pyswarm.clock import SystemClock
 from pyswarm.errors import Conflict, Locked, Unavailable
 from pyswarm.objects import Generation, ManagerStatus, Node, NodeDescription, NodeState, NodeStatus, Task
 from pyswarm.operations.events import ignore
 from pyswarm.operations.upgrades.packages import Packages
 from pyswarm.operations.upgrades.rolling import Step, Upgrade, UpgradeFailed
-from pyswarm.rules.generations import StoredData
+from pyswarm.plumbing.clock import SystemClock
+from pyswarm.rules.volumes.generations import StoredData
 from pyswarm.self_update import installing
 
 

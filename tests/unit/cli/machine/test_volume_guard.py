@@ -11,12 +11,12 @@ from cli.machine import volume_guard
 from cli.output.status_line import StatusLine
 from manager.nodes.changes import volumes_held_by
 from manager.stacks.removal import remove
-from pyswarm.clock import SystemClock
 from pyswarm.errors import Conflict, Unavailable
 from pyswarm.objects import Node, Volume, VolumeMove, VolumeOwner
 from pyswarm.operations import draining
-from pyswarm.risks.data_loss import drain_notices
-from pyswarm.risks.held_volumes import move_progress
+from pyswarm.plumbing.clock import SystemClock
+from pyswarm.rules.volumes.data_loss import drain_notices
+from pyswarm.rules.volumes.held_volumes import move_progress
 from pyswarm.specs import VolumeSpec
 from tests.unit.cli_manager import CliManager
 from tests.unit.manager.volumes.staged_volumes import DATABASE, REPLICATED, home, staged

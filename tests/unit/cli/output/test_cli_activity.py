@@ -15,7 +15,7 @@ from cli.output import deploy
 from cli.output.activity import Activity, build_activity
 from deployer import events
 from pyswarm.api import BuildStep
-from pyswarm.clock import SystemClock
+from pyswarm.plumbing.clock import SystemClock
 from tests.unit.build_events import event
 
 

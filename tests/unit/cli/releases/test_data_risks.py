@@ -13,7 +13,7 @@ from manager.mounts.volume_generations import kept_volume
 from manager.releases.content import snapshot
 from pyswarm.objects import DatabaseFiles, DatabaseUpgrade, TaskState, Volume
 from pyswarm.objects.anonymous_volumes import generated_name, mounts_of
-from pyswarm.rules.tasks import running
+from pyswarm.rules.tasks.states import running
 from tests.unit import stack_releases
 from tests.unit.leader_parts import eventually
 from tests.unit.rest_client import rest_over

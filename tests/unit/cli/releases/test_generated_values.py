@@ -17,8 +17,8 @@ from deployer.loading import load
 from pyswarm.api import GenerateVariablesRequest, SaveUserRequest, VariableRecipe
 from pyswarm.client import Client
 from pyswarm.errors import Invalid
-from pyswarm.generated_values import PLACEHOLDER, make_value
 from pyswarm.objects import Cluster, Grant, Secret, StackVariables
+from pyswarm.rules.stacks.generated_values import PLACEHOLDER, make_value
 from pyswarm.transport.rpc import Peer
 from tests import sops_files
 from tests.unit.leader_parts import call

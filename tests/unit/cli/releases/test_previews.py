@@ -33,7 +33,7 @@ from pyswarm.objects import (
     StackPreviews,
     StoredBundle,
 )
-from pyswarm.rules.previews import owns_host
+from pyswarm.rules.stacks.previews import owns_host
 from pyswarm.sops import encrypted_names
 from pyswarm.specs import Route, ServiceSpec, marked_as_built, with_container
 from tests import sops_files

@@ -9,11 +9,11 @@ from unittest.mock import AsyncMock
 import pytest
 
 from pyswarm.client import Client
-from pyswarm.consent import Consent
 from pyswarm.errors import Unconfirmed
 from pyswarm.objects import Service, Volume
-from pyswarm.operations.refilling import Refill, Replacement
+from pyswarm.operations.volumes.refilling import Refill, Replacement
 from pyswarm.specs import PortConfig, with_container
+from pyswarm.transport.consent import Consent
 from tests.unit.service_data import DATA, POSTGRES_16, image, postgres, report_content
 from tests.unit.stack_releases import service, specs, write
 
@@ -21,7 +21,9 @@ from tests.unit.stack_releases import service, specs, write
 @pytest.fixture
 def shop(swarm, project, monkeypatch):
     """A stack in Swarm's form, whose anonymous volumes end with their tasks."""
-    monkeypatch.setattr("pyswarm.operations.refilling.arrived", AsyncMock())  # no node would swap the data
+    monkeypatch.setattr(
+        "pyswarm.operations.volumes.refilling.arrived", AsyncMock()
+    )  # no node would swap the data
     write(
         project,
         {"db": postgres(16), "web": service(volumes=["files:/files"])},

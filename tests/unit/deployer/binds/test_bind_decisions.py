@@ -9,7 +9,7 @@ import subprocess
 import pytest
 
 from deployer.binds import content, decisions, nodes
-from pyswarm.changed_files import UNTIL_CHANGED_LABEL
+from pyswarm.rules.volumes.changed_files import UNTIL_CHANGED_LABEL
 from tests.unit.deployer.binds.bind_projects import bind, create, deploy, mounts
 from tests.unit.stack_releases import NODES, service, specs, write
 

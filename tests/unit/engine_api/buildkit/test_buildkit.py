@@ -17,10 +17,10 @@ from engine_api.buildkit.session import packed
 from engine_api.buildkit.status_queue import DEPTH, StatusQueue
 from pyswarm.api import BuildStep
 from pyswarm.api.node_commands import BuildImage
-from pyswarm.clock import SystemClock
 from pyswarm.errors import Invalid
 from pyswarm.images.dockerfiles import secrets
 from pyswarm.images.registries import header
+from pyswarm.plumbing.clock import SystemClock
 from tests.unit.build_events import event
 
 

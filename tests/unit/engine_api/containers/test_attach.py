@@ -12,8 +12,8 @@ from pathlib import Path
 
 from engine_api.http.frames import framed
 from pyswarm.api import LogMessage
-from pyswarm.concurrency import run_concurrently
 from pyswarm.objects import Cluster, Task, TaskState, TaskStatus
+from pyswarm.plumbing.concurrency import run_concurrently
 from tests.unit.cli_manager import NODE, ScriptedStreams
 from tests.unit.rest_client import Rest, rest_over
 from tests.unit.stack_releases import NODES

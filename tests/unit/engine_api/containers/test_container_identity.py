@@ -11,9 +11,9 @@ from node_agent.interfaces import LogLine
 from node_agent.logs.forwarding import origin
 from node_agent.logs.sinks import gelf_message
 from pyswarm.api import InfoResponse
+from pyswarm.identity.workloads import DEFAULTS_LABEL
 from pyswarm.objects import ContainerStats, Node, Service, Task, TaskState, TaskStatus
 from pyswarm.specs import STACK_LABEL, ContainerSpec, Driver, ServiceSpec, TaskSpec
-from pyswarm.workloads import DEFAULTS_LABEL
 
 
 @pytest.mark.parametrize("kind", ["swarm", "stack", "standalone"])

@@ -10,9 +10,9 @@ from node_agent.network.container_files import ContainerFiles
 from pyswarm.api.node_commands import StopLike
 from pyswarm.docker.labels import ANONYMOUS, CONTAINER_NAME_LABEL
 from pyswarm.errors import Unavailable
+from pyswarm.identity.workloads import DEFAULTS_LABEL
 from pyswarm.objects import Meta, Task, TaskState, TaskStatus
 from pyswarm.specs import STACK_LABEL, Mount, Placement, with_container
-from pyswarm.workloads import DEFAULTS_LABEL
 from tests.unit.rest_client import rest_over
 from tests.unit.rounds import Rounds, node, service, tasks_of
 

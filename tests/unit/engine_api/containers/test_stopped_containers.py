@@ -12,8 +12,8 @@ import pytest
 
 from engine_api import resumable_streams
 from pyswarm.client import Client
-from pyswarm.concurrency import run_concurrently
 from pyswarm.objects import Service, Task
+from pyswarm.plumbing.concurrency import run_concurrently
 from tests.unit.rest_client import Rest, rest_over
 
 

@@ -8,8 +8,8 @@ from dataclasses import dataclass
 
 from manager.control.authorization import Authorizer
 from pyswarm.api import CreateRequest, DeployRequest, SaveUserRequest, SignInRequest, SpecBox, UpdateRequest
-from pyswarm.clock import SystemClock
 from pyswarm.objects import Grant
+from pyswarm.plumbing.clock import SystemClock
 from pyswarm.specs import STACK_LABEL, ContainerSpec, ServiceMode, ServiceSpec, TaskSpec
 from pyswarm.transport.rpc import Peer
 from tests.servicers import Calls

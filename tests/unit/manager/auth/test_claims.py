@@ -13,14 +13,14 @@ from manager.control.authorization import Authorizer
 from pyswarm import specs
 from pyswarm.api import CreateRequest, DeployRequest, SaveUserRequest, SpecBox
 from pyswarm.api.node_commands import FillVolume
-from pyswarm.clock import SystemClock
 from pyswarm.docker.labels import CONTAINER_NAME_LABEL
 from pyswarm.errors import PermissionDenied
+from pyswarm.identity.workloads import DEFAULTS_LABEL
 from pyswarm.objects import SLOT_OF_LABEL, Grant, Volume
+from pyswarm.plumbing.clock import SystemClock
+from pyswarm.rules.users.label_registry import LABELS, Setter
 from pyswarm.specs import PROJECT_LABEL
 from pyswarm.transport.rpc import Peer
-from pyswarm.validation.label_registry import LABELS, Setter
-from pyswarm.workloads import DEFAULTS_LABEL
 from tests.servicers import Calls
 from tests.unit.leader import leading
 

@@ -15,11 +15,11 @@ from manager.mounts.volume_affinity import Homes
 from pyswarm.api import NodeReply, SpecBox, UpdateRequest
 from pyswarm.api.node_commands import ImageHistory, InspectImage, ListImages, ResolveImage
 from pyswarm.errors import Invalid, NotFound, PermissionDenied
+from pyswarm.identity.stack_names import stack_of
 from pyswarm.images.visibility import VISIBLE_TO, is_visible
-from pyswarm.message import own_fields
 from pyswarm.objects import Grant, NodeState, NodeStatus, Service, Volume
+from pyswarm.plumbing.message import own_fields
 from pyswarm.specs import STACK_LABEL, Driver, Mount, PreStartHook, VolumeSpec, with_container
-from pyswarm.stack_names import stack_of
 from tests.unit.leader import node, task
 from tests.unit.manager.auth.rbac_cluster import ROOT, SHOP, cluster, messages, service
 

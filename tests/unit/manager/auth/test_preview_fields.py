@@ -3,8 +3,8 @@
 from typing import get_args, get_type_hints
 
 from pyswarm import specs
-from pyswarm.message import Message, own_fields
-from pyswarm.rules.preview_fields import KEPT, keep_listed
+from pyswarm.plumbing.message import Message, own_fields
+from pyswarm.rules.stacks.preview_fields import KEPT, keep_listed
 
 DROPPED = {
     specs.ServiceSpec: "cron autoscale auto_update canary dump",

@@ -13,7 +13,7 @@ from pyswarm.api.node_commands import BuildImage, BuildInSandbox, read
 from pyswarm.client import Client
 from pyswarm.errors import PyswarmError
 from pyswarm.objects import StackPreviews
-from pyswarm.rules.previews import restricted_volume, sandbox_of
+from pyswarm.rules.stacks.previews import restricted_volume, sandbox_of
 from pyswarm.specs import (
     STACK_LABEL,
     Autoscale,

@@ -14,9 +14,9 @@ from manager.core.state import State
 from manager.dispatcher.registration import sanitized
 from manager.history import event_stream
 from pyswarm.api import ChangeVariablesRequest, EventsRequest, RemoveStackRequest
-from pyswarm.clock import SeededIds
 from pyswarm.errors import Conflict, Invalid, Unavailable
 from pyswarm.objects import Grant, Service, TaskState, TaskStatus
+from pyswarm.plumbing.clock import SeededIds
 from pyswarm.specs import STACK_LABEL, Autoscale, ConfigSpec, PortConfig, ServiceMode
 from pyswarm.transport.wire import to_bytes
 from tests.unit.manager.auth.rbac_cluster import ROOT, SHOP, cluster, service

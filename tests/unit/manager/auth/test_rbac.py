@@ -36,9 +36,9 @@ from pyswarm.api import (
     StatsRequest,
     UpdateRequest,
 )
-from pyswarm.clock import SystemClock
 from pyswarm.errors import Conflict, Invalid, NotFound, PermissionDenied, PyswarmError, Unavailable
 from pyswarm.objects import ContainerStats, Grant, ManagerStatus, TaskState, TaskStatus
+from pyswarm.plumbing.clock import SystemClock
 from pyswarm.specs import (
     STACK_LABEL,
     BackupSpec,

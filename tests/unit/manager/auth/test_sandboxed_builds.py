@@ -18,9 +18,9 @@ from node_agent.images.transfer import archive
 from node_agent.sandbox.result import copy_image
 from pyswarm.api import NodeCommand
 from pyswarm.api.node_commands import BuildImage, BuildInSandbox, read
-from pyswarm.clock import SeededIds
 from pyswarm.errors import Invalid, PermissionDenied
 from pyswarm.objects import Grant, Service
+from pyswarm.plumbing.clock import SeededIds
 from tests.unit.manager.auth.rbac_cluster import service
 
 CI = Access(name="ci", user_id="u1", grants=(Grant(role="operator", stack="shop"),))

@@ -11,9 +11,9 @@ from manager.mounts.backup_series import as_copy
 from manager.notifications.delivery import Delivery
 from manager.notifications.watcher import Watcher
 from manager.releases.auto_update import ImageUpdater
-from pyswarm.concurrency import run_concurrently
-from pyswarm.diagnosis import domains
 from pyswarm.objects import Cluster
+from pyswarm.plumbing.concurrency import run_concurrently
+from pyswarm.rules.domains import descriptions as domain_descriptions
 from pyswarm.specs import AcmeSettings, Route
 from pyswarm.status.codes import Code
 from tests.unit.certificate_leader import certifying, cluster, site
@@ -51,7 +51,7 @@ async def test_only_acme_certificates_wait_for_the_takeover(monkeypatch) -> None
         view = leader.controller.state.view
         _, shop = status.domains(view, leader.reports, 0.0, lambda service: True)
         assert shop.reasons[0].code == Code.CERTIFICATE_PAUSED
-        assert "backup --take-over" in domains.remedy(shop, 0.0)
+        assert "backup --take-over" in domain_descriptions.remedy(shop, 0.0)
         await leader.put(replace(view.cluster, backup_series="c1+x"))
         assert await ordered.get() == "shop.test"
 

@@ -15,7 +15,6 @@ from engine_api.structs import service_spec, service_spec_json
 from manager.bundles import storage
 from manager.bundles.fetching import read_bundle
 from node_agent.bundles.cache import BundleCache
-from pyswarm import bundles as limits
 from pyswarm.api import (
     CreateRequest,
     DeployRequest,
@@ -27,9 +26,10 @@ from pyswarm.api import (
 from pyswarm.docker.gotemplate import to_json
 from pyswarm.errors import Conflict, Invalid, NotFound, PermissionDenied
 from pyswarm.objects import Grant, Service, StoredBundle, TaskState, User
+from pyswarm.rules import validate
+from pyswarm.rules.bundles import names as limits
 from pyswarm.specs import STACK_LABEL, ContainerSpec, Mount, ServiceSpec, TaskSpec
 from pyswarm.transport.rpc import Peer
-from pyswarm.validation import validate
 from tests.agent_fakes import offline_bundles
 from tests.unit.leader import SEAL, Leader, leading, task, unseal
 

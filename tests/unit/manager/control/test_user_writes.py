@@ -19,9 +19,9 @@ from pyswarm.api import (
     methods,
 )
 from pyswarm.api.node_commands import ReadFiles, RemoveImages, WriteFiles
-from pyswarm.clock import SystemClock
 from pyswarm.errors import Unavailable
 from pyswarm.objects import KINDS, Channel, Cluster, Grant, Network, Service, StackVariables
+from pyswarm.plumbing.clock import SystemClock
 from pyswarm.specs import STACK_LABEL
 from pyswarm.transport.rpc import Peer
 from pyswarm.transport.wire import to_bytes

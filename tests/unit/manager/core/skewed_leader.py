@@ -12,8 +12,8 @@ from manager.core.planner import Transaction
 from manager.core.state import State, View
 from manager.dispatcher.records import shift_down_times
 from manager.leader.reconcilers import reconcilers
-from pyswarm.clock import SeededIds
 from pyswarm.objects import Node, NodeState, NodeStatus, Object, Service, Task, TaskState
+from pyswarm.plumbing.clock import SeededIds
 from pyswarm.specs import CronSchedule, NodeSpec, ServiceMode, ServiceSpec
 from tests.memory_store import MemoryStore
 

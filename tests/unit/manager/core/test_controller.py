@@ -18,9 +18,9 @@ from manager.core.planner import Planner, Timers, Transaction
 from manager.core.state import Changed, Key, Plan, Reconciler, State, View
 from manager.store import Change, Deposed, Fence, Put, StaleWrite
 from manager.store.layout import CommitTooLarge
-from pyswarm.clock import SeededIds, SystemClock
 from pyswarm.errors import Conflict, Invalid, Unavailable
 from pyswarm.objects import Object, Service, Task, kind_of
+from pyswarm.plumbing.clock import SeededIds, SystemClock
 from pyswarm.specs import ServiceSpec
 from tests.memory_store import MemoryStore
 from tests.unit.timing import run_in_virtual_time

@@ -11,9 +11,9 @@ import pytest
 from manager.core import broker as module
 from manager.core.broker import LogBroker
 from pyswarm.api import AnswerInput, AnswerMessage, Demand, LogMessage, LogsRequest, NodeCommand, NodeReply
-from pyswarm.clock import SeededIds
 from pyswarm.errors import NotFound, Unavailable
 from pyswarm.objects import TaskState
+from pyswarm.plumbing.clock import SeededIds
 from tests.unit.leader import Leader, leading, node, peer, task
 
 pytestmark = pytest.mark.virtual_time

@@ -6,12 +6,12 @@ from manager.auth.rbac import Access, operator_of
 from manager.core.names import Names
 from manager.core.state import State
 from pyswarm.api import NodeReply
-from pyswarm.bundles import PATH_LABEL
-from pyswarm.clock import RandomIds
 from pyswarm.errors import InUse
+from pyswarm.identity.stack_names import stack_labels
 from pyswarm.objects import Argument, Reason, Service, StackRevision, Volume
+from pyswarm.plumbing.clock import RandomIds
+from pyswarm.rules.bundles.names import PATH_LABEL
 from pyswarm.specs import ContainerSpec, Mount, Placement, ServiceSpec, TaskSpec, VolumeSpec
-from pyswarm.stack_names import stack_labels
 
 BLOG_ID = "b" * 25
 

@@ -5,12 +5,12 @@ from __future__ import annotations
 import pytest
 
 from manager.core.state import State
-from pyswarm.clock import SeededIds
 from pyswarm.docker.labels import project_of
+from pyswarm.identity.stack_kinds import FILES, GIT, PREVIEW
+from pyswarm.identity.stack_names import shared_name, stack_labels, stack_of
 from pyswarm.objects import GitSource, Object, Preview, StackPreviews, StackVariables, Task, Volume
+from pyswarm.plumbing.clock import SeededIds
 from pyswarm.specs import PROJECT_LABEL, ContainerSpec, TaskSpec, VolumeSpec
-from pyswarm.stack_kinds import FILES, GIT, PREVIEW
-from pyswarm.stack_names import shared_name, stack_labels, stack_of
 
 
 def load_state(*objects: Object) -> State:

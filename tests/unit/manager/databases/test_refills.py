@@ -11,10 +11,10 @@ from manager.services.desired import create_service, update_service
 from manager.volumes.replication import backups_due
 from pyswarm.api import LEASE, RefillRequest
 from pyswarm.errors import Conflict, Invalid
+from pyswarm.identity.one_off import one_off
 from pyswarm.objects import Service, Volume
-from pyswarm.one_off import one_off
-from pyswarm.rules.generations import generation_of
-from pyswarm.rules.tasks import live, running
+from pyswarm.rules.tasks.states import live, running
+from pyswarm.rules.volumes.generations import generation_of
 from pyswarm.specs import BackupSpec, Mount, RestartPolicy, with_container
 
 ID = "first000"

@@ -9,11 +9,11 @@ from manager.core.planner import Transaction
 from manager.core.staged import Staged
 from manager.core.state import State
 from manager.mounts.mount_contents import record_contents
-from pyswarm.clock import RandomIds
-from pyswarm.data.c_libraries import GLIBC, MUSL, OLD_GLIBC, find_c_library
-from pyswarm.data.contents import database_as_of, place_of
 from pyswarm.objects import Service, Task, TaskStatus, Volume, VolumeMove
-from pyswarm.risks.sort_order import with_c_library
+from pyswarm.plumbing.clock import RandomIds
+from pyswarm.rules.data.c_libraries import GLIBC, MUSL, OLD_GLIBC, find_c_library
+from pyswarm.rules.data.contents import database_as_of, place_of
+from pyswarm.rules.databases.sort_order import with_c_library
 from pyswarm.specs import ContainerSpec, Mount, ServiceSpec, TaskSpec, VolumeSpec
 from pyswarm.status.risks import RiskCode
 from tests.unit.service_data import DATA, POSTGRES_16

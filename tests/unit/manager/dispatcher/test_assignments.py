@@ -8,6 +8,7 @@ from dataclasses import replace
 import pytest
 
 from manager.dispatcher.assignments import assignments_for
+from pyswarm.identity.workloads import DEFAULTS_LABEL
 from pyswarm.objects import (
     Assignments,
     Cluster,
@@ -33,7 +34,6 @@ from pyswarm.specs import (
     SecretSpec,
 )
 from pyswarm.transport import wire
-from pyswarm.workloads import DEFAULTS_LABEL
 from tests.unit.manager.dispatcher.tracked_cluster import TrackedCluster
 from tests.unit.rounds import Rounds, network, node, service, tasks_of
 

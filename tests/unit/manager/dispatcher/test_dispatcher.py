@@ -24,7 +24,6 @@ from pyswarm.api import (
     SessionMessage,
     UpdateStatusRequest,
 )
-from pyswarm.concurrency import run_concurrently, until_first
 from pyswarm.errors import Invalid, NotFound, PermissionDenied, Unavailable
 from pyswarm.objects import (
     Assignments,
@@ -41,6 +40,7 @@ from pyswarm.objects import (
     TaskStatus,
     TaskStatusUpdate,
 )
+from pyswarm.plumbing.concurrency import run_concurrently, until_first
 from pyswarm.specs import ClusterSpec, FileReference, NetworkSpec, SecretSpec
 from tests.unit.leader import REQUEST, Leader, leading, node, peer, task
 from tests.unit.timing import stall

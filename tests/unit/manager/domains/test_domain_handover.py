@@ -23,7 +23,7 @@ from pyswarm.objects import (
     TaskState,
     TaskStatus,
 )
-from pyswarm.rules.up_to_date import up_to_date
+from pyswarm.rules.tasks.up_to_date import up_to_date
 from pyswarm.specs import UpdateConfig
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason, with_error

@@ -31,8 +31,8 @@ from pyswarm.objects import (
     TaskState,
     TaskStatus,
 )
-from pyswarm.rules import route_ports
-from pyswarm.rules.up_to_date import same_work
+from pyswarm.rules.tasks import route_ports
+from pyswarm.rules.tasks.up_to_date import same_work
 from pyswarm.specs import ClusterSpec, EndpointSpec, PortConfig, ProxySettings, Route, SecretSpec, ServiceSpec
 from tests.unit import rounds
 from tests.unit.engine_api.metric_samples import samples, value

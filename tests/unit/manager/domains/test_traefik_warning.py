@@ -8,7 +8,7 @@ import pytest
 
 from pyswarm.api import DeployRequest
 from pyswarm.objects import Service
-from pyswarm.risks.traefik_labels import traefik_warnings
+from pyswarm.rules.domains.traefik_labels import traefik_warnings
 from pyswarm.specs import ContainerSpec, Route, ServiceSpec, TaskSpec
 from pyswarm.status.risks import RiskCode
 from pyswarm.transport.rpc import Peer

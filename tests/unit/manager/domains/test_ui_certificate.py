@@ -13,9 +13,9 @@ from manager.auth.redaction import redacted
 from manager.domains.ui_certificate import with_ui_key
 from pyswarm.errors import Invalid
 from pyswarm.objects import Cluster
+from pyswarm.rules import validate
 from pyswarm.specs import ClusterSpec
 from pyswarm.transport import pki
-from pyswarm.validation import validate
 from web.main import Certificate
 
 PAIR = pki.create_root(time.time())

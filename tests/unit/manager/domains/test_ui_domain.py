@@ -11,9 +11,9 @@ from manager.dispatcher.proxy_table import ProxyTracker
 from manager.domains.certificates import status
 from manager.domains.certificates.reconciler import CertificateReconciler
 from pyswarm.api import Domain, Empty, RotateCARequest, SpecBox, UpdateRequest
-from pyswarm.diagnosis.domains import problem
 from pyswarm.errors import Conflict, Invalid, PermissionDenied
 from pyswarm.objects import Cluster, Grant, ManagerStatus, ProbeResult, ProxyReport, UiLink
+from pyswarm.rules.domains.descriptions import problem
 from pyswarm.specs import ClusterSpec, EndpointSpec, PortConfig
 from tests.unit.certificate_leader import NODE
 from tests.unit.manager.auth.rbac_cluster import ROOT, cluster, service

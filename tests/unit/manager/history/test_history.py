@@ -28,9 +28,9 @@ from pyswarm.api import (
     SpecBox,
     Use,
 )
-from pyswarm.concurrency import run_concurrently, within
 from pyswarm.errors import NotFound, Unavailable
 from pyswarm.objects import Grant, Service, Task, TaskState
+from pyswarm.plumbing.concurrency import run_concurrently, within
 from pyswarm.specs import STACK_LABEL, ConfigSpec, ContainerSpec, SecretSpec, ServiceSpec, TaskSpec
 from pyswarm.transport.rpc import Peer
 from tests.memory_store import MemoryBlobs

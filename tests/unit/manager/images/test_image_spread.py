@@ -13,9 +13,9 @@ import pytest
 from manager.images.distribution import MAX_PER_SOURCE, ImageRelay
 from manager.images.prefetch import ImagePrefetch
 from pyswarm.api import AnswerMessage, Demand, NodeReply
-from pyswarm.concurrency import run_concurrently
 from pyswarm.errors import NotFound, PermissionDenied, Unavailable
 from pyswarm.objects import ManagerStatus, Node, Service, TaskState
+from pyswarm.plumbing.concurrency import run_concurrently
 from pyswarm.specs import ContainerSpec, with_container
 from tests.unit.leader import Leader, leading
 from tests.unit.rounds import node, service, tasks_of

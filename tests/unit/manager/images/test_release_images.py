@@ -14,7 +14,7 @@ from pyswarm.api.node_commands import CollectImages, EnsureImage
 from pyswarm.diagnosis import explanations
 from pyswarm.errors import Unavailable
 from pyswarm.objects import Finding, NodeState, TaskState
-from pyswarm.rules.up_to_date import Known
+from pyswarm.rules.tasks.up_to_date import Known
 from pyswarm.specs import ContainerSpec
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason, with_error

@@ -14,8 +14,8 @@ from manager.keys.sealer import Sealer, new_key
 from manager.store import Delete, Put
 from pyswarm.api import Empty, IssueRequest, RenewRequest
 from pyswarm.errors import Conflict, Invalid, NotFound, PermissionDenied
-from pyswarm.hostport import host_of
 from pyswarm.objects import Cluster, ManagerStatus, Node, NodeStatus
+from pyswarm.plumbing.hostport import host_of
 from pyswarm.specs import ClusterSpec, NodeSpec
 from pyswarm.transport import pki
 from pyswarm.transport.rpc import Peer

@@ -15,9 +15,9 @@ from manager.keys.ca import Authority
 from manager.keys.external_ca import Cfssl
 from manager.keys.sealer import Sealer, new_key
 from pyswarm.api import RotateCARequest
-from pyswarm.clock import SystemClock
 from pyswarm.errors import Conflict, Invalid, Unavailable
 from pyswarm.objects import Cluster, Node, NodeStatus
+from pyswarm.plumbing.clock import SystemClock
 from pyswarm.specs import ClusterSpec, ExternalCA, NodeSpec
 from pyswarm.transport import pki
 from tests.cfssl_server import CfsslServer, failure, success

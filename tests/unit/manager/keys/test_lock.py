@@ -12,10 +12,10 @@ from manager.keys.ca import Authority
 from manager.keys.lock import Vault
 from manager.keys.sealer import Sealer, new_key
 from manager.keys.sealer import new_key as new_seal_key
-from pyswarm.clock import SystemClock
 from pyswarm.errors import Fatal, Invalid, Locked, PermissionDenied
 from pyswarm.host import nodeconfig
 from pyswarm.host.nodeconfig import NodeConfig, write_private
+from pyswarm.plumbing.clock import SystemClock
 from pyswarm.specs import ClusterSpec
 from pyswarm.transport import pki
 

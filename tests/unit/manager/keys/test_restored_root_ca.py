@@ -10,10 +10,10 @@ from manager.keys.sealer import Sealer, new_key
 from manager.startup import bootstrap
 from manager.store.backup import Backup
 from pyswarm.api import RotateCARequest
-from pyswarm.clock import SystemClock
 from pyswarm.errors import Invalid
 from pyswarm.host.nodeconfig import NodeConfig
 from pyswarm.objects import Node, RootCA
+from pyswarm.plumbing.clock import SystemClock
 from pyswarm.specs import ClusterSpec, NodeSpec
 
 

@@ -19,9 +19,9 @@ from manager.keys.ca_rotation import BATCH, RootRotation
 from manager.keys.sealer import Sealer, new_key
 from manager.keys.trust import signer_of, trust_of
 from pyswarm.api import RotateCARequest
-from pyswarm.clock import SeededIds
 from pyswarm.errors import Conflict, Invalid
 from pyswarm.objects import Cluster, Node, NodeDescription, NodeState, NodeStatus, Object, kind_of
+from pyswarm.plumbing.clock import SeededIds
 from pyswarm.specs import ClusterSpec, ExternalCA, NodeSpec
 from pyswarm.transport import pki
 

@@ -16,8 +16,8 @@ from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 from manager.keys.ca import Authority
 from manager.keys.sealer import Sealer, new_key
 from pyswarm.api import RotateCARequest
-from pyswarm.clock import SystemClock
 from pyswarm.errors import Invalid
+from pyswarm.plumbing.clock import SystemClock
 from pyswarm.specs import ClusterSpec
 from pyswarm.transport import pki
 

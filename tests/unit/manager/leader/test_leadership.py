@@ -6,9 +6,9 @@ from unittest.mock import MagicMock
 
 from manager.leader.leadership import LeaderContext, lead
 from manager.store import Put
-from pyswarm.clock import SeededIds, SystemClock
 from pyswarm.errors import Unavailable
 from pyswarm.objects import Cluster, ManagerStatus, Node, Task, TaskStatus
+from pyswarm.plumbing.clock import SeededIds, SystemClock
 from tests.memory_store import MemoryStore
 from tests.unit.leader import FACTS
 

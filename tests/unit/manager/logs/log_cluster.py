@@ -15,12 +15,12 @@ from node_agent.logs.kept_logs import KeptLogs
 from node_agent.logs.log_files import Logs
 from pyswarm.api import AnswerMessage, LogsRequest
 from pyswarm.client import whole_lines
-from pyswarm.clock import SystemClock
-from pyswarm.concurrency import Background
+from pyswarm.identity.stack_names import stack_labels
 from pyswarm.logs.batches import unpacked
 from pyswarm.objects import Service, Task, TaskState, TaskStatus
+from pyswarm.plumbing.clock import SystemClock
+from pyswarm.plumbing.concurrency import Background
 from pyswarm.specs import ServiceSpec
-from pyswarm.stack_names import stack_labels
 from pyswarm.transport.rpc import Peer
 from tests.unit.leader import leading, node
 

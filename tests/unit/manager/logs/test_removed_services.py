@@ -10,9 +10,9 @@ from manager.releases import order
 from manager.stacks import changes as stack_changes
 from pyswarm.api import LogsRequest
 from pyswarm.errors import NotFound
+from pyswarm.identity.stack_names import stack_of
 from pyswarm.logs.retention import MAX_AGE
 from pyswarm.objects import Node, Service, StackRevision
-from pyswarm.stack_names import stack_of
 from tests.unit.manager.logs.log_cluster import START, log_cluster, service
 from tests.unit.manager.releases.staged_shop import GOOD, Shop
 

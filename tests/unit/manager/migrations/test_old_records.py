@@ -6,7 +6,7 @@ import pytest
 
 from manager.migrations import status_texts
 from manager.notifications.alarms.alarm import incident_id
-from pyswarm.data.contents import database_in, server_contents
+from pyswarm.identity.stack_names import stack_of
 from pyswarm.objects import (
     Cluster,
     DatabaseFiles,
@@ -25,9 +25,9 @@ from pyswarm.objects import (
     VolumeBackups,
     VolumeUse,
 )
-from pyswarm.rules.tasks import held_up
+from pyswarm.rules.data.contents import database_in, server_contents
+from pyswarm.rules.tasks.states import held_up
 from pyswarm.specs import BackupSpec, Driver, Mount, VolumeSpec
-from pyswarm.stack_names import stack_of
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason, same
 from tests.unit.manager.auth.rbac_cluster import service

@@ -9,10 +9,10 @@ from manager.cluster.settings import update_cluster
 from manager.mounts.backup_series import as_copy, expects_repository, request_state_backup
 from manager.volumes.changes import request_backup
 from manager.volumes.replication import next_backup
-from pyswarm.backups.series import latest_series
-from pyswarm.backups.volume_rules import choose_backup, choose_group
 from pyswarm.errors import Conflict, NotFound
 from pyswarm.objects import Secret, Volume, VolumeBackups, VolumeMove
+from pyswarm.rules.backups.series import latest_series
+from pyswarm.rules.volumes.backup_rules import choose_backup, choose_group
 from pyswarm.specs import BackupSpec, SecretSpec
 from tests.golden.stage import Stage
 

@@ -13,11 +13,12 @@ from manager.mounts.mount_contents import find_contents, record_contents
 from manager.mounts.volume_affinity import exclusive_volume
 from manager.releases.digests import read_candidate
 from manager.volumes.mount_risks import find_added_writers
-from pyswarm.clock import RandomIds
-from pyswarm.data.contents import declared_place
-from pyswarm.data.mounts import is_machine_path, is_system_path
+from pyswarm.identity.workloads import DEFAULTS_LABEL
 from pyswarm.objects import DatabaseFiles, Service, Task, TaskState, TaskStatus, TaskStatusUpdate, Volume
-from pyswarm.risks.volume_writers import shared_database
+from pyswarm.plumbing.clock import RandomIds
+from pyswarm.rules.data.contents import declared_place
+from pyswarm.rules.data.mounts import is_machine_path, is_system_path
+from pyswarm.rules.volumes.volume_writers import shared_database
 from pyswarm.specs import (
     STACK_LABEL,
     ContainerSpec,
@@ -29,7 +30,6 @@ from pyswarm.specs import (
     with_replicas,
 )
 from pyswarm.status.codes import Code
-from pyswarm.workloads import DEFAULTS_LABEL
 
 POSTGRES = DatabaseFiles(engine="postgresql", version="16")
 DEVICE = Driver(options={"type": "none", "o": "bind", "device": "/srv/db"})

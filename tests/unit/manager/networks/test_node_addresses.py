@@ -13,13 +13,14 @@ from cli.ssh.server import Server
 from manager.keys import join_address
 from manager.raft import addresses, roles
 from manager.raft.membership import MemberState
-from pyswarm import hostport, node_addresses
 from pyswarm.api import IssueRequest
 from pyswarm.contexts.ssh.address import Address
 from pyswarm.errors import Conflict, Invalid
 from pyswarm.host.nodeconfig import Ports
 from pyswarm.objects import ManagerStatus, Node, NodeStatus
 from pyswarm.objects.nodes import NodeAddresses
+from pyswarm.plumbing import hostport
+from pyswarm.rules.networks import node_addresses
 from pyswarm.transport import callback
 from tests.unit.cli_manager import CliManager
 from tests.unit.timing import DEADLINE

@@ -12,7 +12,7 @@ from pyswarm.api.node_commands import EnsureImage, LocateImages
 from pyswarm.errors import Unavailable
 from pyswarm.objects import ManagerStatus
 from pyswarm.operations import draining
-from pyswarm.rules.tasks import running
+from pyswarm.rules.tasks.states import running
 from tests.unit.cli_manager import CliManager
 from tests.unit.leader_parts import part
 from tests.unit.manager.volumes.staged_volumes import DATABASE, staged

@@ -1,9 +1,9 @@
 """The leader repeats the reboot command until the node answers, and records a refusal."""
 
 from manager.nodes.reboot_sender import RebootSender
-from pyswarm.concurrency import run_concurrently
 from pyswarm.errors import Busy, Conflict, Unavailable
 from pyswarm.objects import Node, NodeReboot, NodeState, NodeStatus
+from pyswarm.plumbing.concurrency import run_concurrently
 from pyswarm.status.codes import Code
 from tests.unit.leader import leading
 

@@ -8,8 +8,9 @@ from dataclasses import replace
 import pytest
 
 from manager.dispatcher.records import mark_left
-from pyswarm.diagnosis import disks, explanations, stacks
+from pyswarm.diagnosis import explanations, stacks
 from pyswarm.objects import Channel, DiskShortage, Finding, ImageWatch
+from pyswarm.rules.nodes import disks
 from tests.unit.manager.notifications.watched_stage import DOWN, NO_TASK, Watched
 from tests.unit.pyswarm.diagnosis.staged_diagnosis import snapshot
 

@@ -7,8 +7,8 @@ from dataclasses import asdict
 import pytest
 
 from manager.notifications import attempts, delivery, outbox, send
-from pyswarm.clock import SystemClock
 from pyswarm.objects import Channel, Notice
+from pyswarm.plumbing.clock import SystemClock
 from tests.smtp_server import smtp_server
 from tests.unit.leader_parts import eventually, part
 

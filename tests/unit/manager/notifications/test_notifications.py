@@ -15,8 +15,6 @@ import pytest
 from manager.notifications import delivery, heartbeat, outbox, watcher
 from manager.users import contexts
 from pyswarm.api import Empty
-from pyswarm.clock import SystemClock
-from pyswarm.diagnosis.lapses import CRASH_LOOP_THRESHOLD
 from pyswarm.errors import Unavailable
 from pyswarm.objects import (
     Certificate,
@@ -31,7 +29,9 @@ from pyswarm.objects import (
     TaskState,
     Volume,
 )
-from pyswarm.rules.tasks import running
+from pyswarm.plumbing.clock import SystemClock
+from pyswarm.rules.services.lapses import CRASH_LOOP_THRESHOLD
+from pyswarm.rules.tasks.states import running
 from pyswarm.specs import BackupSpec, VolumeSpec
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason, with_error

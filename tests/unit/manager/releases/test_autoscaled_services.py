@@ -29,7 +29,7 @@ def deploy(swarm, project):
 
 def give_up_when_blocked(monkeypatch) -> None:
     """End a wait soon after its tasks fit nowhere. A `--timeout` could end it before the cause is known."""
-    monkeypatch.setattr("pyswarm.diagnosis.convergence.deadline.BLOCKED_TIMEOUT", 0.1)
+    monkeypatch.setattr("pyswarm.rules.services.convergence.deadline.BLOCKED_TIMEOUT", 0.1)
 
 
 def web(swarm) -> Service:

@@ -8,7 +8,7 @@ from manager.auth.rbac import Access
 from manager.releases import deploys
 from manager.releases.supervisor import RevisionSupervisor
 from pyswarm.api import DeployRequest, Release
-from pyswarm.rules.revisions import good_services
+from pyswarm.rules.stacks.revisions import good_services
 from pyswarm.specs import NO_CHECK, Mount, Route, ServiceSpec, with_container
 from pyswarm.status.codes import Code
 from tests.unit.manager.releases.staged_shop import FACTORY, SHOP

@@ -14,10 +14,10 @@ from manager.releases import deploys
 from pyswarm.api import DeployRequest, Release
 from pyswarm.errors import Invalid
 from pyswarm.objects import PreviewSettings, Service, StackPreviews
-from pyswarm.risks.private_domains import describe_openings
-from pyswarm.rules.exposure import find_openings, keep_in_deploy, keep_in_rollback, keep_in_service
+from pyswarm.rules import validate
+from pyswarm.rules.domains.exposure import find_openings, keep_in_deploy, keep_in_rollback, keep_in_service
+from pyswarm.rules.domains.private_domains import describe_openings
 from pyswarm.specs import EndpointSpec, PortConfig, with_container
-from pyswarm.validation import validate
 from tests.sim.stacks.reach_model import answer_requests
 from tests.unit.manager.releases.staged_shop import FACTORY, GOOD, KINDS, Shop
 from tests.unit.staged_risks import risks_of

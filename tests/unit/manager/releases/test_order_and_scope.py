@@ -15,7 +15,7 @@ from pyswarm.api import Release
 from pyswarm.client import Client
 from pyswarm.errors import Conflict, NotFound
 from pyswarm.objects import TaskState
-from pyswarm.rules.revisions import in_progress, live_commit
+from pyswarm.rules.stacks.revisions import in_progress, live_commit
 from pyswarm.status.codes import Code
 from tests.unit.manager.migrations.stores import upgrade_manager
 from tests.unit.stack_releases import CRASH, QUICK, history, hooked, service, specs, with_files, write

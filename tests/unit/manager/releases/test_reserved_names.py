@@ -11,9 +11,9 @@ from manager.releases import deploys, edits
 from manager.stacks import changes as stack_changes
 from node_agent.network.plan.service_names import by_priority, lookup, zone
 from pyswarm.api import DeployRequest, Release
+from pyswarm.identity.stack_names import stack_labels
 from pyswarm.objects import alive
 from pyswarm.specs import NetworkAttachmentSpec, NetworkSpec, ServiceSpec, TaskSpec, with_container
-from pyswarm.stack_names import stack_labels
 from tests.golden.stage import Stage
 from tests.unit.manager.migrations.stores import upgrade
 

@@ -5,8 +5,8 @@ from types import SimpleNamespace
 import pytest
 
 from manager.releases.views import RevisionOutcome, RevisionProgress, RevisionRequest, RevisionScope
-from pyswarm.message import own_fields
 from pyswarm.objects import StackRevision
+from pyswarm.plumbing.message import own_fields
 
 IDENTITY = ("id", "meta", "stack", "number")
 FIELDS = {

@@ -14,9 +14,9 @@ from deployer.projects.specs import localized
 from manager.services.desired import new_service
 from pyswarm.client import Client
 from pyswarm.errors import Invalid
+from pyswarm.identity.stack_names import stack_of
 from pyswarm.objects import Cluster
 from pyswarm.specs import PROJECT_LABEL, ContainerSpec, ServiceSpec, TaskSpec
-from pyswarm.stack_names import stack_of
 from tests.unit.docker_engine import NODE1
 from tests.unit.stack_releases import NODES, pinned, running, service, settled, write
 

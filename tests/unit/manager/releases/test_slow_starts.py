@@ -10,10 +10,10 @@ from manager.networks.members import member_of
 from manager.releases import steps
 from manager.releases.outcome import Outcome, decide, rollback_blocker
 from node_agent.network.plan.service_names import lookup, zone
-from pyswarm.diagnosis.convergence.deadline import ProgressDeadline
 from pyswarm.objects import NetworkTable, ServiceEntry, StackRevision, TaskState
-from pyswarm.rules.startup import Mistake
-from pyswarm.rules.tasks import live
+from pyswarm.rules.services.convergence.deadline import ProgressDeadline
+from pyswarm.rules.tasks.startup import Mistake
+from pyswarm.rules.tasks.states import live
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason, with_error
 from tests.golden.stage import START, Stage

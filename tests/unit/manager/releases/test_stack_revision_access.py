@@ -23,8 +23,8 @@ from pyswarm.api import (
 )
 from pyswarm.api.node_commands import PruneImages
 from pyswarm.errors import Invalid, NotFound, PermissionDenied
+from pyswarm.identity.one_off import one_off
 from pyswarm.objects import Grant, Service
-from pyswarm.one_off import one_off
 from pyswarm.specs import FileReference, SecretSpec
 from pyswarm.transport.wire import to_bytes
 from tests.unit.leader import SEAL

@@ -6,13 +6,13 @@ import pytest
 
 from manager.mounts.mount_contents import record_contents
 from manager.services.desired import create_service
-from pyswarm.data.contents import place_of
+from pyswarm.identity.one_off import one_off
+from pyswarm.identity.workloads import DEFAULTS_LABEL
 from pyswarm.objects import DatabaseFiles, Volume
-from pyswarm.one_off import one_off
-from pyswarm.rules.node_paths import SHARED_LABEL
+from pyswarm.rules.data.contents import place_of
+from pyswarm.rules.tasks.node_paths import SHARED_LABEL
 from pyswarm.specs import STACK_LABEL, Driver, Mount, with_container
 from pyswarm.status import wording
-from pyswarm.workloads import DEFAULTS_LABEL
 from tests.golden import stage as stages
 from tests.unit.manager.tasks.replica_steps import play, running
 

@@ -9,11 +9,11 @@ import pytest
 
 from manager.scheduler.scheduler import Scheduler
 from manager.volumes.data_warnings import data_warnings
+from pyswarm.identity.workloads import DEFAULTS_LABEL
 from pyswarm.objects import Service
-from pyswarm.rules.node_paths import NODES_LABEL
+from pyswarm.rules.tasks.node_paths import NODES_LABEL
 from pyswarm.specs import Dependency, Driver, Mount, Placement, ServiceMode, with_container
 from pyswarm.status import wording
-from pyswarm.workloads import DEFAULTS_LABEL
 from tests.golden.stage import Stage
 from tests.unit.rounds import GIB, Rounds, node, service, tasks_of
 

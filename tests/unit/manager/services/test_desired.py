@@ -18,7 +18,6 @@ from manager.stacks import changes as stack_changes
 from manager.stacks import removal
 from manager.stacks.changes import remove_stack
 from pyswarm.api import DeployRequest, DeployResponse
-from pyswarm.clock import SeededIds
 from pyswarm.errors import Conflict, Invalid, NotFound
 from pyswarm.objects import (
     Config,
@@ -37,6 +36,7 @@ from pyswarm.objects import (
     Volume,
     kind_of,
 )
+from pyswarm.plumbing.clock import SeededIds
 from pyswarm.specs import (
     INGRESS,
     STACK_LABEL,

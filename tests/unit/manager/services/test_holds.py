@@ -13,11 +13,11 @@ from manager.tasks.reaper import TaskReaper
 from manager.tasks.retry import retry_failed
 from pyswarm.diagnosis import explanations
 from pyswarm.errors import Conflict, Invalid, NotFound
+from pyswarm.identity.workloads import DEFAULTS_LABEL
 from pyswarm.objects import TaskState
-from pyswarm.rules.tasks import live
-from pyswarm.rules.up_to_date import Known
+from pyswarm.rules.tasks.states import live
+from pyswarm.rules.tasks.up_to_date import Known
 from pyswarm.specs import ServiceMode
-from pyswarm.workloads import DEFAULTS_LABEL
 from tests.unit.rounds import Rounds, node, service, tasks_of
 
 

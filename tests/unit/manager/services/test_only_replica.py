@@ -8,7 +8,7 @@ import pytest
 
 from manager.dispatcher.assignments import same_for_agent
 from manager.networks.members import healthy
-from pyswarm.rules.tasks import wanted
+from pyswarm.rules.tasks.states import wanted
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason, with_error
 from tests.unit.manager.volumes.staged_volumes import staged

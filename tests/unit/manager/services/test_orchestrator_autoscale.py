@@ -9,8 +9,8 @@ import pytest
 
 from manager.core.state import State
 from manager.services.autoscale import PERIOD, STALE_AFTER, Autoscaler, Meter, TaskUse
-from pyswarm.clock import SeededIds
 from pyswarm.objects import AutoscaleStatus, ContainerStats, Service, Task, TaskState, TaskStatus
+from pyswarm.plumbing.clock import SeededIds
 from pyswarm.specs import (
     Autoscale,
     ResourceRequirements,

@@ -14,7 +14,6 @@ from manager.core.state import State
 from manager.leader.reconcilers import reconcilers
 from manager.networks.allocator import Allocator
 from manager.scheduler.scheduler import Scheduler
-from pyswarm.clock import SeededIds
 from pyswarm.objects import (
     Cluster,
     Meta,
@@ -28,6 +27,7 @@ from pyswarm.objects import (
     TaskState,
     TaskStatus,
 )
+from pyswarm.plumbing.clock import SeededIds
 from pyswarm.specs import ContainerSpec, Resources, ServiceMode, ServiceSpec, TaskSpec
 
 NODES, SERVICES, SLOTS = 1_000, 10, 1_000

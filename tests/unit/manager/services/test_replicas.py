@@ -18,7 +18,6 @@ from manager.volumes.data_warnings import data_warnings
 from manager.volumes.groups import consistency_group
 from manager.volumes.notes import notes_on_protection
 from manager.volumes.replication import replica_shortfall
-from pyswarm.changed_files import UNTIL_CHANGED_LABEL
 from pyswarm.diagnosis import explanations
 from pyswarm.errors import Conflict
 from pyswarm.objects import Node, NodeState, Service, Task, TaskState, TaskStatus, TaskStatusUpdate, Volume
@@ -28,8 +27,9 @@ from pyswarm.objects.anonymous_volumes import (
     OWNER_SERVICE_LABEL,
     PATH_LABEL,
 )
-from pyswarm.risks.data_loss import drain_notices
-from pyswarm.rules.up_to_date import Known
+from pyswarm.rules.tasks.up_to_date import Known
+from pyswarm.rules.volumes.changed_files import UNTIL_CHANGED_LABEL
+from pyswarm.rules.volumes.data_loss import drain_notices
 from pyswarm.specs import STACK_LABEL, VolumeSpec, with_container
 from tests.golden import stage as stages
 from tests.unit.manager.migrations.stores import upgrade

@@ -8,7 +8,7 @@ from types import SimpleNamespace
 from manager.dispatcher.records import report
 from pyswarm.objects import Node, TaskState, TaskStatusUpdate
 from pyswarm.objects.anonymous_volumes import generated_name
-from pyswarm.validation.templating import expand_container
+from pyswarm.rules.containers.templating import expand_container
 
 
 def play(stage, *lines):

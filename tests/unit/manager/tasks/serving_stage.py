@@ -6,9 +6,9 @@ from manager.tasks.serving.reconciler import list_suspects
 from pyswarm.diagnosis.explanations import Snapshot
 from pyswarm.diagnosis.stacks import judge_service
 from pyswarm.objects import ProxyReport, RecentTraffic, RouteAnswer, TaskState
-from pyswarm.rules import route_checks
-from pyswarm.rules.tasks import is_rejected, live, running, running_since
-from pyswarm.rules.up_to_date import Known
+from pyswarm.rules.tasks import route_checks
+from pyswarm.rules.tasks.states import is_rejected, live, running, running_since
+from pyswarm.rules.tasks.up_to_date import Known
 from pyswarm.status.reasons import with_error
 from tests.golden.stage import Stage
 

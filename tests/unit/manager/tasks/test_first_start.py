@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from pyswarm.rules.tasks import age_order
+from pyswarm.rules.tasks.states import age_order
 from tests.golden.stage import Stage
 
 

@@ -10,7 +10,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from pyswarm.objects import Service, Task, TaskState, TaskStatus
-from pyswarm.rules.restarts import after_end, after_eviction, crash_delay, should_restart
+from pyswarm.rules.tasks.restarts import after_end, after_eviction, crash_delay, should_restart
 from pyswarm.specs import RestartPolicy, ServiceMode, ServiceSpec, TaskSpec
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason, with_error

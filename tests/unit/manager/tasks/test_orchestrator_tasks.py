@@ -8,10 +8,10 @@ import pytest
 
 from manager.core.state import State
 from manager.secrets.collector import VersionCollector
-from pyswarm.clock import SeededIds
 from pyswarm.objects import Config, Meta, Node, Object, Service, Task, TaskState, TaskStatus, kind_of
-from pyswarm.rules.tasks import ended_at, ran_for, running_since
-from pyswarm.rules.up_to_date import Matcher
+from pyswarm.plumbing.clock import SeededIds
+from pyswarm.rules.tasks.states import ended_at, ran_for, running_since
+from pyswarm.rules.tasks.up_to_date import Matcher
 from pyswarm.specs import (
     STACK_LABEL,
     ConfigSpec,

@@ -3,7 +3,7 @@
 import pytest
 
 from pyswarm.objects import TaskState
-from pyswarm.rules.tasks import running
+from pyswarm.rules.tasks.states import running
 from pyswarm.specs import PreStartHook, with_container
 from tests.golden import stage as stages
 

@@ -8,9 +8,9 @@ from typing import Literal
 import pytest
 
 from manager.tasks.reaper import LINGER, TaskReaper
+from pyswarm.identity.workloads import DEFAULTS_LABEL
 from pyswarm.objects import Meta, NodeState, Service, Task, TaskState, TaskStatus
 from pyswarm.specs import Dependency, ServiceSpec
-from pyswarm.workloads import DEFAULTS_LABEL
 from tests.unit.rounds import NOW, Rounds, node, tasks_of
 
 

@@ -8,7 +8,7 @@ from manager.core.planner import Transaction
 from manager.services import desired
 from manager.services.reconciler import ServiceOrchestrator
 from pyswarm.objects import TaskState
-from pyswarm.rules.tasks import live
+from pyswarm.rules.tasks.states import live
 from pyswarm.specs import EndpointSpec, PortConfig
 from tests.unit.rounds import Rounds, node, service, tasks_of
 

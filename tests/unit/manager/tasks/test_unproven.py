@@ -10,8 +10,8 @@ from deployer import defaults
 from deployer.loading import load
 from manager.services.desired import create_service
 from pyswarm.objects import TaskState
-from pyswarm.rules.restarts import IMPLICIT_LABEL
-from pyswarm.rules.tasks import live, running
+from pyswarm.rules.tasks.restarts import IMPLICIT_LABEL
+from pyswarm.rules.tasks.states import live, running
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
 from tests.golden.stage import Stage

@@ -14,10 +14,10 @@ from aiohttp.test_utils import TestClient, TestServer
 from manager.users import passwords
 from pyswarm.api import SaveUserRequest
 from pyswarm.client import Client
-from pyswarm.clock import SystemClock
 from pyswarm.objects import Cluster, Grant, Service
+from pyswarm.plumbing.clock import SystemClock
+from pyswarm.rules.users.roles import grants
 from pyswarm.specs import STACK_LABEL, ContainerSpec, Mount, Route, ServiceSpec, TaskSpec, VolumeSpec
-from pyswarm.validation.roles import grants
 from tests.unit.cli_manager import CliManager
 from tests.unit.timing import DEADLINE
 from web.app import application

@@ -26,10 +26,10 @@ from manager.users import handlers as user_handlers
 from manager.users import passwords
 from manager.users.oidc import OidcClient
 from pyswarm.client import Client
-from pyswarm.clock import SystemClock
 from pyswarm.errors import PermissionDenied
 from pyswarm.images.access import RegistryAccess
 from pyswarm.objects import Issuer, Node, Secret
+from pyswarm.plumbing.clock import SystemClock
 from pyswarm.specs import SsoProvider
 from pyswarm.transport import node_proxy, pki
 from pyswarm.transport.rpc import Peer

@@ -7,9 +7,9 @@ import pytest
 
 from manager.users.handlers import stage_removal, stage_save
 from pyswarm.api import RemoveUserRequest, SaveUserRequest
+from pyswarm.identity.stack_names import stack_labels
 from pyswarm.objects import Cluster, GitSource, Grant, IssuedContext, Secret, User
 from pyswarm.specs import SecretSpec
-from pyswarm.stack_names import stack_labels
 from tests.unit.staged_risks import risks_of
 
 CONTEXTS = (IssuedContext(name="laptop", expires_at=9), IssuedContext(name="expired", expires_at=1))

@@ -12,7 +12,7 @@ from manager.volumes.groups import consistency_group, restore_group
 from manager.volumes.work import record_kept
 from pyswarm.errors import Conflict
 from pyswarm.objects import OtherData, Volume
-from pyswarm.rules.tasks import running
+from pyswarm.rules.tasks.states import running
 from pyswarm.specs import BackupSpec
 from tests.golden.stage import Stage
 from tests.unit.manager.volumes.staged_volumes import home, staged

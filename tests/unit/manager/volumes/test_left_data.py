@@ -20,17 +20,17 @@ from manager.volumes.copies import node_command
 from manager.volumes.copy_requests import copy_volume
 from manager.volumes.mount_risks import find_left_data
 from pyswarm.api import DeployRequest
-from pyswarm.clock import SystemClock
-from pyswarm.diagnosis.convergence.deadline import ProgressDeadline
 from pyswarm.errors import Conflict
+from pyswarm.identity.workloads import DEFAULTS_LABEL
 from pyswarm.objects import StackRevision, TaskStatusUpdate, VolumeMove, volume_name
 from pyswarm.objects.anonymous_volumes import mounts_of
-from pyswarm.risks import left_data
-from pyswarm.risks.data_loss import removal_warnings
-from pyswarm.rules.tasks import running
+from pyswarm.plumbing.clock import SystemClock
+from pyswarm.rules.services.convergence.deadline import ProgressDeadline
+from pyswarm.rules.tasks.states import running
+from pyswarm.rules.volumes import left_data
+from pyswarm.rules.volumes.data_loss import removal_warnings
 from pyswarm.specs import STACK_LABEL, Mount, ServiceSpec, UpdateConfig, VolumeSpec, with_container
 from pyswarm.status.codes import Code
-from pyswarm.workloads import DEFAULTS_LABEL
 from tests.golden.stage import Stage
 
 SHOP = {STACK_LABEL: "shop"}

@@ -9,7 +9,7 @@ from pyswarm.api import EventMessage
 from pyswarm.diagnosis import explanations
 from pyswarm.objects import Volume
 from pyswarm.objects.anonymous_volumes import generated_name
-from pyswarm.rules.up_to_date import Known
+from pyswarm.rules.tasks.up_to_date import Known
 from tests.unit.manager.tasks.replica_steps import mounted, play, running, write
 
 

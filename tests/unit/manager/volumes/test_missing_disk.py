@@ -7,9 +7,9 @@ from dataclasses import replace
 import pytest
 
 from pyswarm.diagnosis import explanations, health, stacks
-from pyswarm.diagnosis.convergence.deadline import ProgressDeadline
 from pyswarm.objects import PreflightResult, TaskState
-from pyswarm.rules.tasks import awaited_disk, running
+from pyswarm.rules.services.convergence.deadline import ProgressDeadline
+from pyswarm.rules.tasks.states import awaited_disk, running
 from pyswarm.status.codes import Code, DiskProblem
 from pyswarm.status.reasons import reason, with_error
 from tests.unit.manager.notifications.watched_stage import Watched

@@ -7,8 +7,6 @@ import pytest
 from manager.backups import destination
 from manager.mounts.backup_series import after_restore
 from pyswarm.api import UpdateRequest
-from pyswarm.backups.volume_rules import choose_backup, choose_group
-from pyswarm.clock import rfc3339
 from pyswarm.errors import Conflict, Invalid, NotFound, PermissionDenied, Unconfirmed
 from pyswarm.objects import (
     Grant,
@@ -19,6 +17,8 @@ from pyswarm.objects import (
     Volume,
     VolumeBackups,
 )
+from pyswarm.plumbing.clock import rfc3339
+from pyswarm.rules.volumes.backup_rules import choose_backup, choose_group
 from pyswarm.specs import STACK_LABEL, BackupSpec, ContainerSpec, Mount, ServiceSpec, TaskSpec, VolumeSpec
 from pyswarm.transport.rpc import Peer
 from tests.unit.leader import leading, node

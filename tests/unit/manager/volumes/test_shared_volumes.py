@@ -17,12 +17,12 @@ from manager.volumes.groups import consistency_group, restore_group
 from manager.volumes.users import move_group
 from pyswarm.api import DeployRequest
 from pyswarm.errors import PermissionDenied
+from pyswarm.identity.workloads import DEFAULTS_LABEL
 from pyswarm.objects import Grant, TaskState, TaskStatusUpdate, volume_name
 from pyswarm.objects.anonymous_volumes import RENEWED_LABEL, mounts_of
-from pyswarm.risks import left_data
-from pyswarm.rules.tasks import running
+from pyswarm.rules.tasks.states import running
+from pyswarm.rules.volumes import left_data
 from pyswarm.specs import STACK_LABEL, Mount, ServiceSpec, VolumeSource, VolumeSpec, with_container
-from pyswarm.workloads import DEFAULTS_LABEL
 from tests.golden.stage import Stage
 
 ANONYMOUS, LOG = Mount(target="/db"), Mount(source="shop_log", target="/log")

@@ -8,8 +8,8 @@ import pytest
 
 from manager.volumes.changes import move_volume
 from pyswarm.objects import Finding, TaskState, Volume
-from pyswarm.risks.data_loss import drain_notices
-from pyswarm.rules.tasks import live, running
+from pyswarm.rules.tasks.states import live, running
+from pyswarm.rules.volumes.data_loss import drain_notices
 from tests.golden.stage import Stage
 from tests.unit.manager.volumes.staged_volumes import DATABASE, staged
 

@@ -16,14 +16,14 @@ from manager.volumes.rejoin import _renamed
 from manager.volumes.replication import backups_due, due, next_backup, replica_shortfall
 from manager.volumes.stored_data import require_data
 from manager.volumes.work import record_kept
-from pyswarm.backups.protection import Status, protection
-from pyswarm.backups.series import latest_series, own_ids
+from pyswarm.diagnosis.backup_protection import Status, protection
 from pyswarm.errors import InUse, Invalid
 from pyswarm.objects import Cluster, Generation, OtherData, TaskState, Volume, VolumeBackups
-from pyswarm.risks.data_loss import removal_warnings
-from pyswarm.risks.held_volumes import held_volumes
-from pyswarm.risks.left_data import notices
-from pyswarm.rules.generations import StoredData, from_json, generation_of, has_data, to_json
+from pyswarm.rules.backups.series import latest_series, own_ids
+from pyswarm.rules.volumes.data_loss import removal_warnings
+from pyswarm.rules.volumes.generations import StoredData, from_json, generation_of, has_data, to_json
+from pyswarm.rules.volumes.held_volumes import held_volumes
+from pyswarm.rules.volumes.left_data import notices
 from pyswarm.specs import BackupSpec
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason

@@ -14,10 +14,10 @@ from manager.volumes.discovery import HomeFinder
 from manager.volumes.groups import consistency_group
 from manager.volumes.notes import notes_on_protection
 from manager.volumes.replication import backups_due, due, replica_shortfall
-from pyswarm.backups.volume_rules import choose_group
-from pyswarm.backups.volume_state import failures, late
 from pyswarm.errors import Conflict, NotFound
 from pyswarm.objects import Node, Volume, VolumeBackups, VolumeCopy
+from pyswarm.rules.volumes.backup_rules import choose_group
+from pyswarm.rules.volumes.volume_state import failures, late
 from pyswarm.specs import BackupSpec, VolumeSpec
 from pyswarm.status.codes import Code
 from tests.golden.stage import Stage

@@ -11,11 +11,11 @@ from manager.services.desired import create_service
 from manager.volumes.changes import bind_volume, move_volume
 from manager.volumes.transfer import backup_of
 from pyswarm.client import Client
-from pyswarm.clock import SeededIds
 from pyswarm.errors import Conflict, Invalid
 from pyswarm.host.nodeconfig import NodeConfig
 from pyswarm.objects import Meta, Secret, Volume, VolumeMove
-from pyswarm.remote.volumes import arrived
+from pyswarm.operations.volumes.copies import arrived
+from pyswarm.plumbing.clock import SeededIds
 from pyswarm.specs import STACK_LABEL, VERSION_OF_LABEL, BackupSpec, SecretSpec, VolumeSpec
 from tests.golden.stage import Stage
 from tests.unit.cli_manager import CliManager

@@ -10,7 +10,7 @@ from manager import query
 from manager.stacks.removal import remove
 from pyswarm.errors import Conflict
 from pyswarm.objects import Node, NodeDescription, NodeState, NodeStatus, TaskState, Volume, VolumeMove
-from pyswarm.risks.data_loss import drain_notices, removal_warnings, second_writer_warning
+from pyswarm.rules.volumes.data_loss import drain_notices, removal_warnings, second_writer_warning
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import task_error
 from pyswarm.status.wording import advice

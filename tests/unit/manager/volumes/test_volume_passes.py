@@ -20,8 +20,6 @@ from manager.volumes.transfer import Copy
 from manager.volumes.work import MAX_CONCURRENT, wait_for_reconnects
 from pyswarm.api import AnswerMessage, Demand, NodeReply
 from pyswarm.api.node_commands import BackUpVolume, MakeSpace, MeasureVolume, NodeRequest, read
-from pyswarm.clock import RandomIds, SystemClock
-from pyswarm.concurrency import run_concurrently
 from pyswarm.errors import Conflict, Invalid
 from pyswarm.objects import (
     Cluster,
@@ -37,6 +35,8 @@ from pyswarm.objects import (
     VolumeCopy,
     VolumeMove,
 )
+from pyswarm.plumbing.clock import RandomIds, SystemClock
+from pyswarm.plumbing.concurrency import run_concurrently
 from pyswarm.specs import STACK_LABEL, BackupSpec, ClusterSpec, DataBackupSpec, SecretSpec, VolumeSpec
 from tests.memory_store import MemoryStore
 from tests.unit.manager.volumes.staged_volumes import staged

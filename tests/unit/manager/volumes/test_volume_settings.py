@@ -8,9 +8,9 @@ from manager.services.desired import update_service
 from manager.volumes.changes import bind_volume, with_new_spec
 from manager.volumes.replication import due
 from node_agent.fence import failover_times
+from pyswarm.identity.stack_names import stack_labels
 from pyswarm.objects import Volume
 from pyswarm.specs import VolumeSpec, with_container
-from pyswarm.stack_names import stack_labels
 from pyswarm.status.risks import RiskCode
 from tests.unit.manager.tasks.replica_steps import mounted, play, running, write
 from tests.unit.manager.volumes.staged_volumes import staged

@@ -15,17 +15,17 @@ from manager.dispatcher.docker_socket import DockerSocket
 from manager.scheduler.filters import request_of, static_reason
 from node_agent.docker_socket.docker_relay import DockerRelay
 from pyswarm.api import SocketPiece
-from pyswarm.clock import SeededIds
-from pyswarm.concurrency import run_concurrently
 from pyswarm.diagnosis import explanations
 from pyswarm.objects import Node, NodeDescription, NodeState, NodeStatus, Service, Task, TaskState, TaskStatus
-from pyswarm.risks.skipped_workers import notes_on_sockets
-from pyswarm.rules.up_to_date import Known
+from pyswarm.plumbing.clock import SeededIds
+from pyswarm.plumbing.concurrency import run_concurrently
+from pyswarm.rules.containers.docker_socket import NODE_LABEL
+from pyswarm.rules.services.skipped_workers import notes_on_sockets
+from pyswarm.rules.tasks.constraints import takes_new_tasks
+from pyswarm.rules.tasks.up_to_date import Known
 from pyswarm.specs import ContainerSpec, Mount, NodeSpec, ServiceMode, ServiceSpec, TaskSpec
 from pyswarm.transport.calling_task import calling_task, socket_for, task_in
 from pyswarm.transport.local_socket import listen
-from pyswarm.validation.constraints import takes_new_tasks
-from pyswarm.validation.docker_socket import NODE_LABEL
 from tests.unit.leader import Leader, leading, node, task
 from tests.unit.timing import DEADLINE
 

@@ -6,7 +6,7 @@ from contextlib import ExitStack, nullcontext
 import pytest
 
 from node_agent.images.transfer.incoming import AlreadyIncoming, track_transfer
-from pyswarm.concurrency import run_concurrently
+from pyswarm.plumbing.concurrency import run_concurrently
 
 MB = 1_000_000
 

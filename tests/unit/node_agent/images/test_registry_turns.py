@@ -6,8 +6,8 @@ from unittest.mock import AsyncMock, Mock
 import pytest
 
 from node_agent.images.transfer.registry_turns import RegistryTurns
-from pyswarm.concurrency import within
 from pyswarm.images.references import parse
+from pyswarm.plumbing.concurrency import within
 
 
 @pytest.mark.parametrize(

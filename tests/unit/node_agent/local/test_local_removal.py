@@ -22,11 +22,12 @@ from node_agent.volumes.store import LocalVolume
 from node_agent.worker import Worker
 from pyswarm.api.local_agent import RemoveContainer
 from pyswarm.api.node_commands import ListVolumes, PruneVolumes
-from pyswarm.clock import SystemClock
 from pyswarm.docker.labels import ANONYMOUS
 from pyswarm.errors import Conflict, Unavailable
 from pyswarm.objects import Node, Task
-from pyswarm.remote import node_client, volume_deletion
+from pyswarm.operations.volumes import deletion as volume_deletion
+from pyswarm.plumbing.clock import SystemClock
+from pyswarm.remote import node_client
 from pyswarm.specs import ContainerSpec, Mount, TaskSpec
 
 

@@ -12,9 +12,9 @@ from node_agent.logs import kept_logs
 from node_agent.logs.exact_times import with_time
 from node_agent.logs.kept_logs import SPARED_SIZE, KeptLogs
 from node_agent.task_storage.storage import Storage
+from pyswarm.identity.one_off import ONE_OFF_LABEL
 from pyswarm.logs.retention import DISK_SHARE, MAX_AGE
 from pyswarm.objects import Node, Task
-from pyswarm.one_off import ONE_OFF_LABEL
 
 KIB = 1024
 DISK = 40 * KIB * KIB

@@ -29,8 +29,8 @@ from node_agent.logs.sinks import (
     syslog_message,
 )
 from pyswarm.objects import Node, NodeDescription, Task, TaskStatus
+from pyswarm.rules.containers.log_drivers import problem
 from pyswarm.specs import ContainerSpec, Driver, TaskSpec
-from pyswarm.validation.log_drivers import problem
 from tests.unit.timing import DEADLINE
 
 NODE = Node(id="n", description=NodeDescription(hostname="host1"))

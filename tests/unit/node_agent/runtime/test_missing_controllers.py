@@ -9,7 +9,7 @@ from node_agent.runtime import cgroups
 from node_agent.runtime.oci_spec.context import DeviceNode
 from node_agent.runtime.oci_spec.resources import limits
 from pyswarm.objects import Node, NodeDescription, Service
-from pyswarm.risks.ignored_limits import limit_warnings
+from pyswarm.rules.services.ignored_limits import limit_warnings
 from pyswarm.specs import (
     BlkioDevice,
     ContainerSpec,

@@ -15,6 +15,8 @@ from node_agent.runtime.oci_spec import context, process
 from node_agent.runtime.oci_spec.context import DeviceNode, Host
 from pyswarm.errors import Invalid
 from pyswarm.objects import Task
+from pyswarm.rules.containers import capabilities
+from pyswarm.rules.containers.signals import signal_number
 from pyswarm.specs import (
     BlkioDevice,
     ContainerSpec,
@@ -24,8 +26,6 @@ from pyswarm.specs import (
     TaskSpec,
     Ulimit,
 )
-from pyswarm.validation import capabilities
-from pyswarm.validation.signals import signal_number
 from tests.unit.node_agent.runtime.oci_configs import V1, V2, build, launch_of
 
 

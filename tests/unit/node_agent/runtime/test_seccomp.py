@@ -10,7 +10,7 @@ import pytest
 
 from node_agent.runtime.seccomp import Machine, Profiles, convert
 from pyswarm.errors import Invalid
-from pyswarm.validation import capabilities
+from pyswarm.rules.containers import capabilities
 
 X86 = Machine("x86_64", (6, 1))
 PROFILE: dict[str, Any] = {

@@ -15,8 +15,8 @@ from node_agent.runtime.oci_spec import config
 from node_agent.runtime.oci_spec.context import DeviceNode, Host
 from node_agent.task import lifecycle, preparation
 from pyswarm.errors import Invalid
-from pyswarm.message import own_fields
 from pyswarm.objects import Node, Task
+from pyswarm.plumbing.message import own_fields
 from pyswarm.specs import ContainerSpec, Healthcheck, TaskSpec, Ulimit
 from tests.unit.node_agent.runtime.oci_configs import V1
 from tests.unit.spec_effects import EFFECTIVE, REFUSED, SAMPLES, TESTED_IN

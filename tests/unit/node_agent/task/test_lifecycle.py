@@ -28,7 +28,7 @@ from node_agent.task.lifecycle import (
 )
 from pyswarm.errors import Invalid
 from pyswarm.objects import Task, TaskState, TaskStatus
-from pyswarm.rules.startup import failing_check
+from pyswarm.rules.tasks.startup import failing_check
 from pyswarm.specs import Healthcheck
 
 S = TaskState

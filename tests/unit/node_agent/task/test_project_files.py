@@ -11,10 +11,10 @@ import pytest
 from node_agent.bundles.cache import BundleCache, UnpackedBundle
 from node_agent.interfaces import ProjectFileConflict
 from pyswarm.errors import Unavailable
+from pyswarm.identity.workloads import DEFAULTS_LABEL
 from pyswarm.objects import Task, TaskState
 from pyswarm.specs import Mount
 from pyswarm.status.codes import Code
-from pyswarm.workloads import DEFAULTS_LABEL
 from tests.agent_fakes import FakeStorage
 from tests.unit.node_agent.task.worker_bench import Bench, delta, full, task
 

@@ -24,8 +24,8 @@ from node_agent.task.lifecycle import StopOverrides
 from node_agent.task.preparation import generic_resources
 from node_agent.volumes.freeze import FreezeHooks, VolumeFreezer
 from node_agent.worker import CLEANUP_TIMEOUT
-from pyswarm.clock import SystemClock
 from pyswarm.errors import Conflict, NotFound, Unavailable
+from pyswarm.identity.workloads import DEFAULTS_LABEL
 from pyswarm.objects import (
     AllocatedPool,
     Assignments,
@@ -43,7 +43,8 @@ from pyswarm.objects import (
     TaskStatus,
     TaskStatusUpdate,
 )
-from pyswarm.rules.restarts import IMPLICIT_LABEL
+from pyswarm.plumbing.clock import SystemClock
+from pyswarm.rules.tasks.restarts import IMPLICIT_LABEL
 from pyswarm.specs import (
     Driver,
     EndpointSpec,
@@ -62,7 +63,6 @@ from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
 from pyswarm.status.wording import advice
 from pyswarm.transport.meter import TransferMeter
-from pyswarm.workloads import DEFAULTS_LABEL
 from tests.agent_fakes import (
     FakeRuntime,
     FakeStorage,

@@ -13,7 +13,6 @@ import pytest
 from node_agent.interfaces import Paths
 from node_agent.task.context import NodeParts, WorkerOptions
 from node_agent.worker import Worker
-from pyswarm.clock import SystemClock
 from pyswarm.objects import (
     Assignments,
     Node,
@@ -24,6 +23,7 @@ from pyswarm.objects import (
     TaskStatusUpdate,
     terminal,
 )
+from pyswarm.plumbing.clock import SystemClock
 from pyswarm.specs import ContainerSpec, TaskSpec
 from tests.agent_fakes import (
     FakeImages,

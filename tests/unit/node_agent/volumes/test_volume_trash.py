@@ -9,8 +9,8 @@ import pytest
 from cli.machine.leaving import leave
 from node_agent.volumes.store import LocalVolume, VolumeStore
 from node_agent.volumes.trash import MAX_AGE, MAX_ENTRIES, Trash, TrashEntry, over_limits
-from pyswarm.clock import SystemClock
 from pyswarm.errors import Conflict, Invalid, NotFound
+from pyswarm.plumbing.clock import SystemClock
 
 NOW = 10_000_000.0
 DATABASE = TrashEntry(id="database", created=0.0, trashed=NOW - 3600, size=150)

@@ -32,7 +32,7 @@ from node_agent.sandbox.builds import SandboxedBuilds
 from pyswarm.api import node_commands
 from pyswarm.api.node_commands import NodeRequest, read
 from pyswarm.errors import Invalid
-from pyswarm.message import own_fields
+from pyswarm.plumbing.message import own_fields
 
 REQUESTS = sorted(
     {

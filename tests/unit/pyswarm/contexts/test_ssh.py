@@ -24,8 +24,8 @@ from pyswarm.contexts.known_nodes import KnownNodes
 from pyswarm.contexts.ssh import address, connection
 from pyswarm.contexts.ssh.address import Address
 from pyswarm.errors import Invalid
+from pyswarm.rules.containers.signals import signal_number
 from pyswarm.self_update import packing
-from pyswarm.validation.signals import signal_number
 from tests.unit.cli_manager import CliManager
 
 

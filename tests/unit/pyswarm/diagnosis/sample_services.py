@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from pyswarm.diagnosis.convergence.progress import Progress
-from pyswarm.diagnosis.convergence.progress import assess as assess_service
 from pyswarm.objects import Node, NodeDescription, NodeState, NodeStatus, Service, Task, TaskState, TaskStatus
-from pyswarm.rules.up_to_date import Known
+from pyswarm.rules.services.convergence.progress import Progress
+from pyswarm.rules.services.convergence.progress import assess as assess_service
+from pyswarm.rules.tasks.up_to_date import Known
 from pyswarm.specs import ContainerSpec, RestartPolicy, ServiceMode, ServiceSpec, TaskSpec
 
 READY = NodeStatus(state=NodeState.READY)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from pyswarm.diagnosis import explanations
 from pyswarm.diagnosis.explanations import Answer, Snapshot
 from pyswarm.objects import Service
-from pyswarm.rules.up_to_date import Known
+from pyswarm.rules.tasks.up_to_date import Known
 from tests.golden.stage import Stage
 
 

@@ -12,8 +12,6 @@ import pytest
 
 from cli.output.progress import _Lines, bar, block
 from pyswarm.api import EventMessage, ObjectBox
-from pyswarm.clock import SystemClock
-from pyswarm.diagnosis.convergence.progress import Progress, monitor
 from pyswarm.errors import Unavailable
 from pyswarm.objects import (
     JobStatus,
@@ -25,8 +23,10 @@ from pyswarm.objects import (
     TaskState,
     UpdateStatus,
 )
+from pyswarm.plumbing.clock import SystemClock
 from pyswarm.remote.wait import NotConverged, Wait, converged
-from pyswarm.rules.restarts import IMPLICIT_LABEL, STEP
+from pyswarm.rules.services.convergence.progress import Progress, monitor
+from pyswarm.rules.tasks.restarts import IMPLICIT_LABEL, STEP
 from pyswarm.specs import (
     ContainerSpec,
     CronSchedule,

@@ -4,15 +4,15 @@ from __future__ import annotations
 
 import pytest
 
-from pyswarm.diagnosis.convergence.deadline import (
+from pyswarm.objects import Service, TaskState
+from pyswarm.rules.services.convergence.deadline import (
     BLOCKED_TIMEOUT,
     FAILS,
     FITS_NOWHERE,
     NOT_THERE,
     ProgressDeadline,
 )
-from pyswarm.diagnosis.convergence.progress import Lagging, Progress, Verb
-from pyswarm.objects import Service, TaskState
+from pyswarm.rules.services.convergence.progress import Lagging, Progress, Verb
 from pyswarm.specs import ServiceSpec, UpdateConfig
 
 WEB = Service(id="s", spec=ServiceSpec(name="web", update=UpdateConfig(progress_deadline=100.0, monitor=0.0)))

@@ -9,7 +9,6 @@ import pytest
 
 from pyswarm.diagnosis import explanations
 from pyswarm.diagnosis.explanations import Answer, Snapshot
-from pyswarm.diagnosis.peer_paths import PathMap
 from pyswarm.objects import (
     Finding,
     NodeState,
@@ -26,7 +25,8 @@ from pyswarm.objects import (
     VolumeCopy,
 )
 from pyswarm.remote.failures import by_cause, describe_group
-from pyswarm.rules.up_to_date import Known
+from pyswarm.rules.networks.peer_paths import PathMap
+from pyswarm.rules.tasks.up_to_date import Known
 from pyswarm.specs import (
     STACK_LABEL,
     BackupSpec,

@@ -7,13 +7,13 @@ from dataclasses import replace
 import pytest
 
 from pyswarm.diagnosis import explanations
-from pyswarm.diagnosis.convergence.causes import obstacles
-from pyswarm.diagnosis.convergence.progress import assess
 from pyswarm.diagnosis.explanations import Snapshot
 from pyswarm.diagnosis.stacks import summarize_service
 from pyswarm.objects import TaskState, UpdateStatus
 from pyswarm.remote.wait import reason_of
-from pyswarm.rules.up_to_date import Known
+from pyswarm.rules.services.convergence.causes import obstacles
+from pyswarm.rules.services.convergence.progress import assess
+from pyswarm.rules.tasks.up_to_date import Known
 from pyswarm.specs import ServiceMode
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason, with_error, with_waiting

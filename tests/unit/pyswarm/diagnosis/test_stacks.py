@@ -6,15 +6,15 @@ from dataclasses import replace
 
 import pytest
 
-from pyswarm.diagnosis.addresses import Entrance
 from pyswarm.diagnosis.explanations import Snapshot
 from pyswarm.diagnosis.stacks import summarize
 from pyswarm.objects import NodeState, NodeStatus, TaskState, UpdateStatus, Volume, VolumeBackups, VolumeOwner
-from pyswarm.rules.up_to_date import Known
+from pyswarm.rules.domains.addresses import Entrance
+from pyswarm.rules.tasks.up_to_date import Known
+from pyswarm.rules.volumes.volume_owners import inherited_volume
 from pyswarm.specs import STACK_LABEL, BackupSpec, EndpointSpec, PortConfig, ServiceMode, VolumeSpec
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
-from pyswarm.volume_owners import inherited_volume
 from tests.unit.pyswarm.diagnosis.sample_services import FAILED, NODES, RUNNING, service, task
 
 LABELS = {STACK_LABEL: "shop"}

@@ -6,7 +6,7 @@ from pyswarm.diagnosis import explanations
 from pyswarm.diagnosis.explanations import Snapshot
 from pyswarm.diagnosis.stacks import summarize_service
 from pyswarm.objects import TaskState, UpdateStatus
-from pyswarm.rules.up_to_date import Known
+from pyswarm.rules.tasks.up_to_date import Known
 from pyswarm.specs import ServiceMode, with_container
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason, with_update_reason

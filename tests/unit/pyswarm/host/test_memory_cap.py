@@ -8,8 +8,8 @@ import sys
 from aiohttp.test_utils import TestClient, TestServer
 
 from pyswarm.api import GitJob, GitJobResult
-from pyswarm.clock import SystemClock
 from pyswarm.objects import GitSource
+from pyswarm.plumbing.clock import SystemClock
 from pyswarm.transport.wire import from_bytes, to_bytes
 from web.app import application
 from web.auth.password_auth import PasswordAuth

@@ -12,8 +12,8 @@ import pytest
 
 from cli.containers.copy import Copier, pack
 from deployer.builds import context_archive
-from pyswarm.backups.restic import Repository
 from pyswarm.host import spooling
+from pyswarm.restic.repository import Repository
 
 
 @pytest.fixture(autouse=True)

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from pyswarm.data.versions import Server
 from pyswarm.errors import Conflict, Invalid
+from pyswarm.identity.stack_names import stack_labels
 from pyswarm.objects import DatabaseFiles, MountContent, Service
 from pyswarm.operations.databases.upgrade.containers import (
     Place,
@@ -22,8 +22,8 @@ from pyswarm.operations.databases.upgrade.planning import (
 )
 from pyswarm.operations.databases.upgrade.running import require_equal_counts
 from pyswarm.operations.databases.upgrade.writers import uses_database
+from pyswarm.rules.data.versions import Server
 from pyswarm.specs import ContainerSpec, Mount, ServiceSpec, TaskSpec
-from pyswarm.stack_names import stack_labels
 
 
 def spec(name="shop_db", **container):

@@ -2,8 +2,8 @@
 
 import pytest
 
-from pyswarm.diagnosis.convergence.causes import Cause
 from pyswarm.objects import Reason
+from pyswarm.rules.services.convergence.causes import Cause
 from pyswarm.status.codes import Code
 
 

@@ -15,10 +15,10 @@ from node_agent.interfaces import BindSourceMissing
 from node_agent.task.lifecycle import Health, pull_error, start_error, unhealthy_error
 from pyswarm.api import InfoResponse
 from pyswarm.diagnosis import explanations
-from pyswarm.diagnosis.convergence.progress import assess
 from pyswarm.errors import Invalid, reworded
 from pyswarm.objects import Reason, Task, TaskState, TaskStatus
-from pyswarm.rules.pending_reasons import change_key, pending_reason
+from pyswarm.rules.services.convergence.progress import assess
+from pyswarm.rules.tasks.pending_reasons import change_key, pending_reason
 from pyswarm.status import external, wording
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import (

@@ -3,8 +3,8 @@
 import asyncio
 
 from pyswarm.client import Client
-from pyswarm.concurrency import run_concurrently, until_first
 from pyswarm.host.nodeconfig import NodeConfig
+from pyswarm.plumbing.concurrency import run_concurrently, until_first
 from pyswarm.specs import VolumeSpec
 from pyswarm.transport import change_notifier
 from tests.unit.cli_manager import CliManager

@@ -20,7 +20,6 @@ from hypothesis import strategies as st
 
 from proto import generate
 from pyswarm import api, objects, specs
-from pyswarm.message import Message, default_of, own_fields
 from pyswarm.objects import (
     Cluster,
     Config,
@@ -34,6 +33,7 @@ from pyswarm.objects import (
     TaskStatus,
     Volume,
 )
+from pyswarm.plumbing.message import Message, default_of, own_fields
 from pyswarm.specs import ClusterSpec
 from pyswarm.transport import wire
 from pyswarm.v1 import api_pb2, objects_pb2

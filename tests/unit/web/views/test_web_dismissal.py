@@ -8,7 +8,7 @@ import pytest
 
 from pyswarm.diagnosis import health
 from pyswarm.objects import Node, NodeState, NodeStatus, Service, Task, TaskState, TaskStatus
-from pyswarm.rules.up_to_date import Known
+from pyswarm.rules.tasks.up_to_date import Known
 from pyswarm.specs import ContainerSpec, CronSchedule, ServiceMode, ServiceSpec, TaskSpec
 from web.views import dismissal
 

@@ -7,7 +7,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from manager.domains.dns_records.process.adapters.base import Adapter, Listed, quoted, require
 from manager.domains.dns_records.process.adapters.json_api import JsonApi, if_not_found
 from manager.domains.dns_records.zone import Change, Record
-from pyswarm.grouping import group_by
+from pyswarm.plumbing.grouping import group_by
 
 _URL = "https://desec.io/api/v1"
 

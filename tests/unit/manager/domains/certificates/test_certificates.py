@@ -20,7 +20,6 @@ from manager.domains.certificates.served import proxy_certificates
 from manager.domains.routing import certificate_sources
 from manager.store import backup
 from pyswarm.api import Domain
-from pyswarm.diagnosis.domains import problem
 from pyswarm.errors import Invalid
 from pyswarm.objects import (
     Certificate,
@@ -31,6 +30,7 @@ from pyswarm.objects import (
     RouteTraffic,
     Service,
 )
+from pyswarm.rules.domains.descriptions import problem
 from pyswarm.specs import AcmeSettings, ProxySettings, Route
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
@@ -407,7 +407,7 @@ async def test_a_certificate_replaces_a_valid_one_only_once_it_is_valid(monkeypa
         kept = await leader.settled(HOST)
         assert kept.chain == first.chain and "not valid before" in kept.reason.text
         assert due_at(kept) <= early.not_before
-        monkeypatch.setattr("pyswarm.clock.SystemClock.now", lambda _: early.not_before)
+        monkeypatch.setattr("pyswarm.plumbing.clock.SystemClock.now", lambda _: early.not_before)
         await leader.put(replace(kept, retry_at=early.not_before))
         await leader.until(HOST, lambda record: record.chain == early.chain)
 

@@ -16,9 +16,9 @@ from manager.domains.dns_records.provider import NoAnswer
 from manager.domains.dns_records.worker import DnsWorker
 from manager.domains.dns_records.zone import Record, Zone
 from manager.store import Deposed, Put
-from pyswarm.clock import SeededIds
-from pyswarm.concurrency import run_concurrently, within
 from pyswarm.objects import Cluster, DnsName, Meta, kind_of
+from pyswarm.plumbing.clock import SeededIds
+from pyswarm.plumbing.concurrency import run_concurrently, within
 from pyswarm.specs import ClusterSpec, DnsSettings
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason

@@ -14,7 +14,6 @@ from manager.domains.dns_records.probes import AddressProber
 from manager.domains.dns_records.reconciler import DnsReconciler, chosen
 from manager.domains.dns_records.worker import DnsWorker
 from manager.domains.routing.dns_names import addresses_of
-from pyswarm.clock import SeededIds
 from pyswarm.objects import (
     Cluster,
     DnsAddress,
@@ -25,10 +24,11 @@ from pyswarm.objects import (
     RouteTraffic,
     Service,
 )
+from pyswarm.plumbing.clock import SeededIds
+from pyswarm.rules.domains.dns_settings import zone_of
 from pyswarm.specs import ClusterSpec, DnsSettings, Route, ServiceSpec
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
-from pyswarm.validation.dns import zone_of
 from tests.memory_store import MemoryStore
 from tests.sim import clock
 from tests.unit.rounds import Rounds, node

@@ -10,9 +10,9 @@ from lexicon._private import discovery
 from manager.domains.dns_records.process import adapters, catalog
 from manager.domains.dns_records.process.errors import Refused, describe
 from pyswarm.errors import Invalid
-from pyswarm.rules.dns_providers import TESTED, harm
+from pyswarm.rules.domains.dns_providers import TESTED, harm
+from pyswarm.rules.domains.dns_settings import provider_options
 from pyswarm.specs import DnsSettings
-from pyswarm.validation.dns import provider_options
 
 TOKEN = "Abc-123_def#456/ghi+789=="
 TSIG = "hmac-sha256:key:c2VjcmV0c2VjcmV0cw=="

@@ -13,8 +13,8 @@ from contextlib import asynccontextmanager, closing, suppress
 import pytest
 
 from manager.domains.dns_records import probes
+from pyswarm.rules.domains.syntax import HEALTH_PATH
 from pyswarm.transport import pki
-from pyswarm.validation.domains import HEALTH_PATH
 
 ADDRESS = "127.0.0.1"
 OK = b"HTTP/1.1 200 OK\r\n\r\nOK"

@@ -12,8 +12,8 @@ from manager.domains.dns_records.challenges import ChallengeRecords, NotPublishe
 from manager.domains.dns_records.provider import ProviderError
 from manager.domains.dns_records.sync import Sync
 from manager.domains.dns_records.zone import Record, Zone
-from pyswarm.diagnosis import dns
 from pyswarm.objects import DnsName
+from pyswarm.rules.domains import dns_status
 from pyswarm.specs import AcmeSettings, ClusterSpec, DnsSettings
 from tests.sim.clock import run
 from tests.unit.dns_cluster import MemoryProvider
@@ -75,7 +75,7 @@ def test_changes_that_were_refused_together_are_retried_in_turn():
 def test_a_ttl_that_is_not_listed_comes_from_the_name_servers():
     names, _ = run(visit(SlowProvider(), NAMES))
     assert {name.ttl for name in names} == {3600}
-    assert dns.ttl_text(60, names) == "TTL 3600s (60s requested)"
+    assert dns_status.ttl_text(60, names) == "TTL 3600s (60s requested)"
 
 
 @pytest.mark.parametrize(

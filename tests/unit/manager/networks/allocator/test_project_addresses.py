@@ -14,7 +14,7 @@ from deployer.projects.specs import localized
 from manager.networks.members import service_entries
 from pyswarm.client import Client
 from pyswarm.objects import Cluster, Network, PreflightResult, Task, TaskState, alive
-from pyswarm.rules.tasks import running as is_running
+from pyswarm.rules.tasks.states import running as is_running
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
 from tests.unit.docker_engine import NODE1

@@ -7,9 +7,9 @@ from manager.networks.data_path.paths import list_paths
 from manager.notifications import problems
 from pyswarm.api import HeartbeatRequest, InfoResponse, UpdateStatusRequest
 from pyswarm.diagnosis import explanations
-from pyswarm.diagnosis.peer_paths import PathMap
 from pyswarm.objects import Finding, NetworkAttachment, PathReport, PeerPath, TaskState
-from pyswarm.rules.up_to_date import Known
+from pyswarm.rules.networks.peer_paths import PathMap
+from pyswarm.rules.tasks.up_to_date import Known
 from pyswarm.status.codes import Code
 from tests.unit.engine_api.metric_samples import samples, value
 from tests.unit.leader import leading, peer

@@ -22,8 +22,6 @@ from pyswarm.api import (
     JoinRaftRequest,
     PathsRequest,
 )
-from pyswarm.clock import SystemClock
-from pyswarm.data_path import needs_tunnel
 from pyswarm.errors import Conflict, Contested, Invalid
 from pyswarm.objects import (
     AllocatedPool,
@@ -37,6 +35,8 @@ from pyswarm.objects import (
     NodeStatus,
     PeerPath,
 )
+from pyswarm.plumbing.clock import SystemClock
+from pyswarm.rules.networks.data_path import needs_tunnel
 from pyswarm.specs import ENCRYPTION_MODES, NetworkSpec
 from pyswarm.status.codes import Code
 from pyswarm.transport.rpc import Peer, source_address

@@ -13,9 +13,9 @@ import pytest
 from node_agent.sandbox import bases
 from pyswarm.api import AnswerMessage, BuildStep, Empty
 from pyswarm.api.node_commands import BuildImage, BuildInSandbox, read
-from pyswarm.concurrency import run_concurrently
 from pyswarm.errors import Conflict, Invalid, PermissionDenied
 from pyswarm.objects import GitSettings, GitSource, Grant
+from pyswarm.plumbing.concurrency import run_concurrently
 from tests.unit.build_events import event, reply_of
 from tests.unit.leader import node
 from tests.unit.manager.auth.rbac_cluster import ROOT, SHOP, cluster, messages, service

@@ -33,11 +33,11 @@ from pyswarm.api import (
     SaveUserRequest,
 )
 from pyswarm.client import Client
-from pyswarm.clock import SystemClock
 from pyswarm.errors import Conflict, Invalid, NotFound, PermissionDenied, Unavailable
 from pyswarm.objects import Channel, GitSettings, GitSource, Grant, Secret
+from pyswarm.plumbing.clock import SystemClock
+from pyswarm.rules.stacks.git import check_settings
 from pyswarm.transport.rpc import Peer
-from pyswarm.validation.git import check_settings
 from tests import sops_files
 from tests.unit.leader_parts import call, eventually, part
 from tests.unit.manager.releases.git.git_stacks import compose, connect, source

@@ -6,7 +6,7 @@ import pytest
 
 from pyswarm.errors import Conflict
 from pyswarm.objects import Service, TaskState
-from pyswarm.rules.tasks import live
+from pyswarm.rules.tasks.states import live
 from tests.golden.stage import Stage
 
 JOB = 'create mail image=a:1 mode=job cron="* * * * *" restart.condition=on-failure concurrency=forbid'

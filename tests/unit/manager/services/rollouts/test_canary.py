@@ -12,12 +12,12 @@ from compose.load import load_project
 from manager.domains.routing.targets import proxy_service
 from node_agent.proxy import layout
 from pyswarm.diagnosis import explanations
-from pyswarm.diagnosis.convergence.deadline import ProgressDeadline
-from pyswarm.diagnosis.convergence.progress import assess
 from pyswarm.errors import Invalid
 from pyswarm.objects import ProxyReport, TaskTraffic
-from pyswarm.rules import canary
-from pyswarm.rules.up_to_date import Known
+from pyswarm.rules.services import canary
+from pyswarm.rules.services.convergence.deadline import ProgressDeadline
+from pyswarm.rules.services.convergence.progress import assess
+from pyswarm.rules.tasks.up_to_date import Known
 from pyswarm.specs import Canary
 from tests.golden.stage import Stage
 

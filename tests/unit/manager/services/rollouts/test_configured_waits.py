@@ -8,10 +8,10 @@ import pytest
 
 from manager.releases.outcome import decide
 from pyswarm.diagnosis import health
-from pyswarm.diagnosis.convergence.deadline import ProgressDeadline
 from pyswarm.objects import StackRevision, Task, TaskState, TaskStatus
-from pyswarm.rules.stopping import HOOK_TIMEOUT, describe_kill, grace_period, is_stopping, stop_time
-from pyswarm.rules.tasks import live, running, wanted
+from pyswarm.rules.services.convergence.deadline import ProgressDeadline
+from pyswarm.rules.tasks.states import live, running, wanted
+from pyswarm.rules.tasks.stopping import HOOK_TIMEOUT, describe_kill, grace_period, is_stopping, stop_time
 from pyswarm.specs import ContainerSpec, Hook, TaskSpec
 from tests.unit.manager.nodes.staged_reboots import phases, power_off, request
 from tests.unit.manager.notifications.watched_stage import Watched

@@ -4,9 +4,9 @@ from dataclasses import replace
 
 import pytest
 
-from pyswarm.diagnosis.disks import finding_of
 from pyswarm.objects import DiskShortage, TaskState
-from pyswarm.rules.readiness import missing_ports
+from pyswarm.rules.nodes.disks import finding_of
+from pyswarm.rules.tasks.readiness import missing_ports
 from pyswarm.specs import EndpointSpec, PortConfig, with_container
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason, with_error

@@ -1,1 +1,0 @@
-"""What managers, nodes and clients share about backups: their rules, the state of backups and copies, and restic."""

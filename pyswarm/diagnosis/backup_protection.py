@@ -1,0 +1,211 @@
+"""Computes how well the cluster's state, volumes, writable bind mounts and images are backed up. Does no I/O.
+
+`pyswarm backup --status`, `doctor` and the web UI all show this result."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, replace
+from enum import StrEnum
+from typing import Literal
+
+from pyswarm.api import StateBackup
+from pyswarm.docker.human import natural
+from pyswarm.images.access import without_password
+from pyswarm.objects import Cluster, Reason, Service, Volume
+from pyswarm.rules.backups.image_rules import pending_images, verification_of
+from pyswarm.rules.data.mounts import written_sources
+from pyswarm.rules.volumes.backup_rules import Exclusion, as_used_by, data_settings, exclusion
+from pyswarm.rules.volumes.changed_files import holds_unchanged_file
+from pyswarm.rules.volumes.generations import has_current_backup
+from pyswarm.rules.volumes.volume_groups import users_by_volume
+from pyswarm.rules.volumes.volume_owners import display_name
+from pyswarm.rules.volumes.volume_state import failures, late, with_settings
+from pyswarm.specs import BackupSpec, ServiceSpec
+from pyswarm.status.codes import Code
+from pyswarm.status.reasons import reason
+
+
+class Status(StrEnum):
+    PROTECTED = "protected"
+    PENDING = "pending"
+    """The first backup of the current data to the destination is still to come."""
+    ON_REQUEST = "on request"
+    """A backup exists, but no schedule."""
+    IN_REGISTRY = "in a registry"
+    IN_PROJECT = "in the project"
+    """A bind-mounted file that no container has changed."""
+    LATE = "late"
+    FAILED = "failed"
+    UNREADABLE = "unreadable"
+    UNVERIFIED = "unverified"
+    """The verification could not run, for example for lack of disk space."""
+    OPTED_OUT = "opted out"
+    UNPROTECTED = "not protected"
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Protection:
+    kind: Literal["state", "volume", "bind", "image"]
+    name: str
+    status: Status
+    destination: str = ""
+    """The restic repository, without any password in its URL."""
+    backed_up_at: float = 0.0
+    verified_at: float = 0.0
+    detail: str = ""
+    remedy: str = ""
+    alias: str = ""
+    """For an inherited volume: its service and path."""
+
+    @property
+    def is_problem(self) -> bool:
+        """Whether the backups that a user has set up do not work."""
+        return self.status in (Status.LATE, Status.FAILED, Status.UNREADABLE, Status.UNVERIFIED)
+
+
+_SET_UP = "`pyswarm backup --to DESTINATION` backs up the state, all volumes and the built images"
+_SAVE_BINDS = "Save the data of bind mounts yourself, or move it into volumes"
+_STOP_PRUNING = (
+    "For an append-only destination, repeat `pyswarm backup --to` with `--keep all`, "
+    "or remove a volume's own `keep`"
+)
+_REPAIR = (
+    "check the destination with `restic check`, then run `pyswarm backup --now`, which verifies it again"
+)
+_EXCLUDED: Mapping[Exclusion, str] = {
+    "per-node": "each node has its own data",
+    "external": "its driver options name a type or device",
+    "kept": "it holds the replaced data of another volume",
+}
+
+
+def protection(
+    cluster: Cluster,
+    state: StateBackup | None,
+    volumes: Iterable[Volume],
+    services: Iterable[Service],
+    now: float,
+) -> Sequence[Protection]:
+    """Return the protection of the state, volumes, bind mounts and images. `state` is the leader's report."""
+    if cluster.spec.backup is None and state is not None:  # clients do not get settings with a password
+        backup = BackupSpec(to=state.destination, secret="")
+        cluster = replace(cluster, spec=replace(cluster.spec, backup=backup))
+    services = list(services)
+    specs = [service.spec for service in services]
+    return (
+        _of_state(cluster, state, now),
+        *_of_volumes(cluster, volumes, specs, now),
+        *_of_binds(specs),
+        *_of_images(cluster, services),
+    )
+
+
+def _of_state(cluster: Cluster, state: StateBackup | None, now: float) -> Protection:
+    settings = cluster.spec.backup
+    result = Protection(kind="state", name="cluster", status=Status.PENDING)
+    if settings is None or not settings.to:
+        return replace(result, status=Status.UNPROTECTED, remedy=_SET_UP)
+    result = replace(result, destination=without_password(settings.to))
+    if state is None:
+        return replace(result, detail="the leader has not reported on it")
+    result = replace(result, backed_up_at=state.sent_at, verified_at=cluster.state_verification.at)
+    remedy = "check the destination, then run `pyswarm backup --now`"
+    if state.prune_error:
+        result = _not_pruned(result, reason(Code.PRUNE_FAILED, detail=state.prune_error))
+    if state.error:
+        return replace(result, status=Status.FAILED, detail=state.error, remedy=remedy)
+    if why := cluster.state_verification.reason:
+        return _not_verified(result, why, _REPAIR)
+    if now > state.late_at:
+        return replace(result, status=Status.LATE, detail="its backup is overdue", remedy=remedy)
+    return replace(result, status=Status.PROTECTED) if state.sent_at else result
+
+
+def _of_volumes(
+    cluster: Cluster, volumes: Iterable[Volume], services: Sequence[ServiceSpec], now: float
+) -> Iterator[Protection]:
+    users_of = users_by_volume(services)
+    for volume in sorted(volumes, key=lambda volume: natural(display_name(volume))):
+        users = users_of.get(volume.spec.name, ())
+        volume = as_used_by(volume, users)
+        per_slot = bool(users) and all(spec.volumes_per_slot for spec in users)
+        # The template of per-slot volumes holds no data.
+        if volume.node_id or volume.scattered or not per_slot:
+            yield _of_volume(with_settings(volume, cluster), now)
+
+
+def _of_binds(services: Sequence[ServiceSpec]) -> Iterator[Protection]:
+    users: dict[str, list[str]] = {}
+    for spec in services:
+        for path in written_sources(spec, "bind"):
+            users.setdefault(path, []).append(spec.name)
+    for path in sorted(users):
+        detail = f"it is a path on the nodes, writable by {', '.join(sorted(users[path]))}"
+        yield Protection(kind="bind", name=path, status=Status.UNPROTECTED, detail=detail, remedy=_SAVE_BINDS)
+
+
+def _of_volume(volume: Volume, now: float) -> Protection:
+    name, settings, backups = volume.spec.name, volume.spec.backup, volume.backups
+    result = Protection(
+        kind="volume",
+        name=name,
+        alias=display_name(volume) if volume.owner else "",
+        status=Status.UNPROTECTED,
+        backed_up_at=backups.at,
+        verified_at=volume.verification.at,
+    )
+    if settings is None:
+        if (excluded := exclusion(volume)) == "opted-out":
+            return replace(result, status=Status.OPTED_OUT)
+        if holds_unchanged_file(volume):
+            return replace(result, status=Status.IN_PROJECT)
+        return replace(result, detail=_EXCLUDED[excluded]) if excluded else replace(result, remedy=_SET_UP)
+    result, failed = replace(result, destination=without_password(settings.to)), failures(volume)
+    retry = f"fix the cause, then run `pyswarm volume backup {name}`"
+    if why := failed.get("backup"):
+        if why.code != Code.PRUNE_FAILED:
+            return replace(result, status=Status.FAILED, detail=why.text, remedy=retry)
+        result = _not_pruned(result, why)
+    if why := failed.get("verification"):
+        return _not_verified(result, why, f"{retry} and `pyswarm volume verify {name}`")
+    if why := late(volume, now).get("backup"):
+        return replace(result, status=Status.LATE, detail=why.text, remedy=f"see `pyswarm why {name}`")
+    if backups.at and not has_current_backup(volume):
+        status = Status.PENDING if settings.every else Status.UNPROTECTED
+        detail = "its data was replaced after its last backup"
+        return replace(result, status=status, detail=detail, remedy=f"run `pyswarm volume backup {name}`")
+    if backups.at and without_password(backups.destination) in ("", result.destination):
+        return replace(result, status=Status.PROTECTED if settings.every else Status.ON_REQUEST)
+    if not settings.every:
+        return replace(result, detail="its backup settings have no `every`")
+    return replace(result, status=Status.PENDING, detail="" if volume.node_id else "it has no data yet")
+
+
+def _not_pruned(result: Protection, why: Reason) -> Protection:
+    return replace(result, detail=why.text, remedy=_STOP_PRUNING)
+
+
+def _not_verified(result: Protection, why: Reason, remedy: str) -> Protection:
+    status = Status.UNREADABLE if why.code == Code.BACKUP_UNREADABLE else Status.UNVERIFIED
+    return replace(result, status=status, detail=why.text, remedy=remedy)
+
+
+def _of_images(cluster: Cluster, services: Iterable[Service]) -> Iterator[Protection]:
+    if (settings := data_settings(cluster.spec)) is None:
+        return
+    blank = Protection(
+        kind="image", name="", status=Status.PENDING, destination=without_password(settings.to)
+    )
+    for image in cluster.image_backups:
+        verification = verification_of(cluster, image.snapshot)
+        result = replace(blank, name=image.reference, backed_up_at=image.at, verified_at=verification.at)
+        if image.reason is not None:
+            yield replace(result, status=Status.FAILED, detail=image.reason.text)
+        elif verification.reason is not None:
+            yield _not_verified(result, verification.reason, _REPAIR)
+        elif image.in_registry:
+            yield replace(result, status=Status.IN_REGISTRY, destination="")
+        else:
+            yield replace(result, status=Status.PROTECTED)
+    yield from (replace(blank, name=reference) for reference in pending_images(cluster, services))

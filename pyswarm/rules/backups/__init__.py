@@ -1,0 +1,1 @@
+"""Backups: their series, references, retention and credentials, and which images they need."""

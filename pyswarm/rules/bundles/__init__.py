@@ -1,0 +1,1 @@
+"""The project files that deploys ship to the nodes."""

@@ -1,0 +1,1 @@
+"""A container's settings: capabilities, devices, mount and log options, signals and templates."""

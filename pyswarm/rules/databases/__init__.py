@@ -1,0 +1,1 @@
+"""Databases: their dumps, and the risks of another version, C library or port."""

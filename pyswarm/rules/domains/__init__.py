@@ -1,0 +1,1 @@
+"""Domains: their syntax, guards, certificates and DNS records."""

@@ -1,0 +1,1 @@
+"""Address pools, LAN networks, and the paths between nodes with their encryption."""

@@ -1,0 +1,1 @@
+"""Nodes: their reboots, drains, disks and firewalls."""

@@ -1,0 +1,1 @@
+"""Services and jobs: their updates, schedules, replica counts and convergence."""

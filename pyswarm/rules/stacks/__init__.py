@@ -1,0 +1,1 @@
+"""Stacks: their revisions, rollbacks, previews, repositories and generated values."""

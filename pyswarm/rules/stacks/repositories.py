@@ -1,0 +1,77 @@
+"""The state of a stack's git repository, as the command line and the web UI show it. Does no I/O."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from typing import Literal
+
+from pyswarm.errors import accept_flags
+from pyswarm.objects import GitSource, StackRevision
+from pyswarm.rules.stacks.failed_releases import failure_text
+from pyswarm.rules.stacks.revisions import in_progress, live_commit
+
+State = Literal["preparing", "following", "retrying", "paused", "not following"]
+
+
+def state_of(source: GitSource) -> State:
+    """Return the state to display for a stack's git repository. It is `preparing` while a commit is being fetched and
+    built, and `retrying` while the repository cannot be read. Otherwise it is `following` (new commits are deployed),
+    `not following` or `paused`."""
+    if source.preparing or (source.requested and not source.trouble):
+        return "preparing"
+    if not (source.settings.follow or source.preview_of):
+        return "not following"
+    return "paused" if source.paused else "retrying" if source.trouble else "following"
+
+
+def describe_retry(source: GitSource) -> str:
+    """Return the command that tries the commit again which could not be deployed."""
+    return f"pyswarm stack git deploy {source.id} {accept_flags(source.refused_risks)}".strip()
+
+
+def list_warnings(source: GitSource) -> list[str]:
+    """Return what a user should know about a repository that works: its pause, and its last deploy's warnings."""
+    warnings = [f"last deploy from git: {text}" for text in source.warnings]
+    if source.paused and source.settings.follow:
+        warnings.insert(
+            0, f"deploys from git are paused: `pyswarm stack git resume {source.id}` resumes them"
+        )
+    return warnings
+
+
+@dataclass(frozen=True, slots=True)
+class CommitStatus:
+    """The commit that a stack runs, and what became of the repository's newest commit."""
+
+    live: str
+    """The commit of the last revision that was rolled out and not undone; "" if it has none."""
+    live_failed: bool
+    """Whether that revision failed, so that the commit may run only in part."""
+    newest: str
+    outcome: str
+    """`waiting`, `building`, `rolled back` or the state of the newest commit's revision; "" if that is not known."""
+    error: str = ""
+
+
+def commit_status(source: GitSource, history: Sequence[StackRevision]) -> CommitStatus:
+    """Return the status of a repository's commits. `history` is the stack's revisions, oldest first."""
+    settled = [r for r in history if r.applied_at and not in_progress(r) and not r.rolled_back_by]
+    live = live_commit(settled)
+    live_failed = bool(live) and settled[-1].state == "failed"
+    if source.preparing:
+        return CommitStatus(live, live_failed, source.preparing, "building")
+    if source.preview_of and state_of(source) == "preparing":  # other previews may hold all build slots
+        return CommitStatus(live, live_failed, "", "waiting")
+    revision = next((r for r in history if r.number == source.revision), None)
+    if revision is None:
+        return CommitStatus(
+            live, live_failed, source.commit, "failed" if source.failure else "", source.failure
+        )
+    undone = revision.rolled_back_by or (
+        revision.applied_at
+        and live != source.commit
+        and any(r.restores for r in settled if r.number > revision.number)
+    )
+    outcome = "rolled back" if undone else revision.state
+    return CommitStatus(live, live_failed, source.commit, outcome, failure_text(revision))

@@ -1,1 +1,0 @@
-"""The rules that specs must follow, shared by Compose files, the command line and the managers."""
