@@ -1,6 +1,6 @@
 """Reports the managers' validation errors at the lines of a Compose file.
 
-The rules are in `pyswarm.validation`. This module only maps the fields of a spec to Compose attributes."""
+The rules are in `pyswarm.rules.validate`. This module only maps the fields of a spec to Compose attributes."""
 
 from __future__ import annotations
 

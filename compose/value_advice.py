@@ -1,4 +1,4 @@
-"""Reports unlikely `x-pyswarm` values at the lines of a Compose file. `pyswarm.rules.stacks.unlikely_values` has the rules."""
+"""Reports unlikely `x-pyswarm` values at the lines of a Compose file, by the rules of `unlikely_values`."""
 
 from __future__ import annotations
 

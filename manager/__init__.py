@@ -1,1 +1,1 @@
-"""The manager node: the Raft-backed store, the reconcilers and the APIs."""
+"""The manager, with a package for each subject. `leader` assembles them, and `core` is what they all build on."""

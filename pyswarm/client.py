@@ -447,7 +447,7 @@ class Client:
         return cast("Volume", unbox(await self._send_write(methods.UPDATE, request)))
 
     async def refill(self, request: api.RefillRequest) -> tuple[Volume, ...]:
-        """Take one step of a refill, and return its volumes. `pyswarm.operations.volumes.refilling` takes all of them."""
+        """Take one step of a refill, and return its volumes. `operations.volumes.refilling` takes all of them."""
         return (await self._send_write(methods.REFILL, request)).volumes
 
     async def bind(self, volume: Volume, node: str, *, loaded: bool = False) -> Volume:

@@ -36,6 +36,7 @@ NAMES: Mapping[str, str] = {
     "pyswarm.operations.draining.wait_until_drained": "Wait until it can be switched off",
     "pyswarm.operations.upgrades.cluster.upgrade_cluster": "Upgrade the cluster node by node",
     "pyswarm.operations.upgrades.rolling.UpgradeFailed": "Raised when an upgraded node does not become healthy",
+    "pyswarm.status.risks.risk_id": "Name one occurrence of a [risk](risks.md), to accept only that",
     "pyswarm.client.Client": "A connection to a manager",
     "pyswarm.transport.rpc.TLS": "The certificates for a remote connection",
     "compose.load.load_project": "Load and validate Compose files",

@@ -1,4 +1,4 @@
-"""Packs a project's files into bundles (`pyswarm.rules.bundles.bundle_format`), and uploads the chunks that the cluster lacks."""
+"""Packs a project's files into bundles (`pyswarm.rules.bundles`), and uploads the chunks that the cluster lacks."""
 
 from __future__ import annotations
 

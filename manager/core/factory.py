@@ -23,7 +23,7 @@ from pyswarm.specs import (
 )
 
 CheckNetwork = Callable[[View, NetworkSpec], None]
-"""Raises an error unless the network's subnets are free (`manager.networks.allocator.check_network`)."""
+"""Raises an error unless the network's subnets are free (`manager.networks.allocator`)."""
 
 
 class ObjectFactory:

@@ -1,4 +1,6 @@
-"""The Control method that lets a signed-in browser into a domain with `sign_in`. See `pyswarm.rules.domains.sign_in`."""
+"""The Control method that lets a signed-in browser into a domain with `sign_in`.
+
+See `pyswarm.rules.domains.sign_in`."""
 
 from __future__ import annotations
 

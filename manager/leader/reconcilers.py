@@ -1,9 +1,4 @@
-"""The reconcilers that decide which tasks run and when. Each is a pure function of a view of the cluster state.
-
-`reconcilers` lists them in the order in which they run in each iteration of the leader's control loop: clock
-correction; volumes; eviction from nodes; autoscaling; canaries; services; moving domains; route checks; cron;
-rebalancing; reboots; drains' outcomes; garbage collection; root CA rotation; and domains' certificates and DNS records.
-The allocator and the scheduler run after them."""
+"""Lists the subjects' reconcilers in the order in which they run. The allocator and the scheduler run after them."""
 
 from __future__ import annotations
 

@@ -1,7 +1,7 @@
 """Decides what a new revision answers for, and what it takes over from the current one.
 
 A change to a stack first ends the current revision (`closed`), and then gets its own scope (`scoped`). All functions
-are pure. docs/contributing/architecture.md has worked examples."""
+are pure. ADR 0130 has worked examples."""
 
 from __future__ import annotations
 

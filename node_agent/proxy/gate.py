@@ -1,7 +1,7 @@
 """Generates the rules that let only signed-in visitors through a route with `sign_in`. Does no I/O.
 
-`pyswarm.rules.domains.sign_in` describes the exchange. A route's rules get the keys from process variables, so they admit
-nobody while those are missing. The sessions are in a map, which changes without a reload."""
+`pyswarm.rules.domains.sign_in` describes the exchange. A route's rules get the keys from process variables, so they
+admit nobody while those are missing. The sessions are in a map, which changes without a reload."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Reports what a running task's writable mounts hold. See `pyswarm.data`."""
+"""Reports what a running task's writable mounts hold. See `pyswarm.rules.data`."""
 
 from __future__ import annotations
 

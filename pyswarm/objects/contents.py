@@ -1,4 +1,4 @@
-"""What a writable mount holds, as its node has seen it. See `pyswarm.data`."""
+"""What a writable mount holds, as its node has seen it. See `pyswarm.rules.data`."""
 
 from __future__ import annotations
 

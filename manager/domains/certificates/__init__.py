@@ -1,8 +1,8 @@
 """Obtains and renews the TLS certificates for the domains at which the nodes' reverse proxies serve services.
 
 A certificate comes from an ACME CA such as Let's Encrypt, from the cluster's own CA, or from a user's secret. An
-*order* is one attempt to obtain it. `manager.domains.routing.certificate_sources` decides which hosts need a certificate, and
-`manager.domains.certificates.reconciler` opens an order when one is due.
+*order* is one attempt to obtain it. `manager.domains.routing.certificate_sources` decides which hosts need a
+certificate, and `reconciler` opens an order when one is due.
 
 These modules do no I/O:
 - `schedule` computes renewal times and the back-off after failures.

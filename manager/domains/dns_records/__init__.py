@@ -1,6 +1,6 @@
 """Keeps the DNS records of the cluster's domains at a DNS provider (ADR 0122).
 
-`manager.domains.dns_records.reconciler` plans the records. These modules do no I/O:
+`reconciler` plans the records. These modules do no I/O:
 - `zone` is a zone's listing, with the ownership records.
 - `steps` compares one name with its zone, and chooses the next changes.
 - `pacing` decides when the provider is called.

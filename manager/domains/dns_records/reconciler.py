@@ -1,5 +1,4 @@
-"""Plans the A and AAAA records of the hosts in the DNS provider's zones, which `manager.domains.dns_records.worker` then
-writes. Does no I/O."""
+"""Plans the A and AAAA records of the hosts in the DNS provider's zones, which `worker` then writes. Does no I/O."""
 
 from __future__ import annotations
 

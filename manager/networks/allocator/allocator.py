@@ -1,7 +1,7 @@
 """The allocator gives networks their subnets, services their virtual IPs and ports, and new tasks their addresses.
 
 A task gets a static IP address if its spec requests one (`ipv4_address`, `ipv6_address`). A task that cannot be
-allocated stays NEW, with the reason in `status.err`. The reconciler has three kinds of work key (`manager.core.state.Key`):
+allocated stays NEW, with the reason in `status.err`. The reconciler has three kinds of work key:
 
 - `("network", id)`: allocate a network or delete a removed one, and retry the services and tasks that wait for it.
 - `("service", id)`: allocate a service's virtual IPs and ports, and then its NEW tasks, which become PENDING.

@@ -11,7 +11,7 @@ from pyswarm.diagnosis import explanations
 from pyswarm.diagnosis.explanations import Snapshot
 from pyswarm.identity.stack_names import read_stack_label, stack_of
 from pyswarm.objects import Notice, Volume
-from pyswarm.rules.domains import descriptions as domain_descriptions
+from pyswarm.rules.domains.descriptions import utc
 from pyswarm.rules.volumes import group_messages, left_data
 from pyswarm.rules.volumes.volume_owners import display_name
 
@@ -58,7 +58,7 @@ def _failovers(view: View, cluster: Snapshot) -> Iterator[Alarm]:
                 topic="service",
                 level="warning",
                 stack=stack_of(volume),
-                title=f"Volume {display_name(volume)} failed over to its copy from {domain_descriptions.utc(volume.started_from)}",
+                title=f"Volume {display_name(volume)} failed over to its copy from {utc(volume.started_from)}",
                 body=body,
                 final=True,
             )

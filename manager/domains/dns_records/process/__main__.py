@@ -1,6 +1,7 @@
 """Answers each JSON line `{"id", "method", ...}` on standard input with a line `{"id", "result"}` or `{"id", "error"}`.
 Both lines have the `Gate`'s `opens_at`, which all of an account's processes share.
-The first method is `open`. A request with `threaded` does not delay the next. See `manager.domains.dns_records.provider`."""
+The first method is `open`. A request with `threaded` does not delay the next.
+See `manager.domains.dns_records.provider`."""
 
 from __future__ import annotations
 
