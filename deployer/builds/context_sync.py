@@ -91,6 +91,8 @@ class LocalContext:
         ]
         self.name = hashlib.sha256(ascii((socket.gethostname(), folders)).encode()).hexdigest()[:32]
         """Identifies the mirror on the node."""
+        self.accepted = False
+        """Whether the node has answered, which shows that the leader allows this build a mirror."""
         self._has_links = False
         """Whether a file has a second name, through which it can change unnoticed."""
         self._roots = {folder: str(source) for folder, source, _ in folders}
@@ -134,7 +136,7 @@ class LocalContext:
             for name in files
         ):
             return None
-        newer._listing = self._listing | entries
+        newer._listing, newer.accepted = self._listing | entries, False
         return newer
 
     def _digest(self, hasher: Hasher, path: str, status: os.stat_result) -> str:
@@ -151,6 +153,7 @@ class LocalContext:
         """Yield the messages that update the node's copy of this build context. `receive` returns the node's next
         message."""
         remote = await receive()
+        self.accepted = True
         differs = False
         for number, part in enumerate(split(self._listing)):
             if part_digest(part) != remote[number * PART_DIGEST_SIZE :][:PART_DIGEST_SIZE]:

@@ -131,7 +131,8 @@ async def _build_from_mirror(
 ) -> Built | None:
     """Build an image from the node's copy of the build context (its mirror), sending only the files that changed.
 
-    Returns None if the context must be sent as an archive instead: it has devices, named pipes or too many files.
+    Returns None if the context must be sent as an archive instead: it has devices, named pipes or too many files, or
+    the leader refuses the mirror, because the build runs in a sandbox.
     """
     context_dir = Path(request.context)
     require_directories(context_dir, extra_contexts)
@@ -143,14 +144,19 @@ async def _build_from_mirror(
     if not text or not context.can_be_mirrored:
         return None
     question = replace(request, context="-", dockerfile=name, dockerfile_inline=text, mirror=context.name)
-    return await node_client.converse(
-        client,
-        question,
-        lambda receive: meter.count(context.dialogue(receive)),
-        node=node,
-        on_build=on_build,
-        on_layers=on_layers,
-    )
+    try:
+        return await node_client.converse(
+            client,
+            question,
+            lambda receive: meter.count(context.dialogue(receive)),
+            node=node,
+            on_build=on_build,
+            on_layers=on_layers,
+        )
+    except Invalid:
+        if context.accepted:
+            raise
+        return None
 
 
 def _remote(context: str) -> bool:

@@ -7,8 +7,10 @@ import json
 import os
 import random
 import shutil
+from collections.abc import AsyncIterator
 from pathlib import Path
 from typing import Any
+from unittest.mock import AsyncMock
 
 import pytest
 
@@ -21,6 +23,7 @@ from node_agent.commands.images.builds import BuildCommands
 from node_agent.images.builds.context_files import read_listing
 from node_agent.images.builds.mirror_update import MirrorUpdate, read_part
 from node_agent.images.builds.mirrors import Mirrors
+from pyswarm.api import NodeCommand, NodeReply
 from pyswarm.api.node_commands import BuildImage
 from pyswarm.errors import Invalid, Unavailable
 from pyswarm.images.context_listing import Entry, hash_file, part_of
@@ -97,6 +100,38 @@ async def test_an_unchanged_context_waits_only_for_the_nodes_first_message(node:
     local, from_node = context_sync.LocalContext(context, ""), asyncio.Queue[bytes]()
     async with node.mirrors.updated(local.name, from_node.put, local.dialogue(from_node.get)):
         assert from_node.get_nowait() == b""  # the list of wanted files is still unread
+
+
+async def test_a_sandboxed_build_gets_its_context_as_an_archive(
+    node: Node, context: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    relay = node.link.command
+
+    async def as_the_leader(inputs: AsyncIterator[NodeCommand]) -> AsyncIterator[NodeReply]:
+        first = await anext(inputs)
+        if json.loads(first.args).get("mirror"):
+            raise Invalid("this build runs in a sandbox")
+
+        async def all_inputs() -> AsyncIterator[NodeCommand]:
+            yield first
+            async for message in inputs:
+                yield message
+
+        async for reply in relay(all_inputs()):
+            yield reply
+
+    monkeypatch.setattr(node.link, "command", as_the_leader)
+    await node.sync(context)
+    assert [list(listing) for listing in node.seen] == [["Dockerfile"]]
+
+
+async def test_a_failed_build_is_not_repeated_with_an_archive(
+    node: Node, context: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(node, "build", build := AsyncMock(side_effect=Invalid("exit status 1")))
+    with pytest.raises(Invalid, match="exit status 1"):
+        await node.sync(context)
+    assert build.await_count == 1
 
 
 async def test_a_secrets_file_stays_only_while_a_build_runs(node: Node, context: Path) -> None:
