@@ -21,6 +21,7 @@ from pyswarm.docker import human
 from pyswarm.errors import PyswarmError
 from pyswarm.host import manager_findings
 from pyswarm.host.nodeconfig import NodeConfig
+from pyswarm.objects import SCHEMA_VERSION
 
 log = logging.getLogger(__name__)
 
@@ -57,7 +58,7 @@ class Repair:
             joining.record_removal(etcd_config(config))
 
     async def _request_new_membership(self) -> bool:
-        request = JoinRaftRequest(peer_url=etcd_config(self._config).peer_url)
+        request = JoinRaftRequest(peer_url=etcd_config(self._config).peer_url, schema_version=SCHEMA_VERSION)
         with suppress(TimeoutError):
             async with asyncio.timeout(RETRY):
                 while True:
