@@ -14,12 +14,12 @@ from typing import TYPE_CHECKING, Any, Generic, Literal, Self, TypeGuard, TypeVa
 from compose.errors import Report, near_miss
 from compose.tree import Node, child_path, mapping, type_name, written
 from compose.units import (
-    format_duration,
     number_text,
     parse_float,
     parse_integer,
     parse_size,
 )
+from pyswarm.docker.time_parsing import duration_text
 from pyswarm.docker.units import parse_duration
 from pyswarm.status.note_codes import NoteCode
 
@@ -315,7 +315,7 @@ class Duration(Shape[float]):
         if span is None:
             message = f'"{shown(value)}" is not a duration: write a number with ms, s, m, h or d'
             return wrong_value(message, node, path, report)
-        return node.replaced(format_duration(span))
+        return node.replaced(duration_text(span))
 
 
 class Microseconds(Shape[int]):

@@ -1,16 +1,10 @@
-"""Parses and formats durations, sizes and numbers in the notation that Compose uses, which is Go's."""
+"""Parses and formats sizes and numbers in the notation that Compose uses, which is Go's."""
 
 from __future__ import annotations
 
 import re
 
 from pyswarm.docker import units
-from pyswarm.docker.time_parsing import duration_text
-
-
-def format_duration(nanoseconds: int) -> str:
-    """Format a duration as Go does: `1h30m0s`, `1m0s`, `1.5s`, `500ms`, `0s`."""
-    return duration_text(nanoseconds)
 
 
 def parse_size(text: str) -> int | None:

@@ -12,8 +12,8 @@ import click
 from cli.app import current_app, show_warning
 from cli.backups.rendering import rendering
 from cli.parsing import text_input
-from compose.units import format_duration
 from pyswarm.api import SetUpBackupsRequest
+from pyswarm.docker.time_parsing import seconds_text
 from pyswarm.errors import Conflict, Invalid
 from pyswarm.operations.backups.on_request import back_up_cluster
 from pyswarm.operations.backups.setup import set_up_backups, turn_off_backups
@@ -61,7 +61,7 @@ def _retention(values: Sequence[str]) -> Mapping[str, str]:
 
 async def turn_on(client: Client, request: SetUpBackupsRequest) -> None:
     done = await set_up_backups(client, request)
-    every = re.sub(r"(?<=[hm])(0m)?0s$", "", format_duration(round(done.schedule.every * 1e9)))
+    every = re.sub(r"(?<=[hm])(0m)?0s$", "", seconds_text(done.schedule.every))
     click.echo(
         "Backups are on. The state is backed up after each change, and built images when services use them.\n"
         f"Volumes are backed up every {every}, keeping {describe_keep(done.schedule.keep)}.\n\n"

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 
 from pyswarm.docker import human
-from pyswarm.docker.gotemplate import duration_text
+from pyswarm.docker.time_parsing import seconds_text
 from pyswarm.objects import Config, Network, Node, Secret, Service
 from pyswarm.rules.services.schedule_summary import summarize_schedule
 from pyswarm.specs import Autoscale, ContainerSpec, Healthcheck, Resources, ServiceSpec, UpdateConfig
@@ -20,10 +20,6 @@ def _labels(labels: Mapping[str, str], head: str = "Labels:", mark: str = " - ")
     if not labels:
         return []
     return [head, *(f"{mark}{key}={labels[key]}" for key in sorted(labels))]
-
-
-def _seconds(value: float) -> str:
-    return duration_text(round(value * 1_000_000_000))
 
 
 def service(found: Service, networks: Mapping[str, Network], now: float) -> str:
@@ -112,13 +108,13 @@ def _placement(spec: ServiceSpec) -> list[str]:
 
 def _update(head: str, operation: str, config: UpdateConfig) -> list[str]:
     monitor = 5.0 if config.monitor is None else config.monitor
-    delay = [f" Delay:\t\t{_seconds(config.delay)}"] if config.delay else []
+    delay = [f" Delay:\t\t{seconds_text(config.delay)}"] if config.delay else []
     return [
         head,
         f" Parallelism:\t{config.parallelism}",
         *delay,
         f" On failure:\t{config.failure_action}",
-        f" Monitoring Period: {_seconds(monitor)}",
+        f" Monitoring Period: {seconds_text(monitor)}",
         f" Max failure ratio: {config.max_failure_ratio:g}",
         f" {operation} order:".ljust(20) + config.order,
     ]
@@ -185,10 +181,10 @@ def _healthcheck(check: Healthcheck | None) -> list[str]:
     *tests, last_test = [f"\t Test = {word}" for word in check.test] or [""]
     return [
         " Healthcheck:",
-        f"  Interval = {_seconds(check.interval or 0)}",
+        f"  Interval = {seconds_text(check.interval or 0)}",
         f"  Retries = {check.retries or 0}",
-        f"  StartPeriod =\t{_seconds(check.start_period or 0)}",
-        f"  Timeout =\t{_seconds(check.timeout or 0)}",
+        f"  StartPeriod =\t{seconds_text(check.start_period or 0)}",
+        f"  Timeout =\t{seconds_text(check.timeout or 0)}",
         *(["  Tests:", *tests, f"{last_test} "] if check.test else []),
     ]
 

@@ -33,7 +33,7 @@ from node_agent.runtime.processes import kill_and_reap
 from node_agent.runtime.runc_exit import RuncExit
 from pyswarm.api import FOLLOWED
 from pyswarm.docker.container_state import not_started
-from pyswarm.docker.time_parsing import duration_text
+from pyswarm.docker.time_parsing import seconds_text
 from pyswarm.errors import Invalid
 from pyswarm.host.descriptors import closing_fd
 from pyswarm.plumbing.concurrency import first_result, run_concurrently, within, writable
@@ -385,7 +385,7 @@ class Exec:
         except TimeoutError:
             kept += b"".join(data for _, data in self._queue)
             await self._kill_children_first()
-            notice = f"Health check exceeded timeout ({duration_text(round(timeout * 1e9))})".encode()
+            notice = f"Health check exceeded timeout ({seconds_text(timeout)})".encode()
             return CHECK_TIMED_OUT, b": ".join(filter(None, (notice, bytes(kept[:limit]))))
         finally:
             self.kill()

@@ -36,6 +36,11 @@ def duration_text(nanos: int) -> str:
     return f"{sign}{f'{hours}h' if hours else ''}{minutes}m{seconds}s"
 
 
+def seconds_text(seconds: float) -> str:
+    """Like `duration_text`, for a number of seconds."""
+    return duration_text(round(seconds * 1e9))
+
+
 def _fraction(nanos: int, unit: int) -> str:
     whole, rest = divmod(nanos, unit)
     digits = str(rest).rjust(len(str(unit)) - 1, "0").rstrip("0") if rest else ""

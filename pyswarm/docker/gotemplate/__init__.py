@@ -20,7 +20,6 @@ from pyswarm.docker.gotemplate.values import (
     Struct,
     TemplateError,
     Time,
-    duration_text,
     to_json,
 )
 
@@ -36,7 +35,6 @@ __all__ = [
     "Template",
     "TemplateError",
     "Time",
-    "duration_text",
     "render",
     "to_json",
 ]

@@ -6,7 +6,7 @@ import re
 from collections.abc import Mapping
 from typing import Any
 
-from pyswarm.docker.time_parsing import duration_text as duration_text
+from pyswarm.docker.time_parsing import duration_text
 from pyswarm.errors import Invalid
 from pyswarm.plumbing.printable import escape_controls
 

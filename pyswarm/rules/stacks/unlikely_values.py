@@ -9,7 +9,7 @@ import math
 from collections.abc import Callable, Iterator, Mapping
 from typing import TypeVar
 
-from pyswarm.docker.time_parsing import duration_text
+from pyswarm.docker.time_parsing import seconds_text
 from pyswarm.errors import FieldProblem
 from pyswarm.objects import PreviewSettings
 from pyswarm.rules.services import canary
@@ -34,15 +34,11 @@ def find(rules: Rules[Settings], settings: Settings) -> Iterator[FieldProblem]:
             yield FieldProblem(tuple(key.split(".")), text)
 
 
-def _format_duration(seconds: float) -> str:
-    return duration_text(round(seconds * 1e9))
-
-
 def _check_wait(seconds: float | None) -> str | None:
     """Check a duration for which less than a second is useless. The meaning of 0 depends on the key."""
     if not seconds or seconds >= 1:
         return None
-    written = _format_duration(seconds)
+    written = seconds_text(seconds)
     if seconds < 0:
         return f"{written} is negative, so the time is up at once: write a positive duration"
     milliseconds = f"{seconds * 1000:g}"
@@ -177,7 +173,7 @@ def _check_restart_max_delay(spec: ServiceSpec) -> str | None:
         return "the service is never restarted: change its restart policy, or remove this key"
     if policy.max_delay < base_delay(policy):
         return (
-            f"every restart waits {_format_duration(base_delay(policy))}, not {_format_duration(policy.max_delay)}: "
+            f"every restart waits {seconds_text(base_delay(policy))}, not {seconds_text(policy.max_delay)}: "
             "lower `deploy.restart_policy.delay` too"
         )
     return None
@@ -200,8 +196,8 @@ def _check_copy_interval(seconds: float | None) -> str | None:
     if seconds != 0:
         return None
     return (
-        f"0s means the default of {_format_duration(COPY_EVERY)}: "
-        f"for the most frequent copies, write {_format_duration(LEAST_COPY_EVERY)}"
+        f"0s means the default of {seconds_text(COPY_EVERY)}: "
+        f"for the most frequent copies, write {seconds_text(LEAST_COPY_EVERY)}"
     )
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection
 
-from pyswarm.docker.time_parsing import duration_text
+from pyswarm.docker.time_parsing import seconds_text
 from pyswarm.objects import Reason, Task, TaskState
 from pyswarm.rules.tasks.states import holds_resources, wanted
 from pyswarm.specs import TaskSpec
@@ -76,7 +76,7 @@ def kill_warning(service_name: str, kill: Reason) -> str:
 
 def _format_period(seconds: float) -> str:
     """Format a period as in a Compose file: `30m`, `1m30s`."""
-    return duration_text(round(seconds * 1e9)).replace("m0s", "m").replace("h0m", "h")
+    return seconds_text(seconds).replace("m0s", "m").replace("h0m", "h")
 
 
 def shutdown_time(tasks: Collection[Task]) -> float:

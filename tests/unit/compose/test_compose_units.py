@@ -12,7 +12,8 @@ from compose.short_syntax import (
     parse_volume,
     shell_words,
 )
-from compose.units import format_duration, number_text, parse_size
+from compose.units import number_text, parse_size
+from pyswarm.docker.time_parsing import duration_text
 from pyswarm.docker.units import parse_duration
 
 
@@ -35,7 +36,7 @@ from pyswarm.docker.units import parse_duration
 def test_durations(text: str, printed: str) -> None:
     span = parse_duration(text)
     assert span is not None
-    assert format_duration(span) == printed
+    assert duration_text(span) == printed
     assert parse_duration(printed) == span
 
 

@@ -14,10 +14,10 @@ from pyswarm.docker.gotemplate import (
     Template,
     TemplateError,
     Time,
-    duration_text,
     render,
     to_json,
 )
+from pyswarm.docker.time_parsing import duration_text
 
 CONTEXT = Struct(
     {
