@@ -21,9 +21,9 @@ import click
 from cli.main import cli
 from compose import model, reference, shapes
 from compose.attributes import NATURAL, Attribute, Part
-from compose.units import format_duration
 from pyswarm import public
 from pyswarm.client import Client
+from pyswarm.docker.time_parsing import seconds_text
 from pyswarm.host.tested_versions import SYSTEMS, TESTED
 from pyswarm.identity import stack_kinds, workloads
 from pyswarm.rules.users.label_registry import LABELS, NAMES, Setter
@@ -156,7 +156,7 @@ def _default(attribute: Attribute) -> str:
     if attribute.default is NATURAL or attribute.default is None:
         return ""
     if isinstance(attribute.shape, shapes.Duration) and isinstance(attribute.default, float):
-        return f"`{format_duration(round(attribute.default * 1e9))}`"
+        return f"`{seconds_text(attribute.default)}`"
     if isinstance(attribute.default, bool):
         return f"`{str(attribute.default).lower()}`"
     return f"`{attribute.default}`"

@@ -697,10 +697,7 @@ def _namespaces_of(pid: int) -> set[int]:
 
 
 def _directories(root: Path) -> list[Path]:
-    found: list[Path] = []
-    for where, names, _ in os.walk(root):
-        found += [Path(where) / name for name in names]
-    return found
+    return [Path(where) / name for where, names, _ in os.walk(root) for name in names]
 
 
 def _links(machine: Machine) -> list[str]:

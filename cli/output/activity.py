@@ -11,6 +11,7 @@ from dataclasses import dataclass, field
 
 from cli.output.terminal import control
 from pyswarm.api import BuildEvent, BuildStep
+from pyswarm.docker import human
 from pyswarm.images.current_step import CurrentStep
 from pyswarm.plumbing.clock import Clock
 from pyswarm.plumbing.concurrency import run_concurrently
@@ -37,7 +38,7 @@ class Activity:
         step = _describe(self.current.step) if self.current.step else ""
         details = (f"  {text}" for text in (step, one_line(self.current.last_line)) if text)
         lines = (f"{self.title} ({minutes}:{rest:02})", *details)
-        return [line if len(line) <= width else f"{line[: width - 1]}…" for line in lines]
+        return [human.ellipsis(line, width) for line in lines]
 
 
 def _describe(step: BuildStep) -> str:

@@ -6,7 +6,7 @@ import asyncio
 import sys
 from collections import Counter, defaultdict
 from collections.abc import AsyncGenerator, Sequence
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, closing
 from typing import TYPE_CHECKING
 
 import click
@@ -44,13 +44,9 @@ async def deploy_display(
     `quiet` leaves out the progress of the rollout. `hold_routine` holds back the lines that every deploy of a project
     repeats, and drops them if the deploy changes nothing. `verify_lines` ends the rollout with Docker's closing lines.
     """
-    display = _Display(quiet, hold_routine, verify_lines)
-    try:
-        with progress.causes_once(quiet):
-            async with run_concurrently(activity.redraw(current_app().clock)):
-                yield display.show
-    finally:
-        display.close()
+    with closing(_Display(quiet, hold_routine, verify_lines)) as display, progress.causes_once(quiet):
+        async with run_concurrently(activity.redraw(current_app().clock)):
+            yield display.show
 
 
 class _Display:

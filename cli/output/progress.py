@@ -9,7 +9,7 @@ import os
 import shutil
 import sys
 from collections.abc import Generator, Sequence
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
 from dataclasses import replace
 from typing import TYPE_CHECKING, TextIO
 
@@ -42,12 +42,8 @@ _BESIDE_BAR = len("  [] 10/10 updated, 10 running")
 
 async def wait(client: Client, goal: Wait, clock: Clock) -> None:
     """Show the services' progress until they have converged. Raises the same errors as `converged`."""
-    view = open_view(sys.stderr, goal.quiet)
-    try:
-        with causes_once(goal.quiet):
-            await converged(client, goal, clock, view)
-    finally:
-        view.close()
+    with closing(open_view(sys.stderr, goal.quiet)) as view, causes_once(goal.quiet):
+        await converged(client, goal, clock, view)
 
 
 @contextmanager

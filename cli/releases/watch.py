@@ -28,6 +28,7 @@ from deployer.deployment import Options
 from deployer.file_watch import MAX_DELAY, is_temporary, new_tree
 from deployer.loading import Stack
 from pyswarm.client import Client
+from pyswarm.docker import human
 from pyswarm.errors import Invalid, PyswarmError, Unavailable, Unconfirmed, Unreachable
 from pyswarm.identity.stack_names import stack_filter
 from pyswarm.plumbing.concurrency import run_concurrently, until_first
@@ -95,7 +96,7 @@ class _Round:
 
 def _names(paths: Collection[str]) -> str:
     names = sorted({Path(path).name for path in paths if not Path(path).is_dir()})
-    return plain(f"{names[0]} and {len(names) - 1} more" if names[1:] else "".join(names))
+    return plain(human.list_first(names, 1))
 
 
 class Watch:

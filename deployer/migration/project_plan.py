@@ -36,6 +36,7 @@ from pyswarm.docker.labels import ANONYMOUS
 from pyswarm.identity.stack_names import member_name
 from pyswarm.images.references import tagged
 from pyswarm.objects.anonymous_volumes import SLOT
+from pyswarm.plumbing.grouping import group_by
 from pyswarm.rules.containers import docker_socket
 from pyswarm.specs import ContainerSpec, Mount, PortConfig, ServiceSpec, with_container
 
@@ -51,9 +52,8 @@ def is_running(container: Json) -> bool:
 
 def by_service(containers: Sequence[Json]) -> dict[str, list[Json]]:
     """Return each service's containers, the running ones first."""
-    found: dict[str, list[Json]] = {}
-    for container in sorted(containers, key=lambda each: not is_running(each)):
-        found.setdefault(container["Config"]["Labels"][local.SERVICE_LABEL], []).append(container)
+    running_first = sorted(containers, key=lambda each: not is_running(each))
+    found = group_by(running_first, lambda container: container["Config"]["Labels"][local.SERVICE_LABEL])
     return dict(sorted(found.items()))
 
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import logging
 import os
 from collections.abc import Callable, Sequence
+from contextlib import closing
 from pathlib import Path
 from typing import TYPE_CHECKING, Protocol
 
@@ -66,8 +67,7 @@ class Watcher:
 
     async def run(self) -> None:
         """Watch for changes until cancelled."""
-        tree = new_tree({rule.path for rule in self._rules})
-        try:
+        with closing(new_tree({rule.path for rule in self._rules})) as tree:
             await self._initial()
             self._display.enabled()
             while True:
@@ -79,8 +79,6 @@ class Watcher:
                         self._scope.display.warn(f"{work.service}: {error}")
                 if actions:
                     log.debug("batch complete: %s", actions)
-        finally:
-            tree.close()
 
     async def _initial(self) -> None:
         """Perform the first sync for rules with `initial_sync`, once their containers are running."""

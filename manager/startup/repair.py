@@ -10,7 +10,6 @@ import logging
 import math
 import shlex
 import shutil
-from contextlib import suppress
 
 from manager.backups import files
 from manager.keys.sealer import Sealer
@@ -22,6 +21,8 @@ from pyswarm.errors import PyswarmError
 from pyswarm.host import manager_findings
 from pyswarm.host.nodeconfig import NodeConfig
 from pyswarm.objects import SCHEMA_VERSION
+from pyswarm.plumbing.concurrency import within
+from pyswarm.plumbing.retrying import retry
 
 log = logging.getLogger(__name__)
 
@@ -59,14 +60,8 @@ class Repair:
 
     async def _request_new_membership(self) -> bool:
         request = JoinRaftRequest(peer_url=etcd_config(self._config).peer_url, schema_version=SCHEMA_VERSION)
-        with suppress(TimeoutError):
-            async with asyncio.timeout(RETRY):
-                while True:
-                    with suppress(PyswarmError):
-                        await manager_caller(self._config)(methods.JOIN, request)
-                        return True
-                    await asyncio.sleep(0.5)
-        return False
+        asking = retry(lambda: manager_caller(self._config)(methods.JOIN, request), PyswarmError, pause=0.5)
+        return await within(RETRY, asking)
 
 
 def lacking_space(config: NodeConfig) -> int:

@@ -7,6 +7,7 @@ from collections.abc import Iterable, Iterator
 from manager.core.sealed import inputs_of
 from manager.core.staged import Staged
 from manager.core.state import View, base_name
+from pyswarm.docker import human
 from pyswarm.docker.labels import is_lent_to
 from pyswarm.identity.stack_names import stack_of
 from pyswarm.objects import Cluster, GitSource, Object, PersonRole, Reason, StackVariables, User
@@ -130,6 +131,4 @@ def _list_revoked(staged: Staged) -> Iterator[tuple[User, User | None]]:
 
 
 def _join(names: Iterable[str]) -> str:
-    ordered = sorted(set(names))
-    listed = ", ".join(ordered[:MAX_LISTED])
-    return f"{listed} and {len(ordered) - MAX_LISTED} more" if len(ordered) > MAX_LISTED else listed
+    return human.list_first(sorted(set(names)), MAX_LISTED)

@@ -10,7 +10,7 @@ import asyncio
 import itertools
 import os
 from collections.abc import AsyncGenerator, AsyncIterator, Callable, Sequence
-from contextlib import aclosing, suppress
+from contextlib import aclosing, closing, suppress
 from dataclasses import dataclass, field
 from enum import Enum, auto
 from pathlib import Path
@@ -330,13 +330,10 @@ class _LineFilter:
 
 def tail_time(locate: Locate, wanted: LogSelection) -> int:
     """Return the time, in nanoseconds, of the first line of a selection's tail; 0 for an empty log. Blocks."""
-    files = _Files(Path())
-    try:
+    with closing(_Files(Path())) as files:
         _begin(files, wanted, locate)
         starts = (time_at(each, 0 if index else files.offset) for index, each in enumerate(files.descriptors))
         return next(filter(None, starts), 0)
-    finally:
-        files.close()
 
 
 def _begin(files: _Files, wanted: LogSelection, locate: Locate) -> _LineFilter:

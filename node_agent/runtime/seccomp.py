@@ -132,14 +132,7 @@ def _is_default(rule: Json, default: str, default_errno: int) -> bool:
 
 def _unique(rules: Any) -> list[Json]:
     """Remove duplicate rules, which would only slow libseccomp down."""
-    seen: set[str] = set()
-    result: list[Json] = []
-    for rule in rules:
-        key = json.dumps(rule, sort_keys=True)
-        if key not in seen:
-            seen.add(key)
-            result.append(rule)
-    return result
+    return list({json.dumps(rule, sort_keys=True): rule for rule in rules}.values())
 
 
 def _version(text: str) -> tuple[int, int]:

@@ -54,11 +54,8 @@ def copy_image(source: Path, target: Path) -> str:
         raise Invalid(f"the sandboxed build produced no usable image: {error}") from None
 
 
-def _digest(file: IO[bytes]) -> str:
-    digest = hashlib.sha256()
-    while chunk := file.read(1 << 20):
-        digest.update(chunk)
-    return f"sha256:{digest.hexdigest()}"
+def _digest(file: io.BufferedReader) -> str:
+    return f"sha256:{hashlib.file_digest(file, 'sha256').hexdigest()}"
 
 
 def _trusted_config(file: IO[bytes], layers: list[str]) -> IO[bytes]:
@@ -79,9 +76,9 @@ def _trusted_config(file: IO[bytes], layers: list[str]) -> IO[bytes]:
     return io.BytesIO(json.dumps(config).encode())
 
 
-def _member(archive: tarfile.TarFile, name: str) -> IO[bytes]:
+def _member(archive: tarfile.TarFile, name: str) -> io.BufferedReader:
     file = archive.extractfile(name)
-    if file is None:
+    if not isinstance(file, io.BufferedReader):
         raise ValueError(f"{name} in the image archive is not a file")
     return file
 

@@ -183,7 +183,8 @@ async def keep(state: Path, run: Path) -> None:
     """Start a new supervisor whenever the current one exits. Every daemon runs this as a background task."""
     import asyncio
 
-    loop = asyncio.get_running_loop()
+    from pyswarm.plumbing.concurrency import readable
+
     while True:
         await asyncio.to_thread(ensure, state, run)
         pid = holder(run / "supervisor.lock")
@@ -194,12 +195,9 @@ async def keep(state: Path, run: Path) -> None:
         if descriptor < 0:
             await asyncio.sleep(BACKOFF_MIN)
             continue
-        gone = asyncio.Event()
-        loop.add_reader(descriptor, gone.set)
         try:
-            await gone.wait()
+            await readable(descriptor)
         finally:
-            loop.remove_reader(descriptor)
             os.close(descriptor)
 
 

@@ -99,7 +99,7 @@ def _check_pool(pool: IpamPool, spec: NetworkSpec, where: FieldPath) -> IPNetwor
         )
     if pool.ip_range:
         ip_range = _subnet(pool.ip_range, (*where, "ip_range"))
-        if ip_range.version != subnet.version or not _within(ip_range, subnet):
+        if ip_range.version != subnet.version or not ip_range.subnet_of(subnet):  # type: ignore[arg-type]  # same version
             raise invalid_field((*where, "ip_range"), f"{ip_range} does not lie in the subnet {subnet}")
     if pool.gateway:
         _check_address(pool.gateway, subnet, (*where, "gateway"))
@@ -116,12 +116,6 @@ def _subnet(text: str, where: FieldPath) -> IPNetwork:
     except ValueError:
         raise invalid_field(where, f"{text!r} is not a subnet: write it as 10.10.0.0/24") from None
     raise invalid_field(where, f"{text} has host bits set: do you mean {masked}?")
-
-
-def _within(inner: IPNetwork, outer: IPNetwork) -> bool:
-    return (
-        outer.network_address <= inner.network_address and inner.broadcast_address <= outer.broadcast_address  # type: ignore[operator]  # same version, checked by the caller
-    )
 
 
 def _check_address(text: str, subnet: IPNetwork, where: FieldPath) -> None:

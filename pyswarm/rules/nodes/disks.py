@@ -34,9 +34,8 @@ def finding_of(shortage: DiskShortage) -> Finding:
 
 
 def _name_writers(shortage: DiskShortage) -> str:
-    named, others = shortage.services[:MAX_NAMED_SERVICES], shortage.services[MAX_NAMED_SERVICES:]
-    more = f" and {len(others)} more" if others else ""
-    return f"{', '.join(named)}{more} {'writes' if len(named) == 1 else 'write'} there"
+    names = human.list_first(shortage.services, MAX_NAMED_SERVICES)
+    return f"{names} {'writes' if len(shortage.services) == 1 else 'write'} there"
 
 
 def of_service(name: str, nodes: Iterable[Node]) -> Iterator[tuple[Node, Finding]]:
