@@ -61,6 +61,7 @@ MIGRATIONS: Sequence[Migration] = (
     revisions.declare_names,  # 16
     tasks.record_kills,  # 17
     authors.record_identities,  # 18
+    encodings.convert_deployed_env_files,  # 19
 )
 """A migration's number is its position. Never reorder or remove a released entry."""
 

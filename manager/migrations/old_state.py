@@ -2,10 +2,16 @@
 
 from __future__ import annotations
 
+import zlib
 from collections.abc import Callable
+from contextlib import suppress
 from dataclasses import dataclass
 
+from manager.core.sealed import unpack
 from manager.core.state import View
+from pyswarm.api import RevisionContent
+from pyswarm.errors import Fatal
+from pyswarm.objects import StackRevision
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -14,5 +20,11 @@ class OldState:
     """The records, as the earlier migrations have left them."""
     seal: Callable[[bytes], bytes]
     unseal: Callable[[bytes], bytes]
-    """Raises Fatal for damaged data. A migration skips such a record, or no manager could lead."""
+    """Raises Fatal for damaged data. A migration skips such a record, so that it can finish."""
     now: float
+
+    def content_of(self, revision: StackRevision) -> RevisionContent | None:
+        """Return the revision's content, or None if that is damaged."""
+        with suppress(Fatal, zlib.error):
+            return unpack(self, revision.content)
+        return None

@@ -2,19 +2,15 @@
 
 from __future__ import annotations
 
-import zlib
 from collections.abc import Iterator
-from contextlib import suppress
 from dataclasses import replace
 
-from manager.core.sealed import unpack
 from manager.migrations.old_state import OldState
 from manager.releases import content as contents
 from manager.releases.history import revision_id, with_content
 from manager.releases.scope import Specs, rescalings
 from manager.stacks.previews import own_settings
 from pyswarm.api import RevisionContent
-from pyswarm.errors import Fatal
 from pyswarm.identity.stack_names import member_key
 from pyswarm.identity.workloads import recorded_stack
 from pyswarm.objects import Meta, ServiceCount, StackRevision
@@ -66,7 +62,7 @@ def add_preview_settings(old: OldState) -> Iterator[StackRevision]:
     for stack in sorted({revision.stack for revision in old.view.all(StackRevision)}):
         settings, live = own_settings(old.view, stack), current(old.view.revisions(stack))
         # The live revision is written last, so it shows whether its stack is done.
-        if settings and live and (content := _read(old, live)) and content.previews is None:
+        if settings and live and (content := old.content_of(live)) and content.previews is None:
             for revision, content in _read_history(old, stack):
                 if revision.applied_at and content.previews is None:
                     yield with_content(old, revision, replace(content, previews=settings))
@@ -75,7 +71,7 @@ def add_preview_settings(old: OldState) -> Iterator[StackRevision]:
 def digest_protection(old: OldState) -> Iterator[StackRevision]:
     """Before 0.8.0, a revision had no digest of its volumes' replica and backup settings."""
     for revision in old.view.all(StackRevision):
-        if not revision.protection_digest and (content := _read(old, revision)):
+        if not revision.protection_digest and (content := old.content_of(revision)):
             yield replace(revision, protection_digest=contents.digest_protection(content))
 
 
@@ -91,12 +87,5 @@ def declare_names(old: OldState) -> Iterator[StackRevision]:
 def _read_history(old: OldState, stack: str) -> Iterator[tuple[StackRevision, RevisionContent]]:
     """Yield the stack's readable revisions with their content, oldest first."""
     for revision in old.view.revisions(stack):
-        if content := _read(old, revision):
+        if content := old.content_of(revision):
             yield revision, content
-
-
-def _read(old: OldState, revision: StackRevision) -> RevisionContent | None:
-    """Return the revision's content, or None if that is damaged."""
-    with suppress(Fatal, zlib.error):
-        return unpack(old, revision.content)
-    return None

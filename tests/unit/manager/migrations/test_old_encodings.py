@@ -1,9 +1,13 @@
 """The migrations of stored text to UTF-8."""
 
+from types import SimpleNamespace
+
 import pytest
 
-from pyswarm.api import GitInputs, SourceFile
-from pyswarm.objects import Cluster, GitSettings, GitSource, Secret, Service
+from deployer.variables import values_in
+from manager.core.sealed import pack, unpack
+from pyswarm.api import GitInputs, RevisionContent, SourceFile, StackSources
+from pyswarm.objects import Cluster, GitSettings, GitSource, Secret, Service, StackRevision
 from pyswarm.specs import (
     ClusterSpec,
     ContainerSpec,
@@ -39,3 +43,19 @@ async def test_a_git_connections_env_file_with_a_latin1_comment_stays_usable():
     converted = from_bytes(GitInputs, stored["shop"].inputs)
     assert converted.env_files[0].data.decode() == "# caf\ufffd\nA=1\n"
     assert converted.variables == {"A": "1"}
+
+
+@pytest.mark.parametrize("dotenv", [b"A=1 # caf\xe9\n", "A=1\r\n".encode("utf-16")])
+async def test_the_env_files_of_a_deployed_stack_stay_readable(dotenv):
+    cipher = SimpleNamespace(seal=bytes, unseal=bytes)
+    others = (
+        SourceFile(name="compose.yml", data="services: {}".encode("utf-16")),
+        SourceFile(name="key.der", data=b"0\x82\x04#\xff"),
+    )
+    files = (SourceFile(name=".env", data=dotenv), *others)
+    content = RevisionContent(sources=StackSources(compose_files=("compose.yml",), files=files))
+    revision = StackRevision(
+        id="r", stack="shop", number=1, applied_at=1, has_sources=True, content=pack(cipher, content)
+    )
+    sources = unpack(cipher, (await migrated(revision))["r"].content).sources
+    assert (values_in(sources), sources.files[1:]) == ({"A": "1"}, others)
