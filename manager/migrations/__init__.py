@@ -12,11 +12,12 @@ To add a migration, append a pure function to that list. It returns the records 
 
 from __future__ import annotations
 
+import asyncio
 import logging
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import replace
 
-from manager.core.state import State, View
+from manager.core.state import State
 from manager.migrations import (
     authors,
     encodings,
@@ -32,6 +33,7 @@ from manager.migrations.old_state import OldState
 from manager.store import Change, Delete, Fence, Put, Records
 from manager.store.etcd import Seal
 from manager.store.layout import in_parts
+from pyswarm.errors import Unavailable
 from pyswarm.objects import Cluster, Node, Object, kind_of
 from pyswarm.plumbing.clock import RandomIds
 from pyswarm.protocol import PROTOCOL, number_of
@@ -69,44 +71,54 @@ MIGRATIONS: Sequence[Migration] = (
 async def migrate(store: Records, fence: Fence | None, seal: Seal, now: float) -> None:
     """Run the missing migrations. Raises Unavailable; the next leader then continues.
 
+    Any other failure is only logged, and the next leader tries again: it would stop each manager alike, and only a
+    leader can remove the record that causes it.
+
     The writes bypass the control loop, so they raise no event and keep each record's `updated_at`."""
-    missing = _missing([*(await store.list("cluster")).objects, *(await store.list("node")).objects])
-    if not missing:
+    done = _count_done([*(await store.list("cluster")).objects, *(await store.list("node")).objects])
+    if done >= len(MIGRATIONS):
         return
     listing, state = await store.list(), State(RandomIds())
     state.load(listing.objects, listing.revision)
     old = OldState(view=state.view, seal=seal.seal, unseal=seal.open, now=now)
-    for migration in (*missing, _record_count):
-        changes = _changes(state.view, migration(old))
-        for part in in_parts(changes):
-            revision = await store.commit(part, fence)
-            for change in part:
-                stored = with_version(change.obj, revision) if isinstance(change, Put) else None
-                state.stage(kind_of(change.obj), change.obj.id, stored)
-        if changes:
-            log.info("migration %s has changed %d records", migration.__name__, len(changes))
+    reached = len(MIGRATIONS)
+    for position, migration in enumerate(MIGRATIONS[done:], done):
+        try:
+            if count := await _write(store, fence, state, migration(old)):
+                log.info("migration %s has changed %d records", migration.__name__, count)
+        except Unavailable:
+            raise
+        except Exception:
+            log.exception("migration %s has failed, and the next leader will retry it", migration.__name__)
+            reached = min(reached, position)
+    await _write(store, fence, state, [replace(c, migrations=reached) for c in state.view.all(Cluster)])
 
 
-def _missing(objects: Sequence[Object]) -> Sequence[Migration]:
-    """Return the migrations to run, judging by the cluster's record and the nodes."""
+def _count_done(objects: Sequence[Object]) -> int:
+    """Return how many migrations need not run, judging by the cluster's record and the nodes."""
     cluster = next((obj for obj in objects if isinstance(obj, Cluster)), None)
     # A higher count is that of the next release, which has left its records readable for this one.
     if cluster is None or cluster.migrations > len(MIGRATIONS):
-        return ()
+        return len(MIGRATIONS)
     # A manager of the previous release keeps the count, but may have led since, and written its own forms.
     managers = (obj for obj in objects if isinstance(obj, Node) and obj.manager_status is not None)
     if any(number_of(node.description.engine_version) < PROTOCOL for node in managers):
-        return MIGRATIONS
-    return MIGRATIONS[cluster.migrations :]
+        return 0
+    return cluster.migrations
 
 
-def _record_count(old: OldState) -> Iterable[Cluster]:
-    return [replace(cluster, migrations=len(MIGRATIONS)) for cluster in old.view.all(Cluster)]
-
-
-def _changes(view: View, results: Iterable[Object | Delete]) -> list[Change]:
-    return [
-        result if isinstance(result, Delete) else Put(result)
-        for result in results
-        if isinstance(result, Delete) or result != view.get(kind_of(result), result.id)
-    ]
+async def _write(
+    store: Records, fence: Fence | None, state: State, results: Iterable[Object | Delete]
+) -> int:
+    """Commit the results that differ from the stored records, and return their number."""
+    changes: list[Change] = []
+    for result in results:
+        if isinstance(result, Delete) or result != state.view.get(kind_of(result), result.id):
+            changes.append(result if isinstance(result, Delete) else Put(result))
+            await asyncio.sleep(0)  # thousands of revisions take so long that the lease would end
+    for part in in_parts(changes):
+        revision = await store.commit(part, fence)
+        for change in part:
+            stored = with_version(change.obj, revision) if isinstance(change, Put) else None
+            state.stage(kind_of(change.obj), change.obj.id, stored)
+    return len(changes)

@@ -56,6 +56,34 @@ async def test_more_records_are_migrated_than_one_transaction_takes():
     assert all(task.status.reason for task in (await store.list("task")).objects)
 
 
+async def test_a_failed_migration_is_left_to_the_next_leader_and_stops_no_other(monkeypatch, caplog):
+    def stumble(old):
+        raise ValueError("an odd record")
+
+    monkeypatch.setattr("manager.migrations.MIGRATIONS", (MIGRATIONS[0], stumble, *MIGRATIONS[1:]))
+    store = await store_with([Cluster(id="c"), OLD_TASK])
+    await migrate(store, None, UNSEALED, NOW)
+    cluster, task = await records(store)
+    assert (cluster.migrations, task.status.reason is not None) == (1, True)
+    assert "migration stumble has failed" in caplog.text
+
+
+async def test_a_long_migration_lets_the_event_loop_run(monkeypatch):
+    """The leader's lease ends when its loop hangs, and the next leader would have the same work."""
+    steps = []
+
+    def touch(old):
+        for task in old.view.tasks():
+            steps.append("record")
+            asyncio.get_running_loop().call_soon(steps.append, "loop")
+            yield replace(task, slot=1)
+
+    monkeypatch.setattr("manager.migrations.MIGRATIONS", (touch,))
+    store = await store_with([Cluster(id="c"), OLD_TASK, replace(OLD_TASK, id="u")])
+    await migrate(store, None, UNSEALED, NOW)
+    assert steps == ["record", "loop", "record", "loop"]
+
+
 async def open_recorded(path: Path) -> tuple[backup.Backup, list]:
     state = backup.load(path)
     sealer = Sealer(*state.seal_keys)
