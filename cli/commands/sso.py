@@ -10,11 +10,12 @@ from typing import TYPE_CHECKING, Any, BinaryIO
 import click
 
 from cli.app import current_app, warn
+from cli.parsing import text_input
 from pyswarm.api import SetUpSsoRequest
 from pyswarm.errors import Invalid
 from pyswarm.plumbing import user_text
 from pyswarm.rules.domains.sign_in import CALLBACK_PATH
-from pyswarm.rules.users.sso import MAX_CACERT, check_settings
+from pyswarm.rules.users.sso import check_settings
 from pyswarm.specs import SsoSettings
 
 if TYPE_CHECKING:
@@ -71,7 +72,8 @@ def sso(
     Without options, show the settings and the redirect address to register. Each option changes only its setting."""
     app = current_app()
     changes = {name: value for name, value in provider.items() if value not in (None, ())}
-    changes |= {"cacert": cacert.read(MAX_CACERT + 1)} if cacert else {}
+    if cacert:
+        changes["cacert"] = text_input.decode_pem(cacert.read(), "--cacert")
     is_change = bool(changes or groups or emails or client_secret_file or check)
     if off and is_change:
         raise click.UsageError("--off cannot be combined with other options")

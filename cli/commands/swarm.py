@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from dataclasses import replace
-from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 import click
@@ -221,7 +220,7 @@ def _read_ui_flags(given: dict[str, Any]) -> None:
         raise click.UsageError("--ui-cert and --ui-key must be used together")
     if cert is not None:
         given["ui_cert"] = text_input.read_pem(cert, "--ui-cert") if cert else ""
-        given["ui_key"] = Path(key).read_bytes() if key else b""
+        given["ui_key"] = text_input.read_pem(key, "--ui-key").encode() if key else b""
     if address:
         host, colon, port = address.rpartition(":") if not address.endswith("]") else (address, "", "")
         given["ui_addr"] = f"{host or '0.0.0.0'}:{port}" if colon else f"{address}:{UI_PORT}"

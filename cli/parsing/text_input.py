@@ -16,9 +16,13 @@ def read_file(path: Path | str, option: str) -> str:
 
 def read_pem(path: Path | str, option: str) -> str:
     """Return the text of a certificate or key, with LF line ends. Raises Invalid."""
-    data = read_bytes(path, option)
+    return decode_pem(read_bytes(path, option), f"{option}: {path}")
+
+
+def decode_pem(data: bytes, name: str) -> str:
+    """Like `read_pem`, for data that has been read."""
     try:
-        return user_text.decode(data, f"{option}: {path}").replace("\r\n", "\n")
+        return user_text.decode(data, name).replace("\r\n", "\n")
     except Invalid as error:
         raise Invalid(f"{error}, in PEM form (`openssl` converts DER and PKCS #12)") from None
 

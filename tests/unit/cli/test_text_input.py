@@ -6,6 +6,7 @@ import sys
 import pytest
 
 from cli.commands.backup import read_passphrase
+from cli.commands.swarm import _read_ui_flags
 from cli.machine import state_backups
 from cli.parsing import text_input
 from manager.store import backup
@@ -31,6 +32,10 @@ def test_another_encoding_is_refused(monkeypatch, tmp_path, encoding):
     (tmp_path / "key").write_bytes(data)
     with pytest.raises(Invalid, match=r"--passphrase-file: .*/key .*: save it as UTF-8"):
         read_passphrase(tmp_path / "key")
+    (tmp_path / "cert").write_text("certificate")
+    flags = {"ui_domain": "", "ui_addr": "", "ui_cert": tmp_path / "cert", "ui_key": tmp_path / "key"}
+    with pytest.raises(Invalid, match=r"--ui-key: .*/key .*: save it as UTF-8"):
+        _read_ui_flags(flags)
 
 
 @pytest.mark.parametrize("made_with", ["word", "\ufeffword"])

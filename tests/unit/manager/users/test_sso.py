@@ -247,6 +247,10 @@ def test_the_providers_certificate_needs_a_trusted_ca(manager, tmp_path, monkeyp
         elif trusted_by == "cluster":
             manager._call(lambda tx: tx.put(Issuer(id=CLUSTER_CA, root=root.cert.decode())))
         options = ("--cacert", str(root_file)) if trusted_by == "flag" else ()
+        if trusted_by == "flag":
+            root_file.write_text(root.cert.decode(), "utf-16")
+            assert "save it as UTF-8" in connect(manager, provider.issuer, *options, code=1).stderr
+            root_file.write_text(root.cert.decode(), "utf-8-sig", newline="\r\n")
         assert provider.issuer in connect(manager, provider.issuer, *options).stdout
 
 
