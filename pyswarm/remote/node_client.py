@@ -48,16 +48,8 @@ async def ask(
     request, `say` receives progress lines, and `on_layers` the `layers` replies of a build. `on_build` receives a
     build's progress as events.
     """
-    command = request.command(node, eof=data is None)
-    async with aclosing(_replies(client, command, data, on_build)) as replies:
-        async for reply in replies:
-            if reply.kind == "progress":
-                say(reply.text)
-            elif reply.kind == "layers":
-                on_layers(reply.text)
-            elif reply.kind == "result":
-                return json.loads(reply.text)
-    raise AssertionError("the node's reply ended without a result or an error")
+    replies = _replies(client, request.command(node, eof=data is None), data, on_build)
+    return await _read_result(replies, say=say, on_layers=on_layers)
 
 
 async def remove_images(client: Client, request: RemoveImages, *, node: str = "") -> list[dict[str, str]]:
@@ -81,13 +73,7 @@ async def ask_streaming(
 ) -> Answer:
     """Send a command to a node's agent like `ask`, for a command that streams data before its result. Each chunk is
     passed to `write`."""
-    async with aclosing(_replies(client, request.command(node))) as replies:
-        async for reply in replies:
-            if reply.kind == "data":
-                write(reply.data)
-            elif reply.kind == "result":
-                return json.loads(reply.text)
-    raise AssertionError("the node's reply ended without a result or an error")
+    return await _read_result(_replies(client, request.command(node)), write=write)
 
 
 async def converse(
@@ -96,7 +82,6 @@ async def converse(
     dialogue: Callable[[Callable[[], Awaitable[bytes]]], AsyncGenerator[bytes]],
     *,
     node: str = "",
-    say: ProgressCallback = _ignore_progress,
     on_layers: ProgressCallback = _ignore_progress,
     on_build: BuildCallback | None = None,
 ) -> Answer:
@@ -123,20 +108,9 @@ async def converse(
         while (message := await outgoing.get()) is not None:
             yield message
 
-    async def read_output() -> Answer:
-        async with aclosing(_replies(client, request.command(node, eof=False), data(), on_build)) as replies:
-            async for reply in replies:
-                if reply.kind == "data":
-                    received.put_nowait(reply.data)
-                elif reply.kind == "progress":
-                    say(reply.text)
-                elif reply.kind == "layers":
-                    on_layers(reply.text)
-                elif reply.kind == "result":
-                    return json.loads(reply.text)
-        raise AssertionError("the node's reply ended without a result or an error")
-
-    async with run_concurrently(read_output(), send_input()) as (reading, sending):
+    replies = _replies(client, request.command(node, eof=False), data(), on_build)
+    output = _read_result(replies, write=received.put_nowait, on_layers=on_layers)
+    async with run_concurrently(output, send_input()) as (reading, sending):
         await until_first(reading, sending)
         if not reading.done():
             sending.result()
@@ -186,6 +160,26 @@ async def _data(
         async for reply in replies:
             if reply.kind == "data":
                 yield reply.data
+
+
+async def _read_result(
+    replies: AsyncGenerator[NodeReply],
+    *,
+    write: Callable[[bytes], object] = lambda _: None,
+    say: ProgressCallback = _ignore_progress,
+    on_layers: ProgressCallback = _ignore_progress,
+) -> Any:
+    async with aclosing(replies):
+        async for reply in replies:
+            if reply.kind == "data":
+                write(reply.data)
+            elif reply.kind == "progress":
+                say(reply.text)
+            elif reply.kind == "layers":
+                on_layers(reply.text)
+            elif reply.kind == "result":
+                return json.loads(reply.text)
+    raise AssertionError("the node's reply ended without a result or an error")
 
 
 async def _replies(
