@@ -54,24 +54,29 @@ _CONDITIONS = {
 
 def dependency_ids(view: View, service: Service) -> tuple[str, ...]:
     """Return `Task.dependencies` for the service's tasks."""
-    ids: set[str] = set()
+    return tuple(sorted(each.id for each in all_dependencies(view, service) if each.id != service.id))
+
+
+def all_dependencies(view: View, service: Service, *, only_removed: bool = False) -> list[Service]:
+    """Return the services that this one depends on, directly or through each other."""
+    found: dict[str, Service] = {}
     pending = [service]
     while pending:
         for entry in pending.pop().spec.depends_on:
             dependency = view.by_name(Service, entry.service)
-            if dependency is not None and dependency.id not in ids:
-                ids.add(dependency.id)
+            if dependency and dependency.id not in found and (dependency.pending_delete or not only_removed):
+                found[dependency.id] = dependency
                 pending.append(dependency)
-    return tuple(sorted(ids - {service.id}))
+    return list(found.values())
 
 
-def dependent_ids(view: View, service: Service) -> list[str]:
-    """Return the ids of the services that depend on this one, directly or through others."""
+def dependent_ids(view: View, service: Service, *, only_removed: bool = False) -> list[str]:
+    """Return the ids of the services that depend on this one, directly or through each other."""
     ids: set[str] = set()
     pending = [service]
     while pending:
         for dependent in view.services_depending_on(pending.pop().spec.name):
-            if dependent.id not in ids:
+            if dependent.id not in ids and (dependent.pending_delete or not only_removed):
                 ids.add(dependent.id)
                 pending.append(dependent)
     return sorted(ids)

@@ -18,6 +18,7 @@ from dataclasses import replace
 
 from manager.core.state import Changed, Key, Plan, View
 from manager.tasks import stop_order
+from manager.tasks.depends import all_dependencies
 from manager.tasks.records import node_lost
 from pyswarm.identity.one_off import REMOVE_ON_EXIT_LABEL
 from pyswarm.identity.workloads import ONE_OFF, workload_of
@@ -86,7 +87,8 @@ def _lingers(task: Task, key: Key, plan: Plan, now: float) -> bool:
 
 
 def _keys_of_removed(view: View, service: Service) -> list[Key]:
-    return [("service", removed.id) for removed in (service, *stop_order.removed_dependencies(view, service))]
+    waiting = all_dependencies(view, service, only_removed=True)
+    return [("service", removed.id) for removed in (service, *waiting)]
 
 
 def _keys_of_task(change: Changed, view: View, task: Task) -> list[Key]:
