@@ -68,7 +68,7 @@ def moved_to(config: NodeConfig) -> str:
 
 
 def _same_family(config: NodeConfig, hosts: Iterable[str]) -> list[str]:
-    return [host for host in hosts if addresses.family(host) == addresses.family(config.data_path_addr)]
+    return [host for host in hosts if addresses.family_of(host) == addresses.family_of(config.data_path_addr)]
 
 
 def other_addresses(config: NodeConfig) -> Mapping[str, Any]:

@@ -19,8 +19,8 @@ from pyswarm.errors import Conflict, Fatal
 from pyswarm.host import durable, nodeconfig, supervisor
 from pyswarm.host.descriptors import closing_fd
 from pyswarm.host.nodeconfig import RESTORE_JOURNAL, NodeConfig
+from pyswarm.host.spooling import ON_DISK
 
-SCRATCH = Path("/var/tmp")
 START_AGAIN = "run `pyswarm leave --force` to start again"
 
 
@@ -73,11 +73,11 @@ def workspace(state: Path) -> Generator[Path]:
 
     The directories of killed restores are deleted, because they hold the cluster's keys."""
     prefix = f"pyswarm-restore.{hashlib.sha256(bytes(state.resolve())).hexdigest()[:12]}."
-    with tempfile.TemporaryDirectory(prefix=prefix, dir=SCRATCH) as name:
+    with tempfile.TemporaryDirectory(prefix=prefix, dir=ON_DISK) as name:
         lock = supervisor.hold(Path(name, "lock"))
         assert lock is not None, "the directory is new"
         with closing_fd(lock):
-            for other in SCRATCH.glob(f"{prefix}*"):
+            for other in ON_DISK.glob(f"{prefix}*"):
                 if other != Path(name) and other.lstat().st_uid == os.geteuid():
                     if pid := supervisor.holder(other / "lock"):
                         raise Conflict(

@@ -71,7 +71,7 @@ class EngineSockets:
         host, port = hostport.split(address)
         try:
             self._listening[kind] = socket.create_server(
-                (host, port), family=addresses.family(host), backlog=BACKLOG
+                (host, port), family=addresses.family_of(host), backlog=BACKLOG
             )
         except OSError as error:
             purpose = "metrics" if kind == "metrics" else "remote Docker clients"

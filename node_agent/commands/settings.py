@@ -111,7 +111,7 @@ def _check_free(address: str) -> None:
     """Raise Invalid or Conflict unless this machine can listen on the address."""
     host, port = hostport.host_of(address), address.rpartition(":")[2]
     try:
-        socket.create_server((host, int(port)), family=addresses.family(host)).close()
+        socket.create_server((host, int(port)), family=addresses.family_of(host)).close()
     except (ValueError, socket.gaierror):
         raise Invalid(f"invalid address {address!r}: use IP:PORT") from None
     except OSError as error:

@@ -11,11 +11,11 @@ from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 
 from node_agent.network.conntrack import Connection, Conntrack
-from node_agent.network.netlink import family_of
 from node_agent.network.plan.data_path import NO_PEER_TABLE, DataPath
 from node_agent.network.plan.overlay import EMPTY_PLAN, NetworkPlan
 from node_agent.network.plan.published_ports import PortPlan
 from node_agent.network.resets import ResetSender
+from pyswarm.host.addresses import family_of
 
 _UDP = (socket.IPPROTO_UDP,)
 _CONNECTION_ORIENTED = (socket.IPPROTO_TCP, 132)

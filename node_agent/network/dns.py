@@ -27,9 +27,9 @@ from pathlib import Path
 from typing import NamedTuple
 
 from node_agent.network import namespaces
-from node_agent.network.netlink import family_of
 from node_agent.network.plan.resolv_conf import RESOLVER
 from node_agent.network.plan.service_names import Zone, linked, lookup, reverse_lookup, seen_by
+from pyswarm.host.addresses import family_of
 from pyswarm.objects import Task
 from pyswarm.plumbing.concurrency import Background, within
 from pyswarm.plumbing.hostport import parse_ip

@@ -16,6 +16,7 @@ from dataclasses import dataclass
 from typing import NamedTuple
 
 from pyswarm.errors import PyswarmError
+from pyswarm.host.addresses import family_of
 
 _NETLINK_ROUTE = 0
 NETLINK_NETFILTER = 12
@@ -100,10 +101,6 @@ def attrs(data: bytes, offset: int = 0) -> Iterator[tuple[int, bytes]]:
 
 def mac_bytes(mac: str) -> bytes:
     return bytes.fromhex(mac.replace(":", ""))
-
-
-def family_of(address: str) -> int:
-    return socket.AF_INET6 if ":" in address else socket.AF_INET
 
 
 def packed_address(address: str) -> bytes:

@@ -14,7 +14,7 @@ import secrets
 import socket
 import struct
 
-from node_agent.network.netlink import family_of
+from pyswarm.host.addresses import family_of
 
 MARK = 0x707377
 """The firewall mark that exempts the SYN packets of this module from connection tracking, which would otherwise

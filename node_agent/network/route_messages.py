@@ -22,11 +22,11 @@ from node_agent.network.netlink import (
     RTM_NEWRULE,
     Message,
     attr,
-    family_of,
     mac_bytes,
     packed_address,
     u32,
 )
+from pyswarm.host.addresses import family_of
 
 _NLM_F_REPLACE = 0x100
 _NUD_REACHABLE = 0x02

@@ -13,7 +13,7 @@ from dataclasses import dataclass, replace
 from typing import Literal, NamedTuple
 
 from node_agent.proxy.layout import Endpoint
-from pyswarm.host.addresses import family
+from pyswarm.host.addresses import family_of
 from pyswarm.objects import ProbeResult, ProxyService, ProxyTable, TaskTraffic
 from pyswarm.plumbing.concurrency import within
 
@@ -152,7 +152,7 @@ class Prober:
 
 async def _connect(endpoint: Endpoint) -> Outcome:
     try:
-        with socket.socket(family(endpoint[0])) as connection:
+        with socket.socket(family_of(endpoint[0])) as connection:
             connection.setblocking(False)
             async with asyncio.timeout(TIMEOUT):
                 await asyncio.get_running_loop().sock_connect(connection, endpoint)

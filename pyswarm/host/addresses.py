@@ -14,14 +14,14 @@ _IPV6_ADDR_PREFERENCES, _IPV6_PREFER_SRC_PUBLIC = 72, 0x2
 _IFA_F_TEMPORARY = 0x1
 
 
-def family(address: str) -> socket.AddressFamily:
+def family_of(address: str) -> socket.AddressFamily:
     return socket.AF_INET6 if ":" in address else socket.AF_INET
 
 
 def is_local(address: str) -> bool:
     """Return whether an interface of this machine has the address."""
     try:
-        with socket.socket(family(address), socket.SOCK_DGRAM) as probe:
+        with socket.socket(family_of(address), socket.SOCK_DGRAM) as probe:
             probe.bind((address, 0))
     except OSError as error:
         return error.errno not in (errno.EADDRNOTAVAIL, errno.EAFNOSUPPORT)
@@ -30,7 +30,7 @@ def is_local(address: str) -> bool:
 
 def can_listen(address: str, port: int) -> bool:
     """Return whether a TCP server could listen there now."""
-    with suppress(OSError), socket.socket(family(address), socket.SOCK_STREAM) as probe:
+    with suppress(OSError), socket.socket(family_of(address), socket.SOCK_STREAM) as probe:
         probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
         probe.bind((address, port))
         return True
@@ -42,7 +42,7 @@ def source_towards(addresses: Iterable[str]) -> str:
 
     Temporary IPv6 addresses are avoided, because they expire within days (RFC 8981)."""
     for address in addresses:
-        with suppress(OSError, ValueError), socket.socket(family(address), socket.SOCK_DGRAM) as probe:
+        with suppress(OSError, ValueError), socket.socket(family_of(address), socket.SOCK_DGRAM) as probe:
             if ip_address(address).version == 6:
                 probe.setsockopt(socket.IPPROTO_IPV6, _IPV6_ADDR_PREFERENCES, _IPV6_PREFER_SRC_PUBLIC)
             probe.connect((address, _ANY_PORT))

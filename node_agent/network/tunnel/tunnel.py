@@ -22,6 +22,7 @@ from node_agent.network.tunnel.peer import Peer, failure_reason
 from node_agent.network.tunnel.plan import DIRECT, TunnelNode, TunnelPlan, host_subnet
 from pyswarm.errors import PyswarmError
 from pyswarm.host import durable, json_records
+from pyswarm.host.addresses import family_of
 from pyswarm.objects import PeerPath, Reason
 
 _REFRESH_ROUNDS = 20
@@ -309,7 +310,7 @@ def _has_route(endpoint: str) -> bool:
     host = host.strip("[]")
     try:
         netlink.packed_address(host)  # never resolve a name
-        with socket.socket(netlink.family_of(host), socket.SOCK_DGRAM) as sender:
+        with socket.socket(family_of(host), socket.SOCK_DGRAM) as sender:
             sender.connect((host, int(port)))
             return sender.getsockname()[0] != host
     except (OSError, ValueError, OverflowError):
