@@ -31,6 +31,7 @@ from pyswarm.specs import (
     SecretSpec,
     ServiceSpec,
     VolumeSpec,
+    base_name,
     domain_secrets,
     with_container,
     with_replicas,
@@ -235,15 +236,15 @@ def presume_versions(desired: StackSpecs, current: StackState) -> Versions:
     versions: dict[Key, Version] = {}
     for spec in desired.configs:
         for config in current.configs:
-            if _base_name(config) == spec.name and config.spec.data == spec.data:
+            if base_name(config.spec) == spec.name and config.spec.data == spec.data:
                 versions["config", spec.name] = Version(name=config.spec.name, id=config.id)
-        if any(_base_name(config) == spec.name for config in current.configs):
+        if any(base_name(config.spec) == spec.name for config in current.configs):
             changed = Version(name=f"{spec.name}-{hashlib.sha256(spec.data).hexdigest()[:10]}")
             versions.setdefault(("config", spec.name), changed)
     services = [service.spec for service in current.services if stack_of(service) == desired.stack]
     in_use = {name for service in services for kind, name in _dependencies(service) if kind == "secret"}
     for spec in desired.secrets:
-        if stored := [secret for secret in current.secrets if _base_name(secret) == spec.name]:
+        if stored := [secret for secret in current.secrets if base_name(secret.spec) == spec.name]:
             secret = max(stored, key=lambda secret: (secret.spec.name in in_use, secret.meta.created_at))
             versions["secret", spec.name] = Version(name=secret.spec.name, id=secret.id, is_presumed=True)
     return versions
@@ -331,7 +332,7 @@ def _removals(
             for kind in kinds
             for object_ in sorted(_objects(current, kind), key=lambda item: item.spec.name)
             if stack_of(object_) == desired.stack
-            and (kind, _base_name(object_)) not in changes
+            and (kind, base_name(object_.spec)) not in changes
             and not (isinstance(object_, Service) and workload_of(object_.spec) is ONE_OFF)
         ]
         found.append(tuple(wave))
@@ -353,7 +354,7 @@ def _version_change(kind: Kind, spec: Spec, version: Version, objects: Sequence[
         return Change(
             action=action, kind=kind, name=spec.name, id=known.id, fields=fields, spec=spec, unknown=unknown
         )
-    existing = [object_ for object_ in objects if _base_name(object_) == spec.name]
+    existing = [object_ for object_ in objects if base_name(object_.spec) == spec.name]
     if not existing:
         return Change(action="create", kind=kind, name=spec.name, spec=spec)
     latest = max(existing, key=lambda object_: (object_.meta.created_at, object_.id))
@@ -366,11 +367,6 @@ def _version_change(kind: Kind, spec: Spec, version: Version, objects: Sequence[
         spec=spec,
         reason="" if version.stored else f"as {version.name}: a {kind} is immutable, so a new one is created",
     )
-
-
-def _base_name(object_: Object) -> str:
-    """Return the object's name in the Compose file."""
-    return object_.spec.labels.get(VERSION_OF_LABEL, object_.spec.name)
 
 
 def _content(spec: object) -> str:

@@ -21,6 +21,7 @@ from pyswarm.specs import (
     FileReference,
     SecretSpec,
     ServiceSpec,
+    base_name,
     with_container,
 )
 
@@ -40,7 +41,7 @@ def plan_inputs(
     versions: dict[Key, Version] = {}
     for each in (*new.secrets, *new.configs):
         kind = "secret" if isinstance(each, Secret) else "config"
-        versions[kind, declared_name(each.spec)] = Version(name=each.spec.name, id=each.id, stored=True)
+        versions[kind, base_name(each.spec)] = Version(name=each.spec.name, id=each.id, stored=True)
     desired = StackSpecs(
         stack=stack,
         services=tuple(_with_declared_names(spec, new) for spec in new.services),
@@ -63,22 +64,17 @@ def _own(stack: str, obj: Secret | Config) -> bool:
     return stack_of(obj) == stack
 
 
-def declared_name(spec: SecretSpec | ConfigSpec) -> str:
-    """Return a secret's or config's name as the Compose file declared it, without the suffix of its version."""
-    return spec.labels.get(VERSION_OF_LABEL, spec.name)
-
-
 def _declared(spec: _Spec) -> _Spec:
     """Return the spec of a stored secret or config as the Compose file declared it.
 
     When the content changes, a deploy stores a new version with a name suffix and an extra label. This removes both.
     """
     labels = {key: value for key, value in spec.labels.items() if key != VERSION_OF_LABEL}
-    return replace(spec, name=declared_name(spec), labels=labels)
+    return replace(spec, name=base_name(spec), labels=labels)
 
 
 def _with_declared_names(spec: ServiceSpec, content: RevisionContent) -> ServiceSpec:
-    names = {each.id: declared_name(each.spec) for each in (*content.secrets, *content.configs)}
+    names = {each.id: base_name(each.spec) for each in (*content.secrets, *content.configs)}
 
     def declared(files: Iterable[FileReference]) -> tuple[FileReference, ...]:
         return tuple(replace(each, source_name=names.get(each.source_id, each.source_name)) for each in files)
@@ -107,7 +103,7 @@ def file_diffs(old: RevisionContent, new: RevisionContent, labels: tuple[str, st
 def _texts(content: RevisionContent, with_files: bool) -> Mapping[str, bytes]:
     sources = content.sources
     if sources is None or not with_files:
-        return {declared_name(each.spec): each.spec.data for each in content.configs}
+        return {base_name(each.spec): each.spec.data for each in content.configs}
     names = sorted(sources.variables.keys() - sources.secret_variables.keys())
     variables = "".join(f"{name}={sources.variables[name]}\n" for name in names)
     files = {each.name: each.data for each in sources.files if each.kind in ("file", "config")}

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from pyswarm.identity.stack_names import stack_filter
-from pyswarm.specs import VERSION_OF_LABEL
+from pyswarm.specs import base_name
 
 if TYPE_CHECKING:
     from compose.convert import StackSpecs
@@ -21,5 +21,5 @@ async def stored_copy_warnings(client: Client, specs: StackSpecs) -> list[str]:
         f"only builds use the secret {spec.name}, but the cluster stores it, so the stack's operators can read it: "
         f"run `pyswarm secret rm {spec.name}`, and replace its value"
         for spec in stored
-        if spec.labels.get(VERSION_OF_LABEL, spec.name) in specs.build_only_secrets
+        if base_name(spec) in specs.build_only_secrets
     ]

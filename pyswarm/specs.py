@@ -780,6 +780,12 @@ class ServiceSpec(Message):
     """Whether each backup of the service's volumes also gets a dump of its database."""
 
 
+def base_name(spec: SecretSpec | ConfigSpec | ServiceSpec | NetworkSpec | VolumeSpec) -> str:
+    """Return the name that all versions of a stack's secret or config share, as the Compose file declared it. The first
+    version has exactly this name; later ones add a suffix. Other objects have only one version."""
+    return spec.labels.get(VERSION_OF_LABEL, spec.name)
+
+
 def domain_secrets(spec: ServiceSpec) -> list[str]:
     """Return the names of the secrets that a service's domains use."""
     return list(dict.fromkeys(name for route in spec.domains for name in route.secrets))

@@ -12,7 +12,7 @@ from compose.errors import ComposeErrors
 from compose.files import MemoryDisk
 from compose.load import load_project
 from compose.plan import FieldChange, plan_stack
-from compose.revisions import declared_name, plan_inputs
+from compose.revisions import plan_inputs
 from deployer.migration import swarm_file
 from deployer.migration.swarm_file import Entry, present
 from engine_api.structs.services import service_spec_json
@@ -29,6 +29,7 @@ from pyswarm.specs import (
     NetworkAttachmentSpec,
     Route,
     ServiceSpec,
+    base_name,
 )
 
 MAIN = "compose.yml"
@@ -181,7 +182,7 @@ class _Writer:
         """Declare a secret or config, as external unless it is the stack's own, and return its key."""
         if source is None or stack_of(source) != self._stack:
             return self._declare(section, name, None)
-        name = declared_name(source.spec)
+        name = base_name(source.spec)
         file = SourceFile(name=f"{section}/{self._key(name)}", kind="config", data=source.spec.data)
         if isinstance(source, Secret):
             file = replace(file, kind="secret", data=KEPT_SECRET + source.id.encode() + b"\n")

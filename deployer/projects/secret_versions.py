@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 from deployer.projects.scope import Scope
 from pyswarm.errors import Invalid
 from pyswarm.identity.workloads import is_project_service
-from pyswarm.specs import VERSION_OF_LABEL, FileReference, ServiceSpec, with_container
+from pyswarm.specs import FileReference, ServiceSpec, base_name, with_container
 
 if TYPE_CHECKING:
     from compose.convert import StackSpecs
@@ -19,7 +19,7 @@ async def deploy_resources(scope: Scope, specs: StackSpecs, spec: ServiceSpec) -
     """Deploy all of `specs` but the services, and return `spec` with the deployed secrets and configs."""
     response = await scope.client.deploy(scope.request(replace(specs, services=())))
     stored = (*await scope.client.secrets(scope.label), *await scope.client.configs(scope.label))
-    bases = {file.id: file.spec.labels.get(VERSION_OF_LABEL, file.spec.name) for file in stored}
+    bases = {file.id: base_name(file.spec) for file in stored}
     current = {(action.kind, bases.get(action.id)): action for action in response.actions}
 
     def renew(kind: str, files: Sequence[FileReference]) -> tuple[FileReference, ...]:

@@ -18,12 +18,12 @@ from pyswarm.objects import SLOT_OF_LABEL, Config, Network, Object, Secret, Serv
 from pyswarm.plumbing.message import Message
 from pyswarm.rules.stacks.generated_values import MAX_VARIABLES
 from pyswarm.specs import (
-    VERSION_OF_LABEL,
     ConfigSpec,
     NetworkSpec,
     SecretSpec,
     ServiceSpec,
     VolumeSpec,
+    base_name,
 )
 
 Spec = ServiceSpec | NetworkSpec | VolumeSpec | SecretSpec | ConfigSpec
@@ -137,7 +137,7 @@ def _declared(objects: Iterable[Object | None], stack: str) -> list[Spec]:
     specs: dict[tuple[type, str], Spec] = {}
     for spec in _specs(objects, stack):
         if isinstance(spec, (SecretSpec, ConfigSpec)):
-            specs.setdefault((type(spec), spec.labels.get(VERSION_OF_LABEL, spec.name)), spec)
+            specs.setdefault((type(spec), base_name(spec)), spec)
         elif not isinstance(spec, ServiceSpec) or HAS_REVISIONS.holds(spec):
             specs[type(spec), spec.name] = spec
     return list(specs.values())

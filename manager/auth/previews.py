@@ -9,7 +9,7 @@ from dataclasses import fields
 from typing import Any
 
 from manager.auth import privileges
-from manager.core.state import Changed, View, base_name
+from manager.core.state import Changed, View
 from pyswarm.errors import Conflict, Invalid, PermissionDenied
 from pyswarm.identity.one_off import ONE_OFF_LABEL
 from pyswarm.identity.stack_names import stack_of
@@ -30,7 +30,7 @@ from pyswarm.plumbing.message import Message
 from pyswarm.rules.backups.image_rules import images_of
 from pyswarm.rules.stacks import previews as rules
 from pyswarm.rules.stacks.preview_fields import keep_listed
-from pyswarm.specs import ServiceSpec, VolumeSpec
+from pyswarm.specs import ServiceSpec, VolumeSpec, base_name
 
 _RULES = {
     **dict.fromkeys(("kind", "replicas", "max_concurrent"), "runs one replica of each service"),
@@ -189,7 +189,7 @@ def _find_differences(value: Any, allowed: Any, name: str) -> Iterator[tuple[str
 
 def permission(obj: Object) -> str:
     """Return the entry of `StackPreviews.allowed` that covers an object."""
-    return f"{kind_of(obj)} {base_name(obj) if isinstance(obj, (Secret, Config)) else unique_name(obj)}"
+    return f"{kind_of(obj)} {base_name(obj.spec) if isinstance(obj, (Secret, Config)) else unique_name(obj)}"
 
 
 def check_use(

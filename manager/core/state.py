@@ -42,7 +42,7 @@ from pyswarm.plumbing.clock import IdSource
 from pyswarm.rules.backups.reference import BackupReference
 from pyswarm.rules.domains.syntax import wildcard_for
 from pyswarm.rules.tasks.states import live, slot_key
-from pyswarm.specs import VERSION_OF_LABEL, ClusterSpec, FileReference, TaskSpec, domain_secrets
+from pyswarm.specs import ClusterSpec, FileReference, TaskSpec, base_name, domain_secrets
 from pyswarm.transport.wire import to_bytes
 
 ObjectT = TypeVar("ObjectT", bound=Object)
@@ -123,12 +123,6 @@ def _published_ports(service: Service) -> Iterable[str]:
     return map(str, {port.published_port for port in ports})
 
 
-def base_name(obj: Secret | Config) -> str:
-    """Return the name that all versions of a stack's secret or config share. The first version has exactly this name;
-    later ones add a suffix."""
-    return obj.spec.labels.get(VERSION_OF_LABEL, obj.spec.name)
-
-
 class Tables:
     """Objects by kind and id, with indexes. Mutable; owned by one `State`."""
 
@@ -195,8 +189,8 @@ class Tables:
             Service, lambda s: domain_secrets(s.previous_spec) if s.previous_spec else ()
         )
         self.versions: dict[type, Index[Any]] = {  # `Any`: the key's class
-            Secret: self._index(Secret, lambda secret: (base_name(secret),)),
-            Config: self._index(Config, lambda config: (base_name(config),)),
+            Secret: self._index(Secret, lambda secret: (base_name(secret.spec),)),
+            Config: self._index(Config, lambda config: (base_name(config.spec),)),
         }
         # Objects outside stacks are left out, so that removing a stack named "" cannot reach them.
         self.members: dict[type, Index[Any]] = {  # `Any`: the key's class

@@ -5,9 +5,8 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
-from manager.core.state import base_name
 from pyswarm.objects import Secret
-from pyswarm.specs import ServiceSpec, domain_secrets, with_container
+from pyswarm.specs import ServiceSpec, base_name, domain_secrets, with_container
 
 
 def find(
@@ -18,8 +17,10 @@ def find(
     A successor is another version of the secret, or the secret that the running service mounts at the same path."""
     files = spec.task.container.secrets
     used = {*(file.source_name for file in files), *domain_secrets(spec)}
-    versions = {base_name(secret): secret for secret in in_use}
-    successors = {old.spec.name: versions.get(base_name(old)) for old in recorded if old.spec.name in used}
+    versions = {base_name(secret.spec): secret for secret in in_use}
+    successors = {
+        old.spec.name: versions.get(base_name(old.spec)) for old in recorded if old.spec.name in used
+    }
     by_id = {secret.id: secret for secret in in_use}
     mounted = (
         {file.target: by_id.get(file.source_id) for file in running.task.container.secrets} if running else {}
@@ -45,6 +46,6 @@ def keep(spec: ServiceSpec, rotated: Mapping[str, Secret]) -> ServiceSpec:
 
 def warning(secret: Secret) -> str:
     return (
-        f"secret {base_name(secret)} has changed, and this rollback restores its earlier value: "
+        f"secret {base_name(secret.spec)} has changed, and this rollback restores its earlier value: "
         "`pyswarm stack rollback --keep-secrets` keeps the current one"
     )

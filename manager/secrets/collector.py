@@ -10,10 +10,10 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable
 from typing import TypeVar
 
-from manager.core.state import Changed, Key, Plan, View, base_name
+from manager.core.state import Changed, Key, Plan, View
 from pyswarm.identity.stack_names import has_stack_label, stack_of
 from pyswarm.objects import Config, Secret, Service, StackRevision, Task, alive
-from pyswarm.specs import VERSION_OF_LABEL, ServiceSpec, domain_secrets
+from pyswarm.specs import VERSION_OF_LABEL, ServiceSpec, base_name, domain_secrets
 
 _File = TypeVar("_File", bound=Secret | Config)
 
@@ -79,7 +79,7 @@ def versions(view: View, kind: type[_File], name: str) -> list[_File]:
 def _in_its_stack(view: View, obj: Secret | Config) -> list[Secret | Config]:
     """Return all versions of the secret or config that belong to its stack, including this one."""
     stack = stack_of(obj)
-    return [o for o in versions(view, type(obj), base_name(obj)) if stack_of(o) == stack]
+    return [o for o in versions(view, type(obj), base_name(obj.spec)) if stack_of(o) == stack]
 
 
 def _siblings(view: View, obj: Secret | Config) -> list[Key]:

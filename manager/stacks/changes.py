@@ -12,7 +12,7 @@ from manager.core.free_names import RemovalPending
 from manager.core.names import display_name
 from manager.core.planner import Transaction
 from manager.core.staged import Staged
-from manager.core.state import View, base_name
+from manager.core.state import View
 from manager.domains import handover, openings
 from manager.mounts import replica_volumes
 from manager.secrets.backup_secrets import meant_for_backups
@@ -64,6 +64,7 @@ from pyswarm.specs import (
     SecretSpec,
     ServiceSpec,
     VolumeSpec,
+    base_name,
     domain_secrets,
     with_container,
 )
@@ -255,7 +256,7 @@ def _deploy_file(
         spec = replace(spec, name=name, labels={**spec.labels, VERSION_OF_LABEL: spec.name})
         action = "update"
     created = factory.secret(tx, spec) if isinstance(spec, SecretSpec) else factory.config(tx, spec)
-    names[kind, spec.labels.get(VERSION_OF_LABEL, spec.name)] = name
+    names[kind, base_name(spec)] = name
     return DeployAction(kind=kind, name=name, id=created.id, action=action)
 
 
@@ -276,7 +277,8 @@ def _prune_resources(
     volumes = list(tx.view.stack(request.stack).members(Volume))
     passwords = request.previews.basic_auth if request.previews else ""
     for secret in tx.view.stack(request.stack).members(Secret):
-        if base_name(secret) == passwords or any(meant_for_backups(secret, volume) for volume in volumes):
+        is_for_backups = any(meant_for_backups(secret, volume) for volume in volumes)
+        if is_for_backups or base_name(secret.spec) == passwords:
             keep["secret"].add(secret.spec.name)
     return [
         action
@@ -297,7 +299,7 @@ def _kept_versions(view: View, stack: str, kind: Kind, names: Mapping[tuple[Kind
     secret or config, all its versions are kept. `manager.secrets.collector` deletes an old version later, once no
     service, previous spec or task needs it."""
     found = (o for o in _of_stack(view, kind, stack) if isinstance(o, (Secret, Config)))
-    return {o.spec.name for o in found if (kind, base_name(o)) in names}
+    return {o.spec.name for o in found if (kind, base_name(o.spec)) in names}
 
 
 def _port_problems(tx: Transaction, services: Iterable[Service], advice: Mapping[str, str]) -> list[str]:

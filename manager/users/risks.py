@@ -6,11 +6,12 @@ from collections.abc import Iterable, Iterator
 
 from manager.core.sealed import inputs_of
 from manager.core.staged import Staged
-from manager.core.state import View, base_name
+from manager.core.state import View
 from pyswarm.docker import human
 from pyswarm.docker.labels import is_lent_to
 from pyswarm.identity.stack_names import stack_of
 from pyswarm.objects import Cluster, GitSource, Object, PersonRole, Reason, StackVariables, User
+from pyswarm.specs import base_name
 from pyswarm.status.risks import RiskCode, new_risk
 
 MAX_LISTED = 10
@@ -84,7 +85,7 @@ def _describe_readable(staged: Staged, user: User) -> Iterator[str]:
     stacks = {record.id for record in (*variables, *repositories)}
     with_variables = (stack for stack in stacks if factory and inputs_of(view, factory, stack).names())
     names_by_title = {
-        "the secrets": map(base_name, secrets),
+        "the secrets": (base_name(secret.spec) for secret in secrets),
         "passwords in the environment of": (s.spec.name for s in services if s.spec.task.container.env),
         "the stored variables of": with_variables,
         "the values in the SOPS files of": (record.id for record in variables if record.age_key),
