@@ -85,9 +85,8 @@ class ImageBackups:
 
     async def run(self) -> None:
         await self._controller.until(lambda view: not (view.cluster and view.cluster.restoring))
-        self._controller.observe(self._observe)
         delay = FIRST_RETRY
-        try:
+        with self._controller.on_change(_affects_backups, self._due.set):
             while True:
                 await asyncio.sleep(DELAY)
                 self._due.clear()
@@ -102,13 +101,6 @@ class ImageBackups:
                     log.exception("the backups of images could not be checked")
                 await within(IDLE_PERIOD if finished else delay, self._due.wait())
                 delay = FIRST_RETRY if self._due.is_set() else min(2 * delay, LAST_RETRY)
-        finally:
-            self._controller.unobserve(self._observe)
-
-    def _observe(self, revision: int, changes: Sequence[Changed]) -> None:
-        del revision
-        if any(map(_affects_backups, changes)):
-            self._due.set()
 
     async def back_up(self) -> bool:
         """Back up each needed image that lacks a snapshot, and record the outcome. Returns whether nothing is left."""

@@ -209,6 +209,20 @@ class Controller:
     def unobserve(self, observer: Observer) -> None:
         self._observers.remove(observer)
 
+    @contextmanager
+    def on_change(self, matches: Callable[[Changed], bool], wake: Callable[[], None]) -> Generator[None]:
+        """While the block runs, call `wake` after each commit that has a matching change."""
+
+        def observer(_revision: int, changes: Sequence[Changed]) -> None:
+            if any(map(matches, changes)):
+                wake()
+
+        self.observe(observer)
+        try:
+            yield
+        finally:
+            self.unobserve(observer)
+
     async def submit(self, mutation: Mutation[T]) -> T:
         """Run the function `mutation` in the control loop's next transaction, and return its result once that is
         committed. Raises the error of the mutation or the commit, or Deposed once this manager is no longer the leader.

@@ -6,7 +6,6 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
@@ -36,19 +35,14 @@ class ScratchRemover:
 
     async def run(self) -> None:
         wakeup = asyncio.Event()
-
-        def observe(_revision: int, changes: Sequence[Changed]) -> None:
-            if any(isinstance(change.after, Volume) and change.after.is_scratch for change in changes):
-                wakeup.set()
-
-        self._controller.observe(observe)
-        while True:
-            wakeup.clear()
-            while await self._controller.read(View.scratch_volumes):
-                for scratch in await self._controller.read(_find_unused):
-                    await self._remove(scratch)
-                await asyncio.sleep(CHECK_PERIOD)
-            await wakeup.wait()
+        with self._controller.on_change(_is_of_scratch_volume, wakeup.set):
+            while True:
+                wakeup.clear()
+                while await self._controller.read(View.scratch_volumes):
+                    for scratch in await self._controller.read(_find_unused):
+                        await self._remove(scratch)
+                    await asyncio.sleep(CHECK_PERIOD)
+                await wakeup.wait()
 
     async def _remove(self, scratch: Volume) -> None:
         try:
@@ -75,3 +69,7 @@ def _forget(tx: Transaction, scratch: Volume) -> None:
     if current := tx.view.get(Volume, scratch.id):
         tx.delete(current)
         forget_copies(tx, scratch.spec.name)
+
+
+def _is_of_scratch_volume(change: Changed) -> bool:
+    return isinstance(change.after, Volume) and change.after.is_scratch

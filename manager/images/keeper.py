@@ -11,7 +11,6 @@ from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import replace
 
 from manager.core.controller import Controller
-from manager.core.state import Changed
 from manager.images import plan
 from manager.images.distribution import ImageRelay
 from manager.images.inventory import Inventory, Survey
@@ -49,13 +48,10 @@ class ImageKeeper:
         """The number of failed copies, by image and node."""
 
     async def run(self) -> None:
-        self._controller.observe(self._observe)
-        try:
+        with self._controller.on_change(plan.affects_images, self.recheck):
             async with asyncio.TaskGroup() as group:
                 group.create_task(self._repeat(self._copy_due, lambda: self._start_copies(group)))
                 group.create_task(self._repeat(self._collect_due, self._collect))
-        finally:
-            self._controller.unobserve(self._observe)
 
     def recheck(self) -> None:
         """Have the nodes' images checked again."""
@@ -76,11 +72,6 @@ class ImageKeeper:
         copying.update(image for image, source in self._copying.items() if source == node_id)
         staying = survey.locations.keys() - copying
         return HeldImagesResponse(copying=tuple(sorted(copying)), staying=tuple(sorted(staying)))
-
-    def _observe(self, revision: int, changes: Sequence[Changed]) -> None:
-        del revision
-        if any(map(plan.affects_images, changes)):
-            self.recheck()
 
     async def _repeat(self, due: asyncio.Event, work: Callable[[], Awaitable[bool]]) -> None:
         """Run `work` whenever it is due, and at growing intervals until it returns True."""

@@ -13,7 +13,7 @@ from dataclasses import dataclass, field, replace
 
 from manager.core.broker import LogBroker
 from manager.core.controller import Controller
-from manager.core.state import Changed, View
+from manager.core.state import View
 from manager.logs import gaps
 from manager.logs.node_log import labelled, read_node
 from manager.logs.selection import NodePart, Sees, Selection, check, select, selected_tasks
@@ -165,14 +165,7 @@ class LogQuery:
     async def _later(self) -> AsyncGenerator[Log]:
         """Yield the whole logs of the tasks that start, until `until`. Raises Unavailable when the term ends."""
         changed = asyncio.Event()
-
-        def observe(revision: int, changes: Sequence[Changed]) -> None:
-            del revision
-            if any(isinstance(change.after, Task) for change in changes):
-                changed.set()
-
-        self._controller.observe(observe)
-        try:
+        with self._controller.on_change(lambda change: isinstance(change.after, Task), changed.set):
             request, is_last = replace(self._request, tail=-1), False
             while True:
                 changed.clear()
@@ -182,8 +175,6 @@ class LogQuery:
                     return
                 await within(self._time_left(), self._controller.until(lambda view: changed.is_set()))
                 is_last = self._time_left() == 0
-        finally:
-            self._controller.unobserve(observe)
 
     def _new_parts(self, view: View) -> list[NodePart]:
         tasks = selected_tasks(view, self._request, self._sees(view))

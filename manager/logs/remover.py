@@ -36,18 +36,13 @@ class LogRemover:
 
     async def run(self) -> None:
         removed = asyncio.Event()
-
-        def observe(_revision: int, changes: Sequence[Changed]) -> None:
-            if any(map(_may_orphan_logs, changes)):
-                removed.set()
-
-        self._controller.observe(observe)
-        while True:
-            await within(PERIOD, removed.wait())
-            removed.clear()
-            await asyncio.sleep(DELAY)
-            nodes = await self._controller.read(lambda view: list(view.nodes()))
-            await run_all(self._clean(node.id) for node in nodes if self._broker.connected(node.id))
+        with self._controller.on_change(_may_orphan_logs, removed.set):
+            while True:
+                await within(PERIOD, removed.wait())
+                removed.clear()
+                await asyncio.sleep(DELAY)
+                nodes = await self._controller.read(lambda view: list(view.nodes()))
+                await run_all(self._clean(node.id) for node in nodes if self._broker.connected(node.id))
 
     async def _clean(self, node_id: str) -> None:
         try:

@@ -16,7 +16,6 @@ from typing import Any
 from manager.core import child_process
 from manager.core.controller import Controller
 from manager.core.planner import Transaction
-from manager.core.state import Changed
 from manager.notifications import attempts, heartbeat, undelivered
 from manager.notifications.outcome import Outcome
 from pyswarm.errors import Conflict, Invalid, PyswarmError, Unavailable
@@ -87,9 +86,8 @@ class Delivery:
     _changed: asyncio.Event = field(init=False, default_factory=asyncio.Event)
 
     async def run(self) -> None:
-        self.controller.observe(self._observe)
         running: dict[tuple[str, float], asyncio.Task[None]] = {}
-        try:
+        with self.controller.on_change(lambda change: isinstance(change.obj, Channel), self._changed.set):
             async with asyncio.TaskGroup() as group:
                 while True:
                     self._changed.clear()
@@ -106,13 +104,6 @@ class Delivery:
                         running[key] = group.create_task(self._serve(busy[key]))
                         running[key].add_done_callback(lambda _: self._changed.set())
                     await self._changed.wait()
-        finally:
-            self.controller.unobserve(self._observe)
-
-    def _observe(self, revision: int, changes: Sequence[Changed]) -> None:
-        del revision
-        if any(isinstance(change.obj, Channel) for change in changes):
-            self._changed.set()
 
     async def _serve(self, channel: Channel) -> None:
         if channel.heartbeat:

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Awaitable, Callable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import dataclass, field, replace
 from functools import partial
 
@@ -52,8 +52,7 @@ class Watcher:
     """By incident id: when the problem disappeared."""
 
     async def run(self) -> None:
-        self.controller.observe(self._observe)
-        try:
+        with self.controller.on_change(_needs_scan, self._changed.set):
             while True:
                 self._changed.clear()
                 if await self.controller.read(lambda view: any(view.all(Channel))):
@@ -63,13 +62,6 @@ class Watcher:
                 else:
                     self._seen, self._failing, self._gone = {}, {}, {}
                     await self._changed.wait()
-        finally:
-            self.controller.unobserve(self._observe)
-
-    def _observe(self, revision: int, changes: Sequence[Changed]) -> None:
-        del revision
-        if any(isinstance(change.obj, (StackRevision, Channel)) for change in changes):
-            self._changed.set()
 
     async def _scan(self) -> None:
         try:
@@ -145,3 +137,7 @@ def _report_deploys(tx: Transaction) -> None:
             tx, notice, (each for each in tx.view.all(Channel) if each.added_at <= revision.finished_at)
         )
         tx.put(replace(revision, reported=True))
+
+
+def _needs_scan(change: Changed) -> bool:
+    return isinstance(change.obj, (StackRevision, Channel))

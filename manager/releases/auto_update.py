@@ -121,8 +121,7 @@ class ImageUpdater:
     _failures: dict[str, int] = field(init=False, default_factory=dict[str, int])
 
     async def run(self) -> None:
-        self.controller.observe(self._observe)
-        try:
+        with self.controller.on_change(_affects_updates, self._changed.set):
             while True:
                 self._changed.clear()
                 try:
@@ -137,16 +136,6 @@ class ImageUpdater:
                 await within(
                     max(0.0, wait - MIN_ROUND_INTERVAL) if wait < math.inf else None, self._changed.wait()
                 )
-        finally:
-            self.controller.unobserve(self._observe)
-
-    def _observe(self, revision: int, changes: Sequence[Changed]) -> None:
-        del revision
-        if any(
-            isinstance(c.obj, StackRevision) or (isinstance(c.obj, Service) and c.obj.spec.auto_update)
-            for c in changes
-        ):
-            self._changed.set()
 
     def _due_at(self, service: Service) -> float:
         every = service.spec.auto_update or RETRY_DELAY
@@ -276,4 +265,10 @@ def _find_refusals(tx: Transaction, factory: ObjectFactory, specs: Sequence[Serv
 def _record_error(id: str, error: str, tx: Transaction, *, skips_newest: bool) -> None:
     tx.put(
         replace(tx.view.get(ImageWatch, id) or ImageWatch(id=id), trouble=error, skips_newest=skips_newest)
+    )
+
+
+def _affects_updates(change: Changed) -> bool:
+    return isinstance(change.obj, StackRevision) or (
+        isinstance(change.obj, Service) and bool(change.obj.spec.auto_update)
     )

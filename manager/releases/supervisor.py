@@ -19,7 +19,7 @@ from manager.core.controller import Controller, requested_by
 from manager.core.factory import ObjectFactory
 from manager.core.free_names import RemovalPending
 from manager.core.planner import Transaction
-from manager.core.state import Changed, View
+from manager.core.state import View
 from manager.images.inventory import Inventory
 from manager.notifications import protection
 from manager.releases import logs as release_logs
@@ -104,21 +104,15 @@ class RevisionSupervisor:
 
     async def run(self) -> None:
         """Watch the stack deploys that are in progress, until cancelled."""
-        self._controller.observe(self._observe)
-        try:
+        with self._controller.on_change(
+            lambda change: isinstance(change.after, StackRevision), self._changed.set
+        ):
             while True:
                 self._changed.clear()
                 stacks = await self._controller.read(_deploying)
                 self._watches = {name: each for name, each in self._watches.items() if name in stacks}
                 await asyncio.gather(*(self._try_to_advance(stack) for stack in stacks))
                 await (asyncio.sleep(PERIOD) if stacks else self._changed.wait())
-        finally:
-            self._controller.unobserve(self._observe)
-
-    def _observe(self, revision: int, changes: Sequence[Changed]) -> None:
-        del revision
-        if any(isinstance(change.after, StackRevision) for change in changes):
-            self._changed.set()
 
     async def _try_to_advance(self, stack: str) -> None:
         """Log a stack's errors, so that they stop neither the other stacks nor the leader."""

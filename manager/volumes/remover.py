@@ -41,20 +41,15 @@ class VolumeRemover:
 
     async def run(self) -> None:
         wakeup = asyncio.Event()
-
-        def observe(_revision: int, changes: Sequence[Changed]) -> None:
-            if any(isinstance(change.after, Node) and change.after.removed_volumes for change in changes):
-                wakeup.set()
-
-        self._controller.observe(observe)
-        while True:
-            wakeup.clear()
-            while nodes := await self._controller.read(_nodes_with_removals):
-                async with asyncio.TaskGroup() as group:
-                    for node in nodes:
-                        group.create_task(self._clear_node(node))
-                await asyncio.sleep(CHECK_PERIOD)
-            await wakeup.wait()
+        with self._controller.on_change(_has_removals, wakeup.set):
+            while True:
+                wakeup.clear()
+                while nodes := await self._controller.read(_nodes_with_removals):
+                    async with asyncio.TaskGroup() as group:
+                        for node in nodes:
+                            group.create_task(self._clear_node(node))
+                    await asyncio.sleep(CHECK_PERIOD)
+                await wakeup.wait()
 
     async def _clear_node(self, node: Node) -> None:
         due = await self._controller.read(partial(_due, node=node, now=self._clock.now()))
@@ -101,3 +96,7 @@ def _record_done(tx: Transaction, node_id: str, done: Sequence[RemovedVolume]) -
     gone = {removal.name for removal in done}
     listed = tuple(name for name in node.description.volumes if name not in gone)
     tx.put(replace(node, removed_volumes=remaining, description=replace(node.description, volumes=listed)))
+
+
+def _has_removals(change: Changed) -> bool:
+    return isinstance(change.after, Node) and bool(change.after.removed_volumes)

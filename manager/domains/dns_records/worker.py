@@ -53,8 +53,7 @@ class DnsWorker:
     _pacing: dict[str, Pacing] = field(init=False, default_factory=dict[str, Pacing])
 
     async def run(self) -> None:
-        self.controller.observe(self._observe)
-        try:
+        with self.controller.on_change(_affects_records, self._changed.set):
             while True:
                 self._changed.clear()
                 work = await self.controller.read(self._work)
@@ -62,13 +61,6 @@ class DnsWorker:
                 if wait > 0:
                     await within(None if wait == math.inf else wait, self._changed.wait())
                     await asyncio.sleep(GATHER)
-        finally:
-            self.controller.unobserve(self._observe)
-
-    def _observe(self, revision: int, changes: Sequence[Changed]) -> None:
-        del revision
-        if any(isinstance(change.obj, (DnsName, Cluster, Secret)) for change in changes):
-            self._changed.set()
 
     def _work(self, view: View) -> _Work | None:
         account, cluster = Account.of(view, self.unseal), view.cluster
@@ -195,3 +187,7 @@ def _record(tx: Transaction, before: DnsName, outcome: Outcome) -> None:
     )
     if changed != stored:
         tx.put(changed)
+
+
+def _affects_records(change: Changed) -> bool:
+    return isinstance(change.obj, (DnsName, Cluster, Secret))

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 from contextlib import suppress
 from functools import partial
 
@@ -35,20 +35,15 @@ class DataPathService:
         self._step_began = 0.0
 
     async def run(self) -> None:
-        self._controller.observe(self._observe)
-        while True:
-            self._changed.clear()
-            with suppress(Conflict, Unavailable):  # the next round retries
-                if not await self._controller.read(self._has_work):
-                    await self._changed.wait()
-                else:
-                    await self._controller.submit(self._advance)
-            await asyncio.sleep(STEP_PAUSE)
-
-    def _observe(self, revision: int, changes: Sequence[Changed]) -> None:
-        del revision
-        if any(isinstance(change.obj, Cluster | Node) for change in changes):
-            self._changed.set()
+        with self._controller.on_change(_affects_switch, self._changed.set):
+            while True:
+                self._changed.clear()
+                with suppress(Conflict, Unavailable):  # the next round retries
+                    if not await self._controller.read(self._has_work):
+                        await self._changed.wait()
+                    else:
+                        await self._controller.submit(self._advance)
+                await asyncio.sleep(STEP_PAUSE)
 
     def _has_work(self, view: View) -> bool:
         if (cluster := view.cluster) is None:
@@ -80,3 +75,7 @@ class DataPathService:
             switching=bool(waiting_for or steps.next_policy(cluster.encryption.policy, mode)),
             waiting_for=waiting_for,
         )
+
+
+def _affects_switch(change: Changed) -> bool:
+    return isinstance(change.obj, Cluster | Node)
