@@ -5,17 +5,14 @@
 
 from __future__ import annotations
 
-import fcntl
 import json
-import os
-import struct
 import subprocess
 from pathlib import Path
 
+from pyswarm.host.supervisor import find_lock_holder
+
 DPKG_LOCKS = (Path("/var/lib/dpkg/lock-frontend"), Path("/var/lib/dpkg/lock"))
 """apt holds the first for its whole run. Its inhibitor lock needs logind, and lasts only while dpkg runs."""
-_FLOCK = struct.Struct("hhqqi0q")
-"""`struct flock` of fcntl(2): type, whence, start, length, pid and padding."""
 _LIST_INHIBITORS = (
     *("busctl", "--json=short", "--timeout=5", "call"),
     *(
@@ -30,22 +27,11 @@ _LIST_INHIBITORS = (
 def find_blocker() -> str | None:
     """Return a sentence that names a program for which a reboot has to wait."""
     for lock in DPKG_LOCKS:
-        if (pid := _find_lock_holder(lock)) is not None:
+        if (pid := find_lock_holder(lock)) is not None:
             return f"{_describe_process(pid)} is still changing the node's packages"
     if (pid := _find_inhibitor()) is not None:
         return f"{_describe_process(pid)} still blocks the node's shutdown with an inhibitor lock"
     return None
-
-
-def _find_lock_holder(path: Path) -> int | None:
-    """Return the id of the process that has locked the file. Taking the lock instead could make an apt fail."""
-    try:
-        with path.open("rb") as file:
-            answer = fcntl.fcntl(file, fcntl.F_GETLK, _FLOCK.pack(fcntl.F_WRLCK, os.SEEK_SET, 0, 0, 0))
-    except FileNotFoundError:
-        return None
-    lock_type, _, _, _, pid = _FLOCK.unpack(answer)
-    return None if lock_type == fcntl.F_UNLCK else pid
 
 
 def _find_inhibitor() -> int | None:

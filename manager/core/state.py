@@ -38,6 +38,7 @@ from pyswarm.objects import (
     kind_of,
     unique_name,
 )
+from pyswarm.objects.kinds import KIND_OF
 from pyswarm.plumbing.clock import IdSource
 from pyswarm.rules.backups.reference import BackupReference
 from pyswarm.rules.domains.syntax import wildcard_for
@@ -202,11 +203,11 @@ class Tables:
 
     def table(self, kind: type[ObjectT]) -> Mapping[str, ObjectT]:
         # Each table holds only its kind
-        return cast("Mapping[str, ObjectT]", self.objects[_KIND_NAMES[kind]])
+        return cast("Mapping[str, ObjectT]", self.objects[KIND_OF[kind]])
 
     def _index(self, kind: type[ObjectT], keys: Callable[[ObjectT], Iterable[str]]) -> Index[ObjectT]:
         index = Index(self.table(kind), keys)
-        self._indexes[_KIND_NAMES[kind]].append(index)
+        self._indexes[KIND_OF[kind]].append(index)
         return index
 
     def replace(self, kind: Kind, id: str, after: Object | None) -> Changed | None:
@@ -303,7 +304,7 @@ class View:
     def get(self, kind: Kind, id: str) -> Object | None: ...
     def get(self, kind: type[ObjectT] | Kind, id: str) -> Object | None:
         """Return an object by class or kind name, and id: `view.get(Task, id)`."""
-        name = kind if isinstance(kind, str) else _KIND_NAMES[kind]
+        name = kind if isinstance(kind, str) else KIND_OF[kind]
         return self._tables.objects[name].get(id)
 
     def node(self, id: str) -> Node | None:
@@ -329,7 +330,7 @@ class View:
 
     def by_name(self, kind: type[ObjectT], name: str) -> ObjectT | None:
         """Return the service, network, volume, secret or config with this name."""
-        id = self._tables.names.get((_KIND_NAMES[kind], name))
+        id = self._tables.names.get((KIND_OF[kind], name))
         return self.get(kind, id) if id else None
 
     def tasks_of_service(self, service_id: str) -> list[Task]:
@@ -508,7 +509,6 @@ class StackView:
         return preview.of if (preview := self.preview) else self.name
 
 
-_KIND_NAMES: Mapping[type, Kind] = {cls: kind for kind, cls in KINDS.items()}
 _UNRECORDED = Cluster(id="")
 
 

@@ -17,7 +17,6 @@ from typing import TypeVar
 from manager.core.state import Changed, View
 from manager.dispatcher.tables import IngressTable, Tables
 from manager.dispatcher.task_dependencies import Dependencies, dependencies_of, is_dispatched
-from manager.domains.routing.proxy_nodes import runs_proxy
 from manager.networks.data_path import claims
 from manager.networks.members import ingress_network, name_ownership, serves_ingress
 from manager.tasks.records import preflight_successors
@@ -73,7 +72,7 @@ def _node_state(view: View, node_id: str, tables: Tables) -> _NodeState:
     needs = dependencies_of(view, tasks.values())
     node = view.node(node_id)
     ingress = tables.ingress.number if serves_ingress(view, node) else None
-    proxy = bool(tables.proxy) and runs_proxy(view, node)
+    proxy = bool(tables.proxy) and serves_ingress(view, node)
     if proxy or (ingress is not None and tables.ingress):
         needs.networks[tables.ingress.network_id] = None
     found = {id: table for id in sorted(needs.networks) if (table := tables.network(view, id)) is not None}

@@ -71,7 +71,7 @@ def copy_targets(view: View, image: str, locations: Mapping[str, Collection[str]
     def rank(node: Node) -> tuple[bool, bool, bool, bool, str]:
         return node.id not in running, node.empties, node.id not in related, node.role != "manager", node.id
 
-    nodes = (node for node in view.nodes() if view.is_ready(node.id) and _has_space(node))
+    nodes = (node for node in view.nodes() if view.is_ready(node.id) and not node.is_short_of_space)
     return [node.id for node in sorted(nodes, key=rank) if node.id not in locations[image]]
 
 
@@ -90,15 +90,11 @@ def _repository(image: str) -> str:
     return image.partition("@")[0].rsplit(":", 1)[0]
 
 
-def _has_space(node: Node) -> bool:
-    return not any(finding.check == "disk" for finding in node.description.findings)
-
-
 def affects_images(change: Changed) -> bool:
     """Return whether a change can alter which images are needed, or which nodes can hold them."""
     if isinstance(change.obj, Node):
         before, after = (
-            node and (node.status.state, node.empties, _has_space(node)) for node in change.of(Node)
+            node and (node.status.state, node.empties, node.is_short_of_space) for node in change.of(Node)
         )
         return before != after
     if isinstance(change.obj, Service):

@@ -47,7 +47,8 @@ from pyswarm.rules.tasks.states import live
 from pyswarm.rules.volumes.changed_files import holds_changed_file
 from pyswarm.rules.volumes.group_settings import own_spec
 from pyswarm.rules.volumes.left_data import left_on, with_left_on
-from pyswarm.specs import Driver, Mount, TaskSpec, VolumeSpec
+from pyswarm.rules.volumes.volume_groups import needs_several_nodes
+from pyswarm.specs import Driver, Mount, TaskSpec, VolumeSpec, with_replicas
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
 
@@ -260,17 +261,8 @@ def spread_out(view: View, name: str, volume: Volume | None) -> bool:
     That is the case if a service writes to the volume and its tasks cannot all run on one node. If the volume's spec
     sets `per_node` explicitly, the result is False."""
     explicit = volume is not None and volume.spec.per_node is not None
-    return not explicit and any(map(_spread, writers(view, name)))
-
-
-def _spread(service: Service) -> bool:
-    """Return whether the service's tasks cannot all run on one node."""
-    mode, limit = service.spec.mode.kind, service.spec.task.placement.max_replicas
-    if mode != "replicated":
-        return mode == "global"
-    ports = (p for p in service.spec.endpoint.ports if p.publish_mode == "host" and p.published_port)
-    per_node_limit = 1 if any(ports) else limit
-    return 0 < per_node_limit < service.replicas
+    specs = (with_replicas(service.spec, service.replicas) for service in writers(view, name))
+    return not explicit and any(map(needs_several_nodes, specs))
 
 
 def exclusive_volume(view: View, service: Service) -> str:

@@ -212,7 +212,7 @@ def _service_entry(service: Service, network: Network) -> ServiceEntry | None:
 
 
 def serves_ingress(view: View, node: Node | None) -> bool:
-    """Return whether the node accepts connections on ingress ports."""
+    """Return whether the node accepts connections on ingress ports, and so runs the proxy for domains."""
     return node is not None and node_matches(view.settings.ingress_node_selector, node)
 
 

@@ -338,11 +338,7 @@ def drain_target(view: View, volumes: Sequence[Volume], plan: Plan) -> str:
     def rank(node: Node) -> tuple[bool, bool, int, int]:
         tasks = [*filter(live, view.tasks_of_node(node.id)), *arriving.get(node.id, ())]
         siblings = sum(task.service_id in services for task in tasks)
-        return node.id not in with_replica, _is_short_of_space(node), siblings, len(tasks)
+        return node.id not in with_replica, node.is_short_of_space, siblings, len(tasks)
 
     candidates = [node for node in eligible_targets(view, volumes, arriving) if node.id not in failed]
     return min(candidates, key=rank).id if candidates else ""
-
-
-def _is_short_of_space(node: Node) -> bool:
-    return any(finding.check == "disk" for finding in node.description.findings)

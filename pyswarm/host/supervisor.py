@@ -126,20 +126,26 @@ def _spawn(module: str, state: Path, log: Path, **variables: str) -> subprocess.
 
 
 _FLOCK = struct.Struct("hhqqi4x")
+"""`struct flock` of fcntl(2): type, whence, start, length, pid and padding."""
 """struct flock of 64-bit Linux: l_type, l_whence, l_start, l_len, l_pid."""
 
 
 def holder(lock: Path) -> int:
-    """Return the pid of the process that holds a daemon's lock, or 0. This does not take the lock, so it cannot disturb
-    a daemon that is starting. Do not use it on a lock of the calling process: closing any descriptor of the file would
+    """Return the pid of the process that holds a daemon's lock, or 0."""
+    return find_lock_holder(lock) or 0
+
+
+def find_lock_holder(lock: Path) -> int | None:
+    """Return the pid of the process that has locked the file. This does not take the lock, so it cannot disturb a
+    program that is starting. Do not use it on a lock of the calling process: closing any descriptor of the file would
     release the lock."""
     try:
         with lock.open("r") as file:
             question = _FLOCK.pack(fcntl.F_WRLCK, os.SEEK_SET, 0, 0, 0)
             kind, _, _, _, pid = _FLOCK.unpack(fcntl.fcntl(file, fcntl.F_GETLK, question))
-            return 0 if kind == fcntl.F_UNLCK else pid
+            return None if kind == fcntl.F_UNLCK else pid
     except FileNotFoundError:
-        return 0
+        return None
 
 
 def hold(lock: Path) -> int | None:

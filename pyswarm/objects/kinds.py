@@ -111,12 +111,12 @@ INTERNAL_KINDS: frozenset[Kind] = frozenset(
     }
 )
 """The kinds of object that List, Get and Events do not serve. Clients see them only through dedicated API methods."""
-_KIND_OF: Mapping[type, Kind] = {cls: kind for kind, cls in KINDS.items()}
+KIND_OF: Mapping[type, Kind] = {cls: kind for kind, cls in KINDS.items()}
 
 
 def kind_of(obj: Object) -> Kind:
     """Return the kind under which an object is stored."""
-    return _KIND_OF[type(obj)]
+    return KIND_OF[type(obj)]
 
 
 def unique_name(obj: Object) -> str:

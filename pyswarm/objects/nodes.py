@@ -309,6 +309,10 @@ class Node(Message):
         return self.description.hostname or self.id
 
     @property
+    def is_short_of_space(self) -> bool:
+        return any(finding.check == "disk" for finding in self.description.findings)
+
+    @property
     def outside_addrs(self) -> tuple[str, ...]:
         """Return the external addresses, and then the learned ones."""
         return (*self.external_addrs, *self.learned_addrs)

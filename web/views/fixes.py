@@ -64,8 +64,7 @@ def _for_volume_node(waiting: Reason) -> Iterator[Fix]:
 def for_node(node: Node) -> Sequence[Fix]:
     if node.status.state == NodeState.DOWN:
         return [("remove_node", node.id)]
-    disk_full = any(finding.check == "disk" for finding in node.description.findings)
-    return [("open_images", node.id)] if disk_full else ()
+    return [("open_images", node.id)] if node.is_short_of_space else ()
 
 
 def for_volume(volume: Volume, health: Health) -> Sequence[Fix]:

@@ -17,7 +17,8 @@ from manager.core.state import View
 from manager.domains.certificates.schedule import AttemptFailed
 from manager.domains.dns_records.challenges import ChallengeRecords, NotPublished
 from manager.domains.routing.dns_names import is_public
-from manager.domains.routing.proxy_nodes import proxy_nodes, runs_proxy
+from manager.domains.routing.proxy_nodes import proxy_nodes
+from manager.networks.members import serves_ingress
 from pyswarm.host.subprocesses import spawn
 from pyswarm.objects import DnsAddress, ProxyReport
 from pyswarm.plumbing import printable
@@ -86,7 +87,9 @@ async def until_served(
             await asyncio.sleep(_POLL)
 
     await within(PROXY_WAIT, poll())
-    proxies = await controller.read(lambda view: [id for id in reports if runs_proxy(view, view.node(id))])
+    proxies = await controller.read(
+        lambda view: [id for id in reports if serves_ingress(view, view.node(id))]
+    )
     if not any(map(serves, proxies)):
         problem = next((each for id in proxies if id in reports for each in reports[id].problems), None)
         raise AttemptFailed(reason(Code.CHALLENGE_NOT_SERVED, problem))

@@ -13,10 +13,10 @@ from manager.domains.certificates.reconciler import due_at, is_paused
 from manager.domains.dns_records import status as dns_status
 from manager.domains.routing import certificate_sources, dns_names, ui_domain
 from manager.domains.routing.previews import served_route
-from manager.domains.routing.proxy_nodes import proxy_nodes, runs_proxy
+from manager.domains.routing.proxy_nodes import proxy_nodes
 from manager.domains.routing.reachability import Reach, Reachability
 from manager.domains.routing.targets import chosen_port
-from manager.networks.members import healthy
+from manager.networks.members import healthy, serves_ingress
 from pyswarm.api import Domain, DomainState
 from pyswarm.identity.stack_names import stack_of
 from pyswarm.objects import Certificate, DnsName, ProxyReport, Reason, RouteTraffic, Service
@@ -103,7 +103,7 @@ class _Proxies:
         """Each node's counters, by host and path."""
         self._proxies: list[_Proxy] = []
         self._nodes_by_problem: dict[Reason, list[str]] = defaultdict(list)
-        self._absent = [n.id for n in view.nodes() if runs_proxy(view, n) and not view.is_ready(n.id)]
+        self._absent = [n.id for n in view.nodes() if serves_ingress(view, n) and not view.is_ready(n.id)]
         for node in proxy_nodes(view):
             name, report = view.hostname(node.id), reports.get(node.id, ProxyReport())
             for each in report.routes:

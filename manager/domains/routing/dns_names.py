@@ -9,7 +9,7 @@ from ipaddress import ip_address, ip_network
 
 from manager.core.state import View
 from manager.domains.routing import certificate_sources
-from manager.domains.routing.proxy_nodes import runs_proxy
+from manager.networks.members import serves_ingress
 from pyswarm.errors import Invalid
 from pyswarm.identity.stack_names import stack_of
 from pyswarm.objects import DnsName, Node, Service
@@ -78,7 +78,7 @@ def is_public(address: str) -> bool:
 def addresses_of(view: View, node: Node, settings: DnsSettings) -> Mapping[str, bool]:
     """Return the addresses at which visitors reach a node's proxy, each with whether the leader should probe it."""
     label = node.spec.labels.get(ADDRESS_LABEL, "")
-    if label == "off" or not runs_proxy(view, node):
+    if label == "off" or not serves_ingress(view, node):
         return {}
     if label == "nat":
         return dict.fromkeys(_one_per_family([node.addresses.observed], public=True), False)

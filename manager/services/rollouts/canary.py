@@ -15,8 +15,8 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
 from manager.core.state import Changed, Key, Plan, View
-from manager.domains.routing.proxy_nodes import runs_proxy
 from manager.mounts.volume_affinity import exclusive_volume
+from manager.networks.members import serves_ingress
 from manager.services.rollouts.update import rolled_back
 from pyswarm.objects import ProxyReport, Reason, Service, Task, UpdateStatus
 from pyswarm.rules.services import canary
@@ -115,13 +115,13 @@ class CanaryReconciler:
         return promoted(service, now, None if requests else reason(Code.CANARY_NO_REQUESTS))
 
     def _counts(self, view: View, task_ids: Collection[str]) -> tuple[int, int]:
-        reports = (report for id, report in self.reports.items() if runs_proxy(view, view.node(id)))
+        reports = (report for id, report in self.reports.items() if serves_ingress(view, view.node(id)))
         found = [each for report in reports for each in report.tasks if each.task_id in task_ids]
         return sum(each.requests for each in found), sum(each.errors for each in found)
 
     def _end_time(self, view: View, planned: float) -> float:
         """Return when the phase ends, which is later than `planned` while counters are missing."""
-        proxies = [node for node in view.nodes() if runs_proxy(view, node)]
+        proxies = [node for node in view.nodes() if serves_ingress(view, node)]
         if proxies and all(map(lost, proxies)):
             return math.inf  # no request can reach the canary
         if all(node.id in self.reports or lost(node) for node in proxies):
