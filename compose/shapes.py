@@ -115,19 +115,16 @@ class Text(Shape[str]):
 
     expected = "a string"
 
-    def __init__(self, pattern: str = "", what: str = "", nullable: bool = False, empty: bool = True) -> None:
+    def __init__(self, pattern: str = "", what: str = "", nullable: bool = False) -> None:
         self._pattern = re.compile(pattern) if pattern else None
         self._description = what
         self._nullable = nullable
-        self._empty = empty
 
     def read(self, node: Node, path: str, report: Report) -> Node:
         value = node.value
         if isinstance(value, str):
             if self._pattern is not None and not self._pattern.search(value):
                 return wrong_value(f'"{shown(value)}" is not {self._description}', node, path, report)
-            if not value and not self._empty:
-                return wrong_value("must not be empty", node, path, report)
             return node
         if value is None and self._nullable:
             return node
@@ -405,11 +402,10 @@ class MapOf(Shape[dict[str, A]]):
 
     expected = "a mapping"
 
-    def __init__(self, item: Shape[A], key: str = "", what: str = "a name", extensions: bool = False) -> None:
+    def __init__(self, item: Shape[A], key: str = "", what: str = "a name") -> None:
         self.inner = item
         self._key = re.compile(key) if key else None
         self._description = what
-        self._extensions = extensions
 
     def read(self, node: Node, path: str, report: Report) -> Node:
         value = node.value
@@ -418,9 +414,6 @@ class MapOf(Shape[dict[str, A]]):
         entries: dict[str, Node] = {}
         for key, child in value.items():
             item_path = child_path(path, key)
-            if self._extensions and key.startswith("x-"):
-                entries[key] = child
-                continue
             if self._key is not None and not self._key.fullmatch(key):
                 report.error(f'"{shown(key)}" is not {self._description}', path, node.key_position(key))
                 continue
@@ -555,19 +548,14 @@ class MapOrList(Shape[dict[str, A]]):
     expected = "a mapping or a list of KEY=value"
 
     @overload
-    def __init__(
-        self: MapOrList[str], bare: str = "", separator: str = "=", variables: bool = False
-    ) -> None: ...
+    def __init__(self: MapOrList[str], bare: str = "", variables: bool = False) -> None: ...
     @overload
-    def __init__(
-        self: MapOrList[str | None], bare: None, separator: str = "=", variables: bool = False
-    ) -> None: ...
-    def __init__(self, bare: str | None = "", separator: str = "=", variables: bool = False) -> None:
+    def __init__(self: MapOrList[str | None], bare: None, variables: bool = False) -> None: ...
+    def __init__(self, bare: str | None = "", variables: bool = False) -> None:
         """Create the parser. With `variables`, the keys are names of environment variables, and a `KEY=value` entry
         whose key ends with a space is an error.
         """
         self.bare = bare
-        self._separator = separator
         self._variables = variables
 
     def read(self, node: Node, path: str, report: Report) -> Node:
@@ -603,9 +591,9 @@ class MapOrList(Shape[dict[str, A]]):
             if not isinstance(text, str):
                 wrong_type("a string", item, item_path, report, in_quotes(item))
                 continue
-            name, equals, rest = text.partition(self._separator)
+            name, equals, rest = text.partition("=")
             if not name:
-                report.error(f'"{shown(text)}" has no name before "{self._separator}"', item_path, item.pos)
+                report.error(f'"{shown(text)}" has no name before "="', item_path, item.pos)
                 continue
             if self._variables and name[-1:].isspace():
                 message = f'"{shown(name)}" ends with a space: write {shown(name.rstrip())}=value'

@@ -73,7 +73,7 @@ def moment_nanos(text: str, now: float) -> int:
     return int(whole) * 1_000_000_000 + round(rest * 1e9) + fraction
 
 
-def parse_rfc3339(text: str, where: str = "time") -> float:
+def parse_rfc3339(text: str) -> float:
     """Parse an RFC 3339 time, with up to nanosecond digits, into Unix seconds. Raises Invalid."""
     head, _, tail = text.partition(".")
     digits = tail[: len(tail) - len(tail.lstrip("0123456789"))]
@@ -81,7 +81,7 @@ def parse_rfc3339(text: str, where: str = "time") -> float:
     try:
         parsed = datetime.fromisoformat(head + (f".{digits[:6].ljust(6, '0')}" if digits else "") + zone)
     except ValueError:
-        raise Invalid(f"{where}: {text!r} is not a time such as 2026-01-02T15:04:05Z") from None
+        raise Invalid(f"time: {text!r} is not a time such as 2026-01-02T15:04:05Z") from None
     if parsed.tzinfo is None:
         parsed = parsed.replace(tzinfo=UTC)
     return parsed.timestamp()
