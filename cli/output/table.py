@@ -172,12 +172,12 @@ def _header(source: str, layout: Layout) -> str:
     return executed(template, Struct(names, go_type="*formatter.Context"))
 
 
-def aligned(lines: Sequence[str], padding: int = PADDING) -> str:
+def aligned(lines: Sequence[str]) -> str:
     """Align tab-separated lines in columns. As in text/tabwriter, a column is a run of adjacent lines with a tab in
     that position, and the text after a line's last tab belongs to no column."""
     cells = [line.split("\t") for text in lines for line in text.split("\n")]
     widths: list[list[int]] = [[0] * len(line) for line in cells]
-    _measure(cells, widths, 0, len(cells), 0, padding)
+    _measure(cells, widths, 0, len(cells), 0)
     out: list[str] = []
     for line, width in zip(cells, widths, strict=True):
         padded = [cell.ljust(width[i]) for i, cell in enumerate(line[:-1])]
@@ -185,9 +185,7 @@ def aligned(lines: Sequence[str], padding: int = PADDING) -> str:
     return "".join(out)
 
 
-def _measure(
-    cells: list[list[str]], widths: list[list[int]], start: int, end: int, column: int, padding: int
-) -> None:
+def _measure(cells: list[list[str]], widths: list[list[int]], start: int, end: int, column: int) -> None:
     at = start
     while at < end:
         if len(cells[at]) - 1 <= column:
@@ -196,10 +194,10 @@ def _measure(
         stop = at
         while stop < end and len(cells[stop]) - 1 > column:
             stop += 1
-        width = max(MIN_WIDTH, *(len(cells[i][column]) + padding for i in range(at, stop)))
+        width = max(MIN_WIDTH, *(len(cells[i][column]) + PADDING for i in range(at, stop)))
         for i in range(at, stop):
             widths[i][column] = width
-        _measure(cells, widths, at, stop, column + 1, padding)
+        _measure(cells, widths, at, stop, column + 1)
         at = stop
 
 

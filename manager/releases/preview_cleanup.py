@@ -6,14 +6,14 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from functools import partial
 
 from manager.core.controller import Controller
 from manager.core.planner import Transaction
-from manager.core.state import Changed, View
+from manager.core.state import View
 from manager.images.lookup import Images
 from manager.stacks import changes as stack_changes
 from manager.stacks import previews
@@ -46,19 +46,14 @@ class PreviewCleanup:
     async def run(self) -> None:
         store_due, nodes_due = asyncio.Event(), asyncio.Event()
 
-        def observe(revision: int, changes: Sequence[Changed]) -> None:
-            del revision
-            if any(isinstance(change.obj, StackPreviews) for change in changes):
-                store_due.set()
-                nodes_due.set()
+        def wake() -> None:
+            store_due.set()
+            nodes_due.set()
 
-        self.controller.observe(observe)
-        try:
+        with self.controller.on_change(lambda change: isinstance(change.obj, StackPreviews), wake):
             async with asyncio.TaskGroup() as group:
                 group.create_task(self._clean_store(store_due))
                 group.create_task(self._clean_nodes(nodes_due))
-        finally:
-            self.controller.unobserve(observe)
 
     async def _clean_store(self, due: asyncio.Event) -> None:
         while True:

@@ -22,7 +22,7 @@ from manager.services.rollouts import replacement, shutdowns
 from manager.services.rollouts.capacity import CapacityCheck
 from manager.tasks.slots import ROLLED_OUT, ServiceContext, Slot, settle
 from pyswarm.identity.workloads import FOLLOWS_AVAILABILITY
-from pyswarm.objects import Node, NodeState, Service, Task, TaskState
+from pyswarm.objects import Node, Service, Task, TaskState
 from pyswarm.rules.services.rollouts import update_settings
 from pyswarm.rules.tasks import restarts
 from pyswarm.rules.tasks.configured_waits import waits_end
@@ -190,8 +190,7 @@ def _has_just_failed(context: ServiceContext, slot: Slot) -> bool:
 
 def _is_shutting_down(context: ServiceContext, slot: Slot) -> bool:
     """A machine that shuts down stops its containers without waiting for their turns."""
-    nodes = (context.view.node(task.node_id) for task in _leaving_tasks(slot))
-    return any(node and node.status.state == NodeState.DISCONNECTED for node in nodes)
+    return any(shutdowns.is_on_stopping_machine(context.view, task) for task in _leaving_tasks(slot))
 
 
 def last_progress(tasks: Collection[Task]) -> float:

@@ -13,7 +13,7 @@ from pyswarm.rules.tasks.stopping import stops_before
 
 def awaits_dependents(view: View, task: Task) -> bool:
     """Return whether the task's machine is shutting down, and has yet to stop a task that needs this one."""
-    if not live(task) or not _is_on_stopping_machine(view, task):
+    if not live(task) or not is_on_stopping_machine(view, task):
         return False
     return any(stops_before(other, task) for other in view.tasks_of_node(task.node_id))
 
@@ -23,9 +23,9 @@ def ends_a_wait(view: View, change: Changed) -> bool:
     before, after = change.of(Task)
     if before is None or not before.dependencies or not holds_resources(before):
         return False
-    return (after is None or not holds_resources(after)) and _is_on_stopping_machine(view, before)
+    return (after is None or not holds_resources(after)) and is_on_stopping_machine(view, before)
 
 
-def _is_on_stopping_machine(view: View, task: Task) -> bool:
+def is_on_stopping_machine(view: View, task: Task) -> bool:
     node = view.node(task.node_id)
     return node is not None and node.status.state == NodeState.DISCONNECTED
