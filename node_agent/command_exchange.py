@@ -72,7 +72,7 @@ class Exchange:
         self._replies.put_nowait(NodeReply(kind="data", text=name, data=data))
 
     async def send_pieces(self, pieces: AsyncIterator[Piece]) -> None:
-        async for name, data in pack_pieces(pieces, lambda: True):
+        async for name, data in pack_pieces(pieces):
             await self.send(data, name)
 
     async def received(self) -> AsyncIterator[bytes]:

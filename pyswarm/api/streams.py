@@ -133,7 +133,7 @@ class NodeCommand(Message):
     """A chunk of the input that follows the first message, such as a build context's tar archive."""
     eof: bool = False
     can_compress: bool = False
-    """Offers to compress the input. An agent that can unpack it replies `compress`."""
+    """Set only by 0.9.0, which compresses its input once the agent has replied `compress`."""
     reads_events: bool = False
     """Set by a caller that follows a build's events. Read only by 0.9.0."""
     accepted_risks: tuple[str, ...] = ()

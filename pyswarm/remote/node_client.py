@@ -20,8 +20,6 @@ if TYPE_CHECKING:
 
 CHUNK = 256 * 1024
 """Bytes per message of an archive."""
-_OFFER_WAIT = 1.0
-"""Seconds for which a large upload waits to learn whether it may be compressed."""
 
 ProgressCallback = Callable[[str], None]
 BuildCallback = Callable[[BuildEvent], Awaitable[None]]
@@ -190,29 +188,18 @@ async def _replies(
 ) -> AsyncGenerator[NodeReply]:
     """Yield the replies up to and including the result. Raises the agent's error if one comes instead."""
     command = replace(command, reads_events=on_build is not None)
-    # A forwarded connection may mix secrets with a stranger's text, which compressed sizes would reveal.
-    offered = data is not None and command.verb != ForwardPort.verb
-    compress, on_reply = False, lambda: None
 
     async def inputs() -> AsyncIterator[NodeCommand]:
-        nonlocal on_reply
+        yield command
         if data is None:
-            yield command
-        else:
-            import asyncio
+            return
+        from pyswarm.transport.compression import pack_pieces
 
-            from pyswarm.plumbing.concurrency import within
-            from pyswarm.transport.compression import pack_pieces
-
-            decided = asyncio.Event()
-            on_reply = decided.set
-            yield replace(command, can_compress=offered)
-            async for name, chunk in pack_pieces((("", chunk) async for chunk in data), lambda: compress):
-                yield NodeCommand(verb=name, data=chunk)
-                if offered and len(chunk) >= CHUNK // 4 and not decided.is_set():
-                    await within(_OFFER_WAIT, decided.wait())  # buffers would take megabytes meanwhile
-                    decided.set()
-            yield NodeCommand(eof=True)
+        pieces = (("", chunk) async for chunk in data)
+        # A forwarded connection may mix secrets with a stranger's text, which compressed sizes would reveal.
+        async for name, chunk in pieces if command.verb == ForwardPort.verb else pack_pieces(pieces):
+            yield NodeCommand(verb=name, data=chunk)
+        yield NodeCommand(eof=True)
 
     async with aclosing(client.command(inputs())) as replies:
         async for reply in replies:
@@ -221,8 +208,6 @@ async def _replies(
                     await on_build(event)
             if reply.kind == "error":
                 raise reply.error()
-            compress |= reply.kind == "compress"
-            on_reply()
             yield reply
             if reply.kind == "result":
                 return

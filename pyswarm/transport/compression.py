@@ -68,11 +68,11 @@ class Compressor:
         return None if self._nearby or self._sent >= _FAST_LINK * elapsed else _DEFAULT_LEVEL
 
 
-async def pack_pieces(pieces: AsyncIterator[Piece], allowed: Callable[[], bool]) -> AsyncGenerator[Piece]:
-    """Yield the pieces to send. `allowed` returns whether the receiver is known by now to unpack them."""
+async def pack_pieces(pieces: AsyncIterator[Piece]) -> AsyncGenerator[Piece]:
+    """Yield the pieces to send, compressed where that pays."""
     compressor = Compressor()
     async for name, data in pieces:
-        if allowed() and compressor.accepts(data):
+        if compressor.accepts(data):
             name, data = await asyncio.to_thread(compressor.pack, name, data)
         with compressor.sending(len(data)):
             yield name, data

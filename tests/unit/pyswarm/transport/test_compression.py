@@ -1,6 +1,5 @@
-"""Bulk data is compressed to suit its link, only for receivers that unpack it, and unpacking is bounded."""
+"""Bulk data is compressed to suit its link, and unpacking is bounded."""
 
-import asyncio
 import random
 from dataclasses import replace
 from pathlib import Path
@@ -12,7 +11,6 @@ import zstandard
 from node_agent.command_exchange import on
 from node_agent.commands.images.transfer import TransferCommands
 from node_agent.commands.run import Commands
-from pyswarm.api import NodeReply
 from pyswarm.api.node_commands import ForwardPort, LoadImages, SendImage
 from pyswarm.errors import Invalid
 from pyswarm.remote import node_client
@@ -68,14 +66,12 @@ def test_a_bad_piece_is_refused(data):
 
 
 @pytest.mark.parametrize(
-    ("asked", "older_node", "compressed"),
-    [(LoadImages(), False, True), (LoadImages(), True, False), (ForwardPort(task="t", port=1), False, False)],
+    ("asked", "compressed"), [(LoadImages(), True), (ForwardPort(task="t", port=1), False)]
 )
-async def test_an_upload_is_compressed_once_the_node_agrees(asked, older_node, compressed):
-    sent, arrived, started = bytearray(), bytearray(), asyncio.Event()
+async def test_an_upload_is_compressed_unless_it_is_a_forwarded_connection(asked, compressed):
+    sent, arrived = bytearray(), bytearray()
 
     async def handle(request, exchange):
-        exchange.progress("started")
         async for data in exchange.received():
             arrived.extend(data)
 
@@ -86,39 +82,24 @@ async def test_an_upload_is_compressed_once_the_node_agrees(asked, older_node, c
 
     async def command(messages):
         first = await anext(messages)
-        if older_node:
-            first = replace(first, can_compress=False)
         async for reply in Commands(on(type(asked), handle)).run(first, record(messages)):
             yield reply
 
     async def upload():
-        await started.wait()
         yield TEXT
 
-    await node_client.ask(SimpleNamespace(command=command), asked, data=upload(), say=lambda _: started.set())
+    await node_client.ask(SimpleNamespace(command=command), asked, data=upload())
     assert arrived == TEXT
     assert len(sent) < len(TEXT) / 2 if compressed else sent == TEXT
 
 
-async def test_a_large_upload_does_not_run_ahead_of_the_agreement():
-    names = []
+async def test_a_client_of_0_9_0_is_told_that_it_may_compress():
+    async def handle(request, exchange):
+        return {}
 
-    async def buffer(messages):
-        names.extend([message.verb async for message in messages if message.data])
-
-    async def command(messages):
-        buffering = asyncio.create_task(buffer(messages))
-        await asyncio.sleep(0)
-        yield NodeReply(kind="compress")
-        await buffering
-        yield NodeReply(kind="result", text="{}")
-
-    async def upload():
-        for _ in range(3):
-            yield bytes(node_client.CHUNK)
-
-    await node_client.ask(SimpleNamespace(command=command), LoadImages(), data=upload())
-    assert names == ["", ZSTD, ZSTD]
+    first = replace(LoadImages().command(), can_compress=True)
+    replies = Commands(on(LoadImages, handle)).run(first, None)
+    assert [reply.kind async for reply in replies] == ["compress", "result"]
 
 
 async def test_an_image_is_relayed_compressed():
