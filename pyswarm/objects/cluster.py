@@ -144,9 +144,7 @@ class User(Message):
         return self.first_id or self.id
 
 
-ENCRYPTED_SCHEMA = 2
-"""The schema while nodes encrypt their paths."""
-SCHEMA_VERSION = ENCRYPTED_SCHEMA
+SCHEMA_VERSION = 2
 """The newest schema of stored state that this version knows (see `manager.store.schema`)."""
 
 

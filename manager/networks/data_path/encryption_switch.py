@@ -14,7 +14,7 @@ from manager.networks.data_path import steps
 from manager.networks.data_path.paths import list_paths
 from pyswarm.api import PathsRequest, PathsResponse
 from pyswarm.errors import Conflict, Unavailable
-from pyswarm.objects import Cluster, Node, PathReport
+from pyswarm.objects import Cluster, PathReport
 from pyswarm.plumbing.clock import Clock
 from pyswarm.rules.networks.encryption import mode_of
 from pyswarm.transport.rpc import Peer
@@ -51,14 +51,13 @@ class DataPathService:
         step = (cluster.encryption.policy, mode_of(cluster.spec))
         if step != self._step:
             self._step, self._step_began = step, self._clock.monotonic()
-        return steps.next_policy(*step) is not None or self._advanced(view, cluster) != cluster
-
-    def _advanced(self, view: View, cluster: Cluster) -> Cluster:
-        overdue = self._clock.monotonic() - self._step_began > VERIFY_TIMEOUT
-        return steps.advance(view, cluster, self._reports, overdue=overdue)
+        return steps.next_policy(*step) is not None
 
     def _advance(self, tx: Transaction) -> None:
-        if (cluster := tx.view.cluster) and (advanced := self._advanced(tx.view, cluster)) != cluster:
+        if (cluster := tx.view.cluster) is None:
+            return
+        overdue = self._clock.monotonic() - self._step_began > VERIFY_TIMEOUT
+        if (advanced := steps.advance(tx.view, cluster, self._reports, overdue=overdue)) != cluster:
             tx.put(advanced)
 
     async def paths(self, request: PathsRequest, peer: Peer) -> PathsResponse:
@@ -78,4 +77,4 @@ class DataPathService:
 
 
 def _affects_switch(change: Changed) -> bool:
-    return isinstance(change.obj, Cluster | Node)
+    return isinstance(change.obj, Cluster)

@@ -11,10 +11,8 @@ from itertools import chain, islice
 
 from manager.core.state import View
 from manager.networks.data_path.paths import list_paths, live_nodes
-from manager.networks.data_path.peers import registered_nodes
 from pyswarm.errors import Conflict
 from pyswarm.objects import (
-    ENCRYPTED_SCHEMA,
     Cluster,
     EncryptionPolicy,
     EncryptionState,
@@ -22,7 +20,7 @@ from pyswarm.objects import (
     Reason,
 )
 from pyswarm.rules.networks.data_path import needs_tunnel
-from pyswarm.rules.networks.encryption import encrypting_nodes, mode_of, tunnel_obstacle
+from pyswarm.rules.networks.encryption import mode_of, tunnel_obstacle
 from pyswarm.specs import ENCRYPTION_MODES, EncryptionMode
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
@@ -107,12 +105,4 @@ def advance(view: View, cluster: Cluster, reports: Mapping[str, PathReport], *, 
             cluster = replace(
                 cluster, spec=spec, encryption=EncryptionState(policy=undone, failures=obstacles)
             )
-    return replace(cluster, schema_version=_schema(view, cluster))
-
-
-def _schema(view: View, cluster: Cluster) -> int:
-    """Return the schema number, which is `ENCRYPTED_SCHEMA` while any node encrypts its paths."""
-    nodes = registered_nodes(view)
-    if not encrypting_nodes(cluster, nodes):
-        return 1 if cluster.schema_version == ENCRYPTED_SCHEMA else cluster.schema_version
-    return max(cluster.schema_version, ENCRYPTED_SCHEMA)
+    return cluster

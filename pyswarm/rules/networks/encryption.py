@@ -18,14 +18,6 @@ def mode_of(spec: ClusterSpec) -> EncryptionMode:
     return spec.data_path_encryption or "off"
 
 
-def encrypting_nodes(cluster: Cluster | None, nodes: Iterable[Node]) -> list[Node]:
-    """Return the nodes whose paths are all encrypted, now or once the current switch has ended."""
-    if cluster is None:
-        return []
-    modes = (cluster.encryption.policy.send, mode_of(cluster.spec))
-    return [node for node in nodes if node.data_path_addr and any(needs_tunnel(mode, node) for mode in modes)]
-
-
 def tunnel_obstacle(node: Node) -> Reason | None:
     """Return why a node cannot send all of its overlay traffic through the tunnel, or None if it can."""
     if node.description.wireguard_key:

@@ -225,11 +225,11 @@ async def test_a_switch_needs_both_directions_skips_down_nodes_and_outlives_the_
                 await manager.report(PeerPath(peer_id="a", state="direct"))
                 await worker.report(PeerPath(peer_id="m", state="direct"))
                 await asyncio.sleep(0)
-            return replace(view.encryption, serial=0), view.cluster.schema_version
+            return replace(view.encryption, serial=0)
 
-        assert await follow() == (settled("auto"), 2)
+        assert await follow() == settled("auto")
         await set_mode(leader, "off", at_once=False)
-        assert await follow() == (settled("off"), 1)
+        assert await follow() == settled("off")
         switch.cancel()
 
 
