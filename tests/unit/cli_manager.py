@@ -44,6 +44,7 @@ from pyswarm.api.node_commands import BuildImage
 from pyswarm.errors import NotFound, PyswarmError
 from pyswarm.objects import Node, Object, ProxyReport, Task, TaskStatus
 from pyswarm.plumbing.clock import RandomIds, SystemClock
+from pyswarm.transport.compression import unpack
 from pyswarm.transport.rpc import SERVER_OPTIONS, Peer, add_servicer, identify_local
 from tests.memory_store import MemoryServer, MemoryStore
 from tests.servicers import Calls
@@ -86,7 +87,7 @@ class ScriptedStreams(AgentStreams):
                 yield NodeReply(kind="data")
                 yield NodeReply(kind="data")
             async for more in messages:
-                self.played.received += more.data
+                self.played.received += unpack(more.verb, more.data)[1]
                 if more.eof:
                     break
         answer = self.played.answers.get(first.verb, NotFound(f"no {first.verb} here"))
