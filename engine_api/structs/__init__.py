@@ -34,14 +34,7 @@ if TYPE_CHECKING:
     from engine_api.structs.images import select as select_images
     from engine_api.structs.networks import VXLAN_OPTION, network, network_services, network_spec
     from engine_api.structs.nodes import node, node_spec, node_spec_json, task
-    from engine_api.structs.services import (
-        ServiceCounts,
-        count_tasks,
-        counts_of,
-        service,
-        service_spec,
-        service_spec_json,
-    )
+    from engine_api.structs.services import service, service_spec, service_spec_json
     from engine_api.structs.swarm import (
         Login,
         NewRoot,
@@ -70,7 +63,7 @@ _MODULES = {
     "images": ("image", "select_images"),
     "networks": ("VXLAN_OPTION", "network", "network_services", "network_spec"),
     "nodes": ("node", "node_spec", "node_spec_json", "task"),
-    "services": ("ServiceCounts", "count_tasks", "counts_of", "service", "service_spec", "service_spec_json"),
+    "services": ("service", "service_spec", "service_spec_json"),
     "swarm": (
         "Login",
         "NewRoot",

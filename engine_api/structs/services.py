@@ -40,9 +40,7 @@ from pyswarm.objects import (
     UpdateStatus,
     VirtualIP,
 )
-from pyswarm.rules.services.replica_counts import ServiceCounts as ServiceCounts
-from pyswarm.rules.services.replica_counts import count_tasks as count_tasks
-from pyswarm.rules.services.replica_counts import counts_of as counts_of
+from pyswarm.rules.services.replica_counts import ServiceCounts
 from pyswarm.specs import (
     EndpointSpec,
     PortConfig,

@@ -47,6 +47,7 @@ from pyswarm.objects import (
     Volume,
 )
 from pyswarm.plumbing.clock import SystemClock
+from pyswarm.rules.services.replica_counts import ServiceCounts, count_tasks
 from pyswarm.specs import (
     ConfigSpec,
     ContainerSpec,
@@ -556,8 +557,8 @@ class Engine(BaseHTTPRequestHandler):
                 return None
         return (shown[0] if shown else None) if ref else shown
 
-    def _counts(self, found: Service) -> structs.ServiceCounts:
-        return structs.count_tasks(found, self._all(Task))
+    def _counts(self, found: Service) -> ServiceCounts:
+        return count_tasks(found, self._all(Task))
 
     def _matching(self, cls: type[Any], ref: str, filters: Mapping[str, Mapping[str, bool]]) -> list[Any]:
         def name(each: Any) -> str:

@@ -21,6 +21,7 @@ from pyswarm.errors import (
     Unavailable,
 )
 from pyswarm.objects import JobStatus, Service, Task, TaskState, TaskStatus
+from pyswarm.rules.services.replica_counts import ServiceCounts, count_tasks
 from pyswarm.specs import ContainerSpec, Mount, RestartPolicy, ServiceMode, ServiceSpec, TaskSpec
 
 
@@ -110,9 +111,9 @@ def test_counts() -> None:
         _task(3, TaskState.PENDING),
     ]
     replicated = Service(id="s", spec=ServiceSpec(mode=ServiceMode(replicas=4)))
-    assert structs.count_tasks(replicated, tasks) == structs.ServiceCounts(running=1, desired=4)
+    assert count_tasks(replicated, tasks) == ServiceCounts(running=1, desired=4)
     everywhere = Service(id="s", spec=ServiceSpec(mode=ServiceMode(kind="global")))
-    assert structs.count_tasks(everywhere, tasks) == structs.ServiceCounts(running=1, desired=2)
+    assert count_tasks(everywhere, tasks) == ServiceCounts(running=1, desired=2)
 
 
 @pytest.mark.parametrize(("condition", "shown"), [("on-failure", "0/0 (1/1 completed)"), ("any", "0/1")])
@@ -123,9 +124,9 @@ def test_a_completed_one_shot_task_is_not_counted_as_missing(condition: str, sho
         _task(1, TaskState.FAILED, TaskState.SHUTDOWN),
         replace(_task(1, TaskState.COMPLETE), id="later"),
     ]
-    counts = structs.count_tasks(migrate, tasks)
+    counts = count_tasks(migrate, tasks)
     assert replicas(migrate, counts) == shown
-    assert structs.count_tasks(migrate, tasks[:1]) == structs.ServiceCounts(desired=1)
+    assert count_tasks(migrate, tasks[:1]) == ServiceCounts(desired=1)
 
 
 def test_a_job_counts_only_the_tasks_of_its_current_run() -> None:
@@ -139,11 +140,11 @@ def test_a_job_counts_only_the_tasks_of_its_current_run() -> None:
         _task(1, TaskState.COMPLETE, TaskState.COMPLETE, 2),
         _task(2, TaskState.RUNNING, TaskState.COMPLETE, 2),
     ]
-    assert structs.count_tasks(job, tasks) == structs.ServiceCounts(running=1, desired=2, completed=1)
-    assert replicas(job, structs.count_tasks(job, tasks)) == "1/2 (1/5 completed)"
+    assert count_tasks(job, tasks) == ServiceCounts(running=1, desired=2, completed=1)
+    assert replicas(job, count_tasks(job, tasks)) == "1/2 (1/5 completed)"
     everywhere = replace(job, spec=ServiceSpec(mode=ServiceMode(kind="global-job")))
-    counts = structs.count_tasks(everywhere, tasks)
-    assert counts == structs.ServiceCounts(running=1, desired=1, completed=1)
+    counts = count_tasks(everywhere, tasks)
+    assert counts == ServiceCounts(running=1, desired=1, completed=1)
     assert replicas(everywhere, counts) == "1/1 (1/2 completed)"
 
 
