@@ -235,9 +235,7 @@ _KINDS = (
     *_NODE_REFUSALS,
 )
 """The specific error classes. Their names travel in a field of their own, so that a release can add one."""
-_BY_NAME: Mapping[str, type[PyswarmError]] = {cls.__name__: cls for cls in (*_CLASSES, *_KINDS)} | {
-    "MissingProgram": Fatal
-}
+_BY_NAME: Mapping[str, type[PyswarmError]] = {cls.__name__: cls for cls in (*_CLASSES, *_KINDS)}
 
 
 def class_name(error: BaseException) -> str:

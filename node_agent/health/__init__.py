@@ -20,10 +20,8 @@ def examine(config: NodeConfig | None, now: float, request: Examine) -> Sequence
     """
     connections = [facts.ConnectionTest(**each) for each in request.ways]
     state = facts.gather(config, now, request.now, connections, resolving=True)
-    found = checks.findings(state)
-    if request.untested:
-        others = facts.versions(name for name in TESTED if name not in state.programs)
-        found += tuple(untested({**state.programs, **others}))
+    others = facts.versions(name for name in TESTED if name not in state.programs)
+    found = (*checks.findings(state), *untested({**state.programs, **others}))
     return [as_struct(finding) for finding in found]
 
 

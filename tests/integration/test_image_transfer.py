@@ -163,8 +163,7 @@ async def test_only_missing_layers_are_sent(lab: Lab, images: Images) -> None:
     assert sent[0] > 1_000_000 and sent[1] < 50_000
 
 
-@pytest.mark.parametrize("continues", [True, False], ids=["current sender", "sender before 0.3.0"])
-async def test_a_broken_transfer_continues(lab: Lab, images: Images, continues: bool) -> None:
+async def test_a_broken_transfer_continues(lab: Lab, images: Images) -> None:
     text = "FROM scratch\nCOPY busybox /one\nCOPY busybox /two\n"
     image_id = await images.builds.builder.build(
         BuildImage(context=str(lab.context), dockerfile_inline=text, tags=("a",)), print
@@ -173,7 +172,7 @@ async def test_a_broken_transfer_continues(lab: Lab, images: Images, continues: 
 
     async def fetch(reference: str, have: Sequence[str]) -> AsyncGenerator[Piece]:
         sent.append(0)
-        async for name, data in images.transfer.copies.export(reference, have if continues else ()):
+        async for name, data in images.transfer.copies.export(reference, have):
             if len(sent) < 3 and sent[-1] > size / 3:
                 raise Unavailable("broke off")
             sent[-1] += len(data)
@@ -184,7 +183,7 @@ async def test_a_broken_transfer_continues(lab: Lab, images: Images, continues: 
             await second.for_tasks.ensure(f"a@{await images.transfer.lookups.resolve('a')}", "build", "")
         ).id == image_id
     assert len(sent) == 3
-    assert sum(sent) < size + 10_000 if continues else sent[-1] > size
+    assert sum(sent) < size + 10_000
 
 
 @pytest.mark.parametrize("fault", ["", "unreachable", "breaks", "breaks before it is accepted"])

@@ -16,7 +16,7 @@ import pytest
 from manager.keys.sealer import Sealer, new_key
 from manager.store import Change, Delete, Deposed, Fence, Put, StaleWrite, Store, backup, etcd_election
 from manager.store.etcd import EtcdStore
-from manager.store.etcd_client import LEASE_REVOKE, RANGE, TXN
+from manager.store.etcd_client import LEASE_REVOKE, TXN
 from manager.store.etcd_pb import rpc_pb2 as pb
 from pyswarm.errors import Fatal, Unavailable
 from pyswarm.objects import ChunkSummary, Object, StoredBundle, StoredChunk, kind_of
@@ -277,7 +277,7 @@ async def test_memory_and_etcd_answer_alike(backing: Backing, seed: int) -> None
         assert batches[0] == batches[1]
 
 
-async def test_chunks_are_backed_up_but_not_loaded_and_older_managers_see_no_bundle(backing: Backing) -> None:
+async def test_chunks_are_backed_up_but_not_loaded(backing: Backing) -> None:
     store = backing.connect()
     summaries = tuple(ChunkSummary(id=f"{number:02}", stored=1) for number in range(41))
     bundle = StoredBundle(id="b", stack="shop", chunks=summaries)
@@ -287,5 +287,3 @@ async def test_chunks_are_backed_up_but_not_loaded_and_older_managers_see_no_bun
     saved, *saved_chunks = backup.unpack(backup.pack(await backup.take(store, 0.0))).objects
     assert [(chunk.id, chunk.data) for chunk in saved_chunks] == [(chunk.id, b"x") for chunk in chunks]
     assert [summary.stored for summary in saved.chunks] == [1] * 40 + [0]
-    range_of_0_3 = pb.RangeRequest(key=b"/pyswarm/obj/", range_end=b"/pyswarm/obj20")
-    assert not (await store.client.call(RANGE, range_of_0_3)).kvs

@@ -35,7 +35,7 @@ class Examine(NodeRequest[Sequence[Struct]]):
     """The managers' current time."""
     ways: tuple[Way, ...] = ()
     untested: bool = False
-    """Also report programs that are newer than the tested ones."""
+    """Always set. Read only by 0.9.0."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -30,7 +30,7 @@ async def set_domain(leader, host: str | None, peer=ROOT) -> Cluster:
     return (await leader.api.info(Empty(), ROOT)).cluster
 
 
-async def test_only_an_administrator_sets_it_and_an_old_client_keeps_it() -> None:
+async def test_only_an_administrator_sets_it_and_an_update_without_it_keeps_it() -> None:
     async with cluster() as leader:
         with pytest.raises(PermissionDenied):
             await set_domain(leader, HOST, await leader.user("bob", Grant(role="operator")))

@@ -219,14 +219,7 @@ def test_keys() -> None:
         with pytest.raises(Fatal, match="does not know"):
             keys.parse(unknown)
     assert prefix_end(b"/p/obj/") == b"/p/obj0"
-
-
-def test_kinds_unknown_to_0_2_0_are_stored_outside_the_prefix_that_it_reads() -> None:
-    keys = Keys("/p")
-    key, (start, end) = keys.object("certificate", "*.example.com"), keys.range(None)
-    assert not key.startswith(b"/p/obj/")
-    assert start <= keys.object("cluster", "c") < key < end
-    assert keys.parse(key) == ("certificate", "*.example.com")
+    assert keys.parse(keys.object("certificate", "*.example.com")) == ("certificate", "*.example.com")
 
 
 def steps(

@@ -34,7 +34,7 @@ async def test_findings_are_reported_until_their_problem_is_fixed(monkeypatch):
     machine = healthy
     assert await after(UNHEALTHY_PERIOD) == []
     machine = replace(healthy, programs={"runc": "8.0"})
-    assert {each["check"] for each in standing.examine(Examine(now=now, untested=True))} == {"untested"}
+    assert {each["check"] for each in standing.examine(Examine(now=now))} == {"untested"}
     assert await after(HEALTHY_PERIOD) == []
     machine = replace(healthy, programs={"runc": ""})
     assert await after(UNHEALTHY_PERIOD, offset=-100.0) == [("clock", False)]

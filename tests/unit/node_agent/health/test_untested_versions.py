@@ -5,7 +5,6 @@ from click.testing import CliRunner
 
 from node_agent import health
 from node_agent.health import facts
-from pyswarm.api.node_commands import Examine
 from pyswarm.host.tested_versions import TESTED, untested
 from pyswarm.objects import Cluster, Node, NodeDescription, NodeState, NodeStatus
 from tests.unit.cli_manager import CliManager, Program
@@ -52,7 +51,3 @@ def test_doctor_warns_of_another_nodes_programs(tmp_path):
         result = pyswarm("doctor", "w1", code=0)
     assert result.stdout == "w1: no problems\n" and "warning: w1: crun 9.1 is newer" in result.stderr
     assert pyswarm.played.asked[-1][1]["untested"]
-
-
-def test_untested_versions_are_reported_only_on_request(future_machine):
-    assert health.examine(None, 0.0, Examine(now=0.0)) == []

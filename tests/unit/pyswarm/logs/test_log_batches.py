@@ -43,7 +43,7 @@ async def test_a_batch_decodes_to_one_message_per_line() -> None:
 
 
 async def test_several_logs_are_merged_by_time() -> None:
-    """This holds for any batch boundaries, and together with an older node that sends each line separately."""
+    """This holds for any batch boundaries, and together with a failure's stored log, which has single lines."""
     chance = random.Random(3)
     for _ in range(50):
         logs: list[list[LogMessage]] = []

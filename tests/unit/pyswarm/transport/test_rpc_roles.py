@@ -404,7 +404,6 @@ async def test_a_reader_that_disconnects_ends_the_handlers_stream(rig: Rig) -> N
     ("name", "cls"),
     [
         ("Conflict", Conflict),
-        ("MissingProgram", Fatal),
         ("annotations", PyswarmError),
         ("Nonsense", PyswarmError),
     ],
