@@ -26,7 +26,7 @@ from cli.machine.privileges import ALTERNATIVES, missing_privilege
 from pyswarm.client import Client
 from pyswarm.errors import Conflict, Fatal, Invalid, Locked, PyswarmError, Unavailable
 from pyswarm.host import daemons, manager_findings, nodeconfig, tmpfs
-from pyswarm.host.addresses import can_listen, family, is_local, source_towards
+from pyswarm.host.addresses import can_listen, family_of, is_local, source_towards
 from pyswarm.host.daemons import choose_service_manager, last_log_lines, start, stop
 from pyswarm.host.nodeconfig import CgroupDriver, NodeConfig, Ports
 from pyswarm.objects import Cluster, Node, NodeState
@@ -373,7 +373,7 @@ def resolve_manager(host: str, port: int) -> str:
         raise Unavailable(
             f"cannot reach {hostport.join(host, port)}: {error}: is the address right?"
         ) from None
-    routed = sorted((ip for ip in resolved if source_towards([ip])), key=family)
+    routed = sorted((ip for ip in resolved if source_towards([ip])), key=family_of)
     if not routed:
         raise Unavailable(
             f"cannot reach {hostport.join(host, port)}: is the address right, and is there a route to it?"
