@@ -55,7 +55,7 @@ class CachingStub(Stub):
 
     async def unary(
         self,
-        name: Unary[RequestT, ResponseT],
+        method: Unary[RequestT, ResponseT],
         request: RequestT,
         *,
         timeout: float | None = None,
@@ -66,7 +66,7 @@ class CachingStub(Stub):
         key = origin or self._origin, request
         if revision and (known := self._cache.get(revision, key)) is not None:
             return cast("ResponseT", known)  # the key contains the request, whose type decides the method
-        response = await super().unary(name, request, timeout=timeout, wait=wait, origin=origin)
+        response = await super().unary(method, request, timeout=timeout, wait=wait, origin=origin)
         if revision and revision == self._revision.get():
             self._cache.store(revision, key, response)
         return response

@@ -643,13 +643,17 @@ class Conmon:
 
 async def _eventually(condition: Callable[[], bool]) -> bool:
     """Return whether the condition holds within about a second."""
+
+    async def holds() -> bool:
+        return condition()
+
     retrying = tenacity.AsyncRetrying(
         retry=tenacity.retry_if_not_result(bool),
         wait=tenacity.wait_exponential(0.001),
         stop=tenacity.stop_after_attempt(11),
         retry_error_callback=lambda _: False,
     )
-    return await retrying(condition)
+    return await retrying(holds)
 
 
 def _log_limit(launch: Launch) -> int:
