@@ -576,7 +576,7 @@ class NetworkPort(Protocol):
         networks: Mapping[str, NetworkTable],
         ingress: Sequence[IngressPort],
         tasks: Mapping[str, Task],
-        peers: PeerTable | None,
+        peers: PeerTable,
     ) -> None:
         """Update the kernel's network state and the tasks' DNS to match the arguments, changing only what differs.
 

@@ -71,6 +71,7 @@ class Machine:
     images: dict[str, ImageConfig] = field(default_factory=dict[str, ImageConfig])
     mounted: set[str] = field(default_factory=set[str])
     tables: dict[str, NetworkTable] = field(default_factory=dict[str, NetworkTable])
+    peers: PeerTable | None = None
     started_in_all: dict[str, int] = field(default_factory=dict[str, int])
     """How often each task's process was started, ever."""
     missing_disks: dict[Path, Reason] = field(default_factory=dict[Path, Reason])
@@ -424,11 +425,11 @@ class FakeNetwork:
         networks: Mapping[str, NetworkTable],
         ingress: Sequence[IngressPort],
         tasks: Mapping[str, Task],
-        peers: PeerTable | None = None,
+        peers: PeerTable,
     ) -> None:
         await self._machine.network_gate.wait()
         self._machine.journal.append("network apply")
-        self._machine.tables = dict(networks)
+        self._machine.tables, self._machine.peers = dict(networks), peers
 
     async def known(self) -> Sequence[str]:
         return sorted(self._machine.namespaces)

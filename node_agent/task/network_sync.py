@@ -50,7 +50,7 @@ class NetworkSync:
         local = {key: e.task for key, e in sorted(self._supervisors.items()) if not terminal(e.status.state)}
         tables = self._context.dependencies.tables
         try:
-            await self._context.network.apply(dict(tables.networks), tables.ingress, local, tables.peers)
+            await self._context.network.apply(dict(tables.networks), tables.ingress, local, self.peers())
         except (PyswarmError, OSError):
             _log.exception("cannot apply the network configuration; will retry")
             return False

@@ -36,6 +36,7 @@ from pyswarm.objects import (
     NetworkAttachment,
     NetworkTable,
     Node,
+    PeerTable,
     PreflightResult,
     Secret,
     Task,
@@ -668,6 +669,15 @@ async def test_a_restarted_agent_continues_the_running_pre_start_hook(bench: Ben
     async with bench.agent():
         await bench.reaches("t1", S.RUNNING)
         assert bench.machine.started_in_all["t1"] == 3
+
+
+async def test_a_restarted_agent_without_a_peer_table_trusts_no_peer(bench: Bench) -> None:
+    async with bench.agent() as worker:
+        await worker.apply(full(task("t1")))
+        await bench.reaches("t1", S.RUNNING)
+    async with bench.agent():
+        await bench.until(lambda: bench.happened("network apply"))
+        assert bench.machine.peers == PeerTable()
 
 
 @pytest.mark.parametrize("pre_start", [(), (PreStartHook(command=("migrate",), per_replica=True),)])
