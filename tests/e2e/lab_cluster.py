@@ -11,6 +11,7 @@ import tempfile
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
+from typing import Self
 
 from cli.machine.lab import Lab, Machine
 from pyswarm.objects import Node, NodeState, Task
@@ -25,7 +26,9 @@ SERVE = ("httpd", "-f", "-p", "80", "-h", "/www")
 
 
 class LabCluster(Cluster):
-    """A cluster on a lab's machines. It starts empty: `init` creates it, and `join` adds machines."""
+    """A cluster on a lab's machines. It starts empty: `init` creates it, and `join` adds machines.
+
+    At the end of a `with` block, its logs are printed and the lab is removed."""
 
     def __init__(
         self,
@@ -56,6 +59,15 @@ class LabCluster(Cluster):
         self.first = self.lab.machines[0]
         self.state, self.run = self.first.state, self.first.run
         self.name = name
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        try:
+            self.print_logs()
+        finally:
+            self.leave()
 
     def init(self) -> None:
         self.lab.init()

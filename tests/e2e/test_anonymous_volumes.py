@@ -28,8 +28,7 @@ SERVICES = {"shop_db": 1, "shop_idle": 1, "shop_each": 2}
 
 @pytest.fixture
 def swarm():
-    cluster = LabCluster("l", 1, 1)
-    try:
+    with LabCluster("l", 1, 1) as cluster:
         versions.install(cluster.lab.machines, versions.previous_wheel(cluster.directory / "wheels"))
         cluster.init()
         cluster.lab.join_all()
@@ -38,9 +37,6 @@ def swarm():
             file.write("VOLUME /data /wal\n")
         cluster.build("store", context)
         yield cluster
-    finally:
-        cluster.print_logs()
-        cluster.leave()
 
 
 def test_an_images_volume_survives_an_upgrade_and_a_restore(swarm, tmp_path):

@@ -31,12 +31,9 @@ volumes:
 @pytest.fixture
 def swarm() -> Iterator[LabCluster]:
     """m1 is the manager, and w1 is a machine that has not joined."""
-    cluster = LabCluster("b", 1, 1)
-    try:
+    with LabCluster("b", 1, 1) as cluster:
         cluster.init()
         yield cluster
-    finally:
-        cluster.leave()
 
 
 def test_a_backup_is_restored_on_another_machine(swarm: LabCluster, tmp_path: Path) -> None:

@@ -37,12 +37,8 @@ PASSWORD = "RESTIC_PASSWORD=12345\n"
 @contextmanager
 def lab(workers: int) -> Iterator[LabCluster]:
     """The last worker is the empty machine."""
-    swarm = LabCluster("j", 1, workers)
-    try:
+    with LabCluster("j", 1, workers) as swarm:
         yield swarm
-    finally:
-        swarm.print_logs()
-        swarm.leave()
 
 
 def deploy(swarm: LabCluster, project: Path, stack: str) -> None:

@@ -54,14 +54,11 @@ ARCHIVED_ROWS = 400_000
 @pytest.fixture
 def swarm() -> Iterator[LabCluster]:
     """m1, w1 and w2 form the cluster. w3 stays empty."""
-    cluster = LabCluster("n", 1, 3)
-    try:
+    with LabCluster("n", 1, 3) as cluster:
         cluster.init()
         for name in ("w1", "w2"):
             cluster.lab.join(cluster.lab.machine(name))
         yield cluster
-    finally:
-        cluster.leave()
 
 
 @pytest.fixture(

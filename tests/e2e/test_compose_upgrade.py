@@ -48,15 +48,11 @@ DATA = {
 
 @pytest.fixture
 def swarm():
-    cluster = LabCluster("l", 1, 0)
-    try:
+    with LabCluster("l", 1, 0) as cluster:
         versions.install(cluster.lab.machines, versions.previous_wheel(cluster.directory / "wheels"))
         cluster.init()
         cluster.build("busybox", busybox_context(cluster.directory))
         yield cluster
-    finally:
-        cluster.print_logs()
-        cluster.leave()
 
 
 class Shop:

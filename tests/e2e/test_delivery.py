@@ -153,8 +153,7 @@ class Site:
 @pytest.fixture(scope="module")
 def lab(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Site]:
     directory = tmp_path_factory.mktemp("site")
-    swarm = LabCluster("f", 1, 2)
-    try:
+    with LabCluster("f", 1, 2) as swarm:
         swarm.init()
         swarm.build("busybox", busybox_context(directory))
         swarm.lab.join(swarm.lab.machine("w1"))
@@ -163,9 +162,6 @@ def lab(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Site]:
             open_clients(swarm.first.address, swarm.lab.machine("w2"), directory) as clients,
         ):
             yield Site(swarm, ledger, clients)
-        swarm.print_logs()
-    finally:
-        swarm.leave()
     assert swarm.traces() == []
 
 

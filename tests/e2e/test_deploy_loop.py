@@ -20,8 +20,7 @@ pytestmark = [pytest.mark.e2e, pytest.mark.root]
 
 @pytest.fixture(scope="module")
 def swarm(tmp_path_factory: pytest.TempPathFactory) -> Iterator[LabCluster]:
-    cluster = LabCluster("d", 1, 2)
-    try:
+    with LabCluster("d", 1, 2) as cluster:
         versions.install(
             [cluster.lab.machine("w2")],
             versions.previous_wheel(tmp_path_factory.mktemp("wheel")),
@@ -29,8 +28,6 @@ def swarm(tmp_path_factory: pytest.TempPathFactory) -> Iterator[LabCluster]:
         cluster.init()
         cluster.lab.join_all()
         yield cluster
-    finally:
-        cluster.leave()
 
 
 def _received(machine: Machine) -> int:

@@ -52,14 +52,10 @@ BLOG = """services:
 
 @pytest.fixture
 def own():
-    cluster = LabCluster("r", 1, 0)
-    try:
+    with LabCluster("r", 1, 0) as cluster:
         cluster.init()
         cluster.build("busybox", busybox_context(cluster.directory))
         yield cluster
-    finally:
-        cluster.print_logs()
-        cluster.leave()
 
 
 @pytest.mark.extended

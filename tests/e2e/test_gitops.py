@@ -59,14 +59,10 @@ def compose(command: str, elsewhere: Machine) -> str:
 
 @pytest.fixture
 def swarm() -> Iterator[LabCluster]:
-    cluster = LabCluster("a", 3, 0)
-    try:
+    with LabCluster("a", 3, 0) as cluster:
         cluster.init()
         cluster.lab.join_all()
         yield cluster
-    finally:
-        cluster.print_logs()
-        cluster.leave()
 
 
 @contextmanager

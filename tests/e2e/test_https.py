@@ -43,8 +43,7 @@ if sys.argv[1] == "present":
 
 @pytest.fixture(scope="module")
 def swarm(tmp_path_factory: pytest.TempPathFactory) -> Iterator[LabCluster]:
-    cluster = LabCluster("a", 3, 0)
-    try:
+    with LabCluster("a", 3, 0) as cluster:
         with pytest.MonkeyPatch.context() as patch:
             patch.setenv("no_proxy", "*")  # the managers inherit it, and must reach pebble directly
             cluster.init()
@@ -56,9 +55,6 @@ def swarm(tmp_path_factory: pytest.TempPathFactory) -> Iterator[LabCluster]:
             file.write("COPY page /www/cgi-bin/page\n")
         cluster.build("site", context)
         yield cluster
-        cluster.print_logs()
-    finally:
-        cluster.leave()
     assert cluster.traces() == []
 
 

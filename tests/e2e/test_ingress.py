@@ -65,8 +65,7 @@ STACK = {
 
 @pytest.fixture(scope="module")
 def lab(tmp_path_factory: pytest.TempPathFactory) -> Iterator[LabCluster]:
-    cluster = LabCluster("f", 1, 2)
-    try:
+    with LabCluster("f", 1, 2) as cluster:
         cluster.init()
         cluster.lab.join_all()
         context = busybox_context(tmp_path_factory.mktemp("app"))
@@ -74,9 +73,6 @@ def lab(tmp_path_factory: pytest.TempPathFactory) -> Iterator[LabCluster]:
             file.write("EXPOSE 8000\n")
         cluster.build("app", context)
         yield cluster
-        cluster.print_logs()
-    finally:
-        cluster.leave()
     assert cluster.traces() == []
 
 

@@ -36,12 +36,8 @@ services:
 
 @pytest.fixture
 def swarm() -> Iterator[LabCluster]:
-    cluster = LabCluster("h", 1, 2)
-    try:
+    with LabCluster("h", 1, 2) as cluster:
         yield cluster
-        cluster.print_logs()
-    finally:
-        cluster.leave()
     assert cluster.traces() == []
 
 

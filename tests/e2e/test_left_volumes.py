@@ -19,8 +19,7 @@ volumes:
 
 @pytest.fixture
 def swarm():
-    cluster = LabCluster("l", 1, 1)
-    try:
+    with LabCluster("l", 1, 1) as cluster:
         cluster.init()
         cluster.lab.join_all()
         context = busybox_context(cluster.directory)
@@ -28,9 +27,6 @@ def swarm():
             file.write("VOLUME /data\n")
         cluster.build("store", context)
         yield cluster
-    finally:
-        cluster.print_logs()
-        cluster.leave()
 
 
 def test_replicas_return_to_their_data(swarm, tmp_path):

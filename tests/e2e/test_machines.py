@@ -31,8 +31,7 @@ pytestmark = [pytest.mark.e2e, pytest.mark.root]
 def swarm(tmp_path_factory: pytest.TempPathFactory) -> Iterator[LabCluster]:
     """m1 is the manager, w1 and w2 are workers, and w3 has not joined. Afterwards nothing is left."""
     assert os.geteuid() == 0, "the end-to-end tests need root"
-    cluster = LabCluster("t", 1, 3)
-    try:
+    with LabCluster("t", 1, 3) as cluster:
         assert len(cluster.traces()) > 10, "the leftover check misses a running cluster's resources"
         cluster.init()
         for name in ("w1", "w2"):
@@ -40,9 +39,6 @@ def swarm(tmp_path_factory: pytest.TempPathFactory) -> Iterator[LabCluster]:
         context = web_context(tmp_path_factory.mktemp("web"))
         cluster.build(WEB, context)
         yield cluster
-        cluster.print_logs()
-    finally:
-        cluster.leave()
     assert cluster.traces() == []
 
 

@@ -45,16 +45,12 @@ def early_context(tmp_path_factory: pytest.TempPathFactory) -> Path:
 @pytest.fixture(scope="module")
 def swarm(early_context: Path) -> Iterator[LabCluster]:
     assert os.geteuid() == 0, "the end-to-end tests need root"
-    cluster = LabCluster("m", 3, 1)
-    try:
+    with LabCluster("m", 3, 1) as cluster:
         cluster.init()
         write(cluster.first, KNOWN)
         cluster.first.pyswarm("context", "export", "early", str(early_context))
         cluster.lab.join_all()
         yield cluster
-        cluster.print_logs()
-    finally:
-        cluster.leave()
     assert cluster.traces() == []
 
 
@@ -147,8 +143,7 @@ def give_address(machine: Machine, old: str, new: str) -> None:
 @pytest.mark.extended
 def test_a_sole_managers_address_may_change() -> None:
     """Machines can join at the new address."""
-    alone = LabCluster("c", 1, 1)
-    try:
+    with LabCluster("c", 1, 1) as alone:
         alone.init()
         manager, joining = alone.lab.machines
         new = unused_address(manager)
@@ -160,8 +155,6 @@ def test_a_sole_managers_address_may_change() -> None:
         token = alone.cli("join-token", "-q", "worker").strip()
         joining.pyswarm("join", *alone.lab.join_arguments(joining, token)[:-1], f"{new}:2377")
         alone.wait_node(joining.name, NodeState.READY)
-    finally:
-        alone.leave()
 
 
 @pytest.mark.extended

@@ -17,15 +17,12 @@ pytestmark = [pytest.mark.e2e, pytest.mark.root]
 
 @pytest.fixture
 def swarm(tmp_path: Path) -> Iterator[LabCluster]:
-    cluster = LabCluster("s", 1, 2)
-    try:
+    with LabCluster("s", 1, 2) as cluster:
         versions.install([cluster.lab.machine("w1")], versions.previous_wheel(tmp_path / "wheels"))
         cluster.init()
         cluster.lab.join_all()
         cluster.build(WEB, web_context(cluster.directory))
         yield cluster
-    finally:
-        cluster.leave()
 
 
 def test_images_replicas_moves_and_backups_work_with_an_older_node(swarm: LabCluster, tmp_path: Path) -> None:

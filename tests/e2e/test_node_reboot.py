@@ -35,8 +35,7 @@ volumes: {data: {}}
 @pytest.fixture(params=[(1, 0), (1, 1), (3, 0)], ids=["one server", "one manager", "three managers"])
 def cluster(request, tmp_path):
     managers, workers = request.param
-    cluster = LabCluster("r", managers, workers + 1)  # the last machine is the visitor's
-    try:
+    with LabCluster("r", managers, workers + 1) as cluster:  # the last machine is the visitor's
         cluster.init()
         for machine in cluster.lab.machines[1:-1]:
             cluster.lab.join(machine)
@@ -44,9 +43,6 @@ def cluster(request, tmp_path):
         (tmp_path / "compose.yml").write_text(STACK)
         cluster.cli("stack", "deploy", "-p", "shop", "compose.yml", cwd=tmp_path)
         yield cluster
-    finally:
-        cluster.print_logs()
-        cluster.leave()
 
 
 def reboot_all(cluster):

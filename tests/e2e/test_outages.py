@@ -16,14 +16,11 @@ pytestmark = [pytest.mark.e2e, pytest.mark.root]
 
 @pytest.fixture(scope="module")
 def swarm():
-    cluster = LabCluster("o", 1, 1)
-    try:
+    with LabCluster("o", 1, 1) as cluster:
         cluster.init()
         cluster.lab.join_all()
         cluster.build("busybox", busybox_context(cluster.directory))
         yield cluster
-    finally:
-        cluster.leave()
 
 
 def test_a_partition_restarts_only_the_container_that_crashed(swarm):

@@ -129,10 +129,7 @@ def host_of(name: str) -> str:
 
 @contextmanager
 def running_site(managers: int, workers: int, forge: str = "plain") -> Iterator[Site]:
-    swarm = LabCluster("a", managers, workers)
-    with ExitStack() as stack:
-        stack.callback(swarm.leave)
-        stack.callback(swarm.print_logs)
+    with LabCluster("a", managers, workers) as swarm, ExitStack() as stack:
         with pytest.MonkeyPatch.context() as patch:
             patch.setenv("no_proxy", "*")  # the managers inherit it, and must reach pebble directly
             swarm.init()
@@ -401,8 +398,7 @@ def test_thirty_previews_leave_nothing_despite_a_leader_change_and_a_dead_node()
 @pytest.mark.needs("restic")
 @pytest.mark.timeout(600)
 def test_a_restore_brings_back_production_and_removes_the_previews(tmp_path: Path) -> None:
-    swarm = LabCluster("a", 1, 1)
-    try:
+    with LabCluster("a", 1, 1) as swarm:
         swarm.init()
         old, new = swarm.lab.machines
         busybox_context(tmp_path)
@@ -425,5 +421,3 @@ def test_a_restore_brings_back_production_and_removes_the_previews(tmp_path: Pat
         assert "previews have no backups" in restored.stdout + restored.stderr
         assert new.pyswarm("exec", "shop_db.1", "cat", "/data/rows") == "1\n"
         until(lambda: "shop--a" not in new.pyswarm("volume", "ls"), "the preview's volume is gone")
-    finally:
-        swarm.leave()

@@ -20,11 +20,8 @@ pytestmark = pytest.mark.e2e
 
 @contextlib.contextmanager
 def routed(*uplinks: Uplink, managers: int) -> Iterator[RoutedCluster]:
-    cluster = RoutedCluster("n", *uplinks, managers=managers)
-    try:
+    with RoutedCluster("n", *uplinks, managers=managers) as cluster:
         yield cluster
-    finally:
-        cluster.leave()
 
 
 def wait_for(cluster: RoutedCluster, *, ready: int, followers: int, at: int = 0) -> None:

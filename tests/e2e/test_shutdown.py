@@ -35,15 +35,12 @@ volumes: {data: }
 
 @pytest.fixture(scope="module")
 def swarm(tmp_path_factory: pytest.TempPathFactory) -> Iterator[LabCluster]:
-    cluster = LabCluster("s", 1, 1, [str(tmp_path_factory.mktemp("private"))], disk=2**32, memory=2**31)
-    try:
+    private = str(tmp_path_factory.mktemp("private"))
+    with LabCluster("s", 1, 1, [private], disk=2**32, memory=2**31) as cluster:
         cluster.init()
         cluster.lab.join_all()
         cluster.build(WEB, web_context(tmp_path_factory.mktemp("web")))
         yield cluster
-        cluster.print_logs()
-    finally:
-        cluster.leave()
     assert cluster.traces() == []
 
 

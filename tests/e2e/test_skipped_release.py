@@ -24,8 +24,7 @@ ADVICE = f"go through {versions.PREVIOUS_RELEASE}"
 
 @pytest.fixture
 def swarm(tmp_path: Path) -> Iterator[LabCluster]:
-    cluster = LabCluster("s", 1, 1)
-    try:
+    with LabCluster("s", 1, 1) as cluster:
         versions.install([cluster.first], versions.previous_wheel(tmp_path))
         versions.install([cluster.lab.machine("w1")], versions.previous_wheel(tmp_path, TOO_OLD))
         cluster.init()
@@ -33,9 +32,6 @@ def swarm(tmp_path: Path) -> Iterator[LabCluster]:
         cluster.build("busybox", busybox_context(cluster.directory))
         cluster.cli("service", "create", "--name", "app", "--mode", "global", "busybox", *SLEEPER)
         yield cluster
-    finally:
-        cluster.print_logs()
-        cluster.leave()
 
 
 def install_by_hand(machine: Machine, wheel: Path) -> None:

@@ -82,10 +82,7 @@ def status(machine: Machine, root: str, host: str, path: str = "/", cookie: str 
 
 @pytest.fixture(scope="module")
 def swarm() -> Iterator[LabCluster]:
-    swarm = LabCluster("e", 3, 0)
-    with ExitStack() as stack:
-        stack.callback(swarm.leave)
-        stack.callback(swarm.print_logs)
+    with LabCluster("e", 3, 0) as swarm:
         with pytest.MonkeyPatch.context() as patch:
             patch.setenv("no_proxy", "*")  # the managers inherit it, and must reach the providers directly
             swarm.init()

@@ -63,14 +63,10 @@ services:
 
 @pytest.fixture(scope="module")
 def swarm() -> Iterator[LabCluster]:
-    swarm = LabCluster("g", 1, 0)
-    try:
+    with LabCluster("g", 1, 0) as swarm:
         swarm.init()
         swarm.build("busybox", busybox_context(swarm.directory))
         yield swarm
-    finally:
-        swarm.print_logs()
-        swarm.leave()
 
 
 def import_and_deploy(swarm: LabCluster, stack: str, text: str, *flags: str) -> None:

@@ -32,13 +32,9 @@ volumes:
 
 @pytest.fixture
 def swarm(request: pytest.FixtureRequest) -> Iterator[LabCluster]:
-    cluster = LabCluster("b", *request.param)
-    try:
+    with LabCluster("b", *request.param) as cluster:
         cluster.init()
         yield cluster
-        cluster.print_logs()
-    finally:
-        cluster.leave()
 
 
 def damage_log(state: Path) -> None:

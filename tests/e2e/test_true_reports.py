@@ -149,8 +149,7 @@ def overload(address: str) -> Iterator[None]:
 
 @pytest.fixture
 def shop(tmp_path: Path, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Shop]:
-    swarm = LabCluster("i", 1, 2)
-    try:
+    with LabCluster("i", 1, 2) as swarm:
         swarm.init()
         swarm.lab.join_all()
         context = postgres.postgres_context(tmp_path_factory.mktemp("db"))
@@ -161,8 +160,6 @@ def shop(tmp_path: Path, tmp_path_factory: pytest.TempPathFactory) -> Iterator[S
             swarm.cli("notification", "add", "ops", notifications.url)
             yield Shop(swarm, tmp_path, notifications)
             print(*notifications.messages, swarm.cli("status", "shop", ok=False), sep="\n")
-    finally:
-        swarm.leave()
 
 
 def test_reports_match_what_clients_observe(shop: Shop) -> None:

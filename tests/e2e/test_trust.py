@@ -37,8 +37,7 @@ pytestmark = [pytest.mark.e2e, pytest.mark.root]
 def swarm(tmp_path_factory: pytest.TempPathFactory) -> Iterator[LabCluster]:
     """m1, m2 and m3 are managers, w1 is a worker, and w2 has not joined."""
     assert os.geteuid() == 0, "the end-to-end tests need root"
-    cluster = LabCluster("k", 3, 2)
-    try:
+    with LabCluster("k", 3, 2) as cluster:
         cluster.init()
         for machine in cluster.lab.machines[1:4]:
             cluster.lab.join(machine)
@@ -49,9 +48,6 @@ def swarm(tmp_path_factory: pytest.TempPathFactory) -> Iterator[LabCluster]:
         )
         cluster.wait_running("work", 3)
         yield cluster
-        cluster.print_logs()
-    finally:
-        cluster.leave()
 
 
 def managers(swarm: LabCluster) -> tuple[Machine, ...]:

@@ -33,8 +33,7 @@ RUNNING = re.compile(r"shop_web\.\d: running")
 
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory):
-    cluster = LabCluster("p", 1, 2)
-    try:
+    with LabCluster("p", 1, 2) as cluster:
         cluster.init()
         cluster.lab.join_all()
         directory = tmp_path_factory.mktemp("shop")
@@ -43,8 +42,6 @@ def cluster(tmp_path_factory):
         cluster.cli("stack", "deploy", "-d", "-c", str(directory / "compose.yml"), "shop")
         cluster.wait_running("shop_web", 4)
         yield cluster
-    finally:
-        cluster.leave()
 
 
 @pytest.fixture(scope="module")

@@ -62,8 +62,7 @@ def stack(version: int, database_directory: Path) -> dict:
 
 @pytest.fixture
 def swarm() -> Iterator[LabCluster]:
-    cluster = LabCluster("s", 2, 1)
-    try:
+    with LabCluster("s", 2, 1) as cluster:
         versions.install(cluster.lab.machines, versions.previous_wheel(cluster.directory / "wheels"))
         cluster.init()
         cluster.lab.join_all()
@@ -71,9 +70,6 @@ def swarm() -> Iterator[LabCluster]:
         images.load(cluster, "postgres:15")
         (cluster.directory / "pgdata").mkdir()
         yield cluster
-    finally:
-        cluster.print_logs()
-        cluster.leave()
 
 
 def run_with(swarm: LabCluster, name: str, document: dict, *arguments: str) -> str:

@@ -20,16 +20,13 @@ pytestmark = [pytest.mark.e2e, pytest.mark.root, pytest.mark.extended, pytest.ma
 
 @pytest.fixture
 def swarm() -> Iterator[LabCluster]:
-    cluster = LabCluster("s", 1, 2)
-    try:
+    with LabCluster("s", 1, 2) as cluster:
         wheel = versions.previous_wheel(cluster.directory / "wheels")
         versions.install(cluster.lab.machines, wheel)
         cluster.init()
         cluster.lab.join_all()
         cluster.build(WEB, web_context(cluster.directory))
         yield cluster
-    finally:
-        cluster.leave()
 
 
 def test_the_group_fails_over_and_is_restored_from_its_old_backup(swarm: LabCluster, tmp_path: Path) -> None:

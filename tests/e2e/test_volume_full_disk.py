@@ -18,16 +18,12 @@ DRAIN = ("node", "update", "--availability", "drain", "--wait")
 @pytest.fixture
 def swarm() -> Iterator[LabCluster]:
     """The worker w1 has a disk of 256 MiB."""
-    cluster = LabCluster("f", 1, 1)
-    try:
+    with LabCluster("f", 1, 1) as cluster:
         disks.attach(cluster.lab.machine("w1"), 256)
         cluster.init()
         cluster.lab.join_all()
         cluster.build("busybox", busybox_context(cluster.directory))
         yield cluster
-        cluster.print_logs()
-    finally:
-        cluster.leave()
 
 
 def starts(swarm: LabCluster, name: str) -> int:

@@ -17,13 +17,10 @@ pytestmark = [pytest.mark.root, pytest.mark.e2e, pytest.mark.timeout(600)]
 
 @pytest.fixture
 def swarm() -> Iterator[LabCluster]:
-    cluster = LabCluster("r", 1, 2)
-    try:
+    with LabCluster("r", 1, 2) as cluster:
         cluster.init()
         cluster.lab.join_all()
         yield cluster
-    finally:
-        cluster.leave()
 
 
 def test_a_postgres_outlives_its_node(swarm: LabCluster, tmp_path: Path) -> None:

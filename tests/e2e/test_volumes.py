@@ -33,14 +33,11 @@ volumes: {{data: {{}}}}
 
 @pytest.fixture(scope="module")
 def swarm(tmp_path_factory: pytest.TempPathFactory) -> Iterator[LabCluster]:
-    cluster = LabCluster("s", 1, 2)
-    try:
+    with LabCluster("s", 1, 2) as cluster:
         cluster.init()
         cluster.lab.join_all()
         cluster.build(WEB, web_context(tmp_path_factory.mktemp("web")))
         yield cluster
-    finally:
-        cluster.leave()
 
 
 FILL = r"""

@@ -30,15 +30,11 @@ HERE = Path(__file__).parent
 
 @pytest.fixture(scope="module")
 def cluster() -> Iterator[LabCluster]:
-    cluster = LabCluster("t", managers=1, workers=1)
-    try:
+    with LabCluster("t", managers=1, workers=1) as cluster:
         cluster.lab.init("--metrics-addr", cluster.first.address)
         cluster.lab.join_all()
         cluster.build(WEB, web_context(cluster.directory))
         yield cluster
-    finally:
-        cluster.print_logs()
-        cluster.leave()
 
 
 def docker_host(cluster: LabCluster) -> str:
