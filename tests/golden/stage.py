@@ -101,9 +101,9 @@ def seconds(text: str) -> float:
 
 
 class Stage:
-    """The cluster of one scenario."""
+    """The cluster of one scenario, which begins with the commands in `lines`."""
 
-    def __init__(self) -> None:
+    def __init__(self, *lines: str) -> None:
         self.now = START
         self.use: dict[str, TaskUse] = {}
         self.proxies: dict[str, ProxyReport] = {}
@@ -113,6 +113,7 @@ class Stage:
         self._frozen = False
         self._has_leader = True
         self._put(Cluster(id="cluster"))
+        self.do(*lines)
 
     # ---------------------------------------------------------------------------------- the loop
 
@@ -238,8 +239,12 @@ class Stage:
 
     # ---------------------------------------------------------------------------------- commands
 
-    def do(self, line: str) -> None:
-        """Carry out one command of a scenario."""
+    def do(self, *lines: str) -> None:
+        """Carry out commands of a scenario, one after the other."""
+        for line in lines:
+            self._carry_out(line)
+
+    def _carry_out(self, line: str) -> None:
         words = shlex.split(line)
         verb = words[0].replace("-", "_")
         plain = [w for w in words[1:] if "=" not in w]

@@ -22,8 +22,7 @@ def play(text: str) -> str:
     out: list[str] = []
     for lines, _ in blocks(text):
         commands = [line for line in lines if line and not line.startswith("#")]
-        for command in commands:
-            stage.do(command)
+        stage.do(*commands)
         shown = [SEPARATOR, stage.table()] if commands else []
         out.append("\n".join([*lines, *shown]))
     return "\n".join(("\n\n".join(out), *filter(None, [stage.ends()]))) + "\n"

@@ -34,8 +34,9 @@ from pyswarm.specs import BackupSpec, DataBackupSpec, VolumeSpec, with_container
 from pyswarm.status.risks import risk_id
 from pyswarm.transport.consent import Consent
 from pyswarm.transport.rpc import Peer
+from tests.golden.stage import Stage
 from tests.unit.leader_parts import call
-from tests.unit.manager.volumes.staged_volumes import DATABASE, REPLICATED, staged
+from tests.unit.manager.volumes.staged_volumes import DATABASE, REPLICATED
 from tests.unit.rest_client import Rest
 from tests.unit.service_data import POSTGRES_16, image, report_content
 from tests.unit.stack_releases import (
@@ -576,7 +577,7 @@ async def test_an_operator_is_not_told_the_name_of_another_teams_job(cluster):
 @pytest.mark.parametrize(("home_state", "is_advised"), [("up", True), ("down", False)])
 def test_a_switch_to_a_replica_suggests_a_move_while_the_home_node_is_up(home_state, is_advised):
     """The web UI offers no such switch, so it is not among the rows."""
-    view = staged(*REPLICATED, f"{home_state} n1").view
+    view = Stage(*REPLICATED, f"{home_state} n1").view
     risks = risks_of(view.objects(), lambda tx: bind_volume(tx, view.by_name(Volume, "data"), "n2"))
     assert any("`pyswarm volume move data n2`" in risk.text for risk in risks) == is_advised
 
@@ -593,7 +594,7 @@ def test_a_switch_to_a_replica_suggests_a_move_while_the_home_node_is_up(home_st
     ],
 )
 def test_an_empty_start_is_a_risk_if_it_gives_up_data(lines, node, advice):
-    view = staged(*lines).view
+    view = Stage(*lines).view
     objects = [
         replace(obj, stored_on=obj.node_id) if isinstance(obj, Volume) else obj for obj in view.objects()
     ]

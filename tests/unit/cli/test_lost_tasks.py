@@ -9,9 +9,7 @@ from tests.golden.stage import Stage
 
 
 def test_task_lists_and_metrics_show_the_loss():
-    stage = Stage()
-    for command in ("node n1", "create web image=a", "down n1"):
-        stage.do(command)
+    stage = Stage("node n1", "create web image=a", "down n1")
     tasks = [task for task in stage.view.tasks() if task.node_id]
     (row,) = rows.tasks(tasks, {}, stage.now)
     assert row["Error"] == '"its node is down"'

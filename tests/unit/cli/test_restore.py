@@ -185,8 +185,7 @@ def _restored(stage):
 
 
 def test_a_restored_cluster_asks_no_old_node_for_a_backup():
-    stage = Stage()
-    stage.do("node m1")
+    stage = Stage("node m1")
     volume = _volume("rows", "m1")
     stage._put(replace(volume, spec=replace(volume.spec, backup=BackupSpec(to="/b", secret="s", every=60))))
     assert backups_due(stage.view, stage.now)[0]
@@ -197,8 +196,7 @@ def test_a_restored_cluster_asks_no_old_node_for_a_backup():
 
 
 def test_only_a_lost_volume_that_a_service_needs_is_said_to_delay_it():
-    stage = Stage()
-    stage.do("node m1")
+    stage = Stage("node m1")
     stage.do("create db image=a:1")
     db = stage._service("db")
     stage._put(replace(db, spec=with_container(db.spec, mounts=(Mount(source="rows", target="/rows"),))))
@@ -229,9 +227,7 @@ def test_only_a_lost_volume_that_a_service_needs_is_said_to_delay_it():
     ],
 )
 def test_a_restore_fails_unless_everything_is_back(line, volumes, images, error):
-    stage = Stage()
-    for each in ("node m1", "create web image=a:1", line):
-        stage.do(each)
+    stage = Stage("node m1", "create web image=a:1", line)
     status = _restored(stage)
     report = new_machine.Report(
         cluster=stage.view.cluster,
@@ -264,13 +260,11 @@ def test_a_volume_that_opted_out_says_how_to_reach_its_earlier_backups(tmp_path)
 
 
 def test_services_that_need_a_lost_node_are_listed_and_not_awaited():
-    stage = Stage()
-    for line in (
+    stage = Stage(
         "node m1 labels=disk:ssd",
         "create web image=a:1",
         "create db image=a:1 constraint=node.labels.disk==ssd",
-    ):
-        stage.do(line)
+    )
     web = stage._service("web").spec
     container = replace(
         web.task.container, mounts=(Mount(type="bind", source="/srv/files", target="/files"),)
@@ -379,8 +373,7 @@ def test_the_journal_tells_a_repeated_restore_from_one_in_place(tmp_path, record
 
 
 def test_an_unrestored_service_waits_and_says_why():
-    stage = Stage()
-    stage.do("node m1")
+    stage = Stage("node m1")
     for name in ("web", "db"):
         stage.do(f"create {name} image=a:1")
     stage._put(replace(stage.view.cluster or Cluster(id="c"), unrestored_services=(stage._service("db").id,)))

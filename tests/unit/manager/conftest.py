@@ -51,6 +51,4 @@ def stage(monkeypatch):
         return replace(changed(spec, options), labels=labels)
 
     monkeypatch.setattr(stages, "changed", in_stack)
-    stage = stages.Stage()
-    stage.do("node n1 n2 n3")
-    return stage
+    return stages.Stage("node n1 n2 n3")

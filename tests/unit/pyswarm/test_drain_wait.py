@@ -3,15 +3,15 @@
 from __future__ import annotations
 
 from pyswarm.operations import draining
+from tests.golden.stage import Stage
 from tests.unit.cli_manager import CliManager
-from tests.unit.manager.volumes.staged_volumes import staged
 
 WEB = "create web image=a:1"
 PINNED = "create db image=a:1 constraint=node.id==n1"
 
 
 def drained(*services):
-    return staged("node n1", *services, "node n2", "tick 1m", "availability n1 drain")
+    return Stage("node n1", *services, "node n2", "tick 1m", "availability n1 drain")
 
 
 def test_wait_names_stranded_replicas_and_nodes_without_the_routes(tmp_path, monkeypatch):
@@ -26,8 +26,7 @@ def test_wait_names_stranded_replicas_and_nodes_without_the_routes(tmp_path, mon
 
 def test_a_late_client_gets_the_leaders_verdict_without_a_deadline_or_a_history(tmp_path):
     stage = drained(f"{WEB} update.progress_deadline=0")
-    for line in ("cluster history=0", "freeze", "fail web.1", "tick 11m"):
-        stage.do(line)
+    stage.do("cluster history=0", "freeze", "fail web.1", "tick 11m")
     assert not stage.view.tasks_of_node("n1")
     with CliManager(tmp_path, objects=list(stage.view.objects())) as manager:
         assert (

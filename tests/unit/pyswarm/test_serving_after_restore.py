@@ -32,13 +32,11 @@ from tests.unit.cli_manager import CliManager
 @asynccontextmanager
 async def after_restore(tmp_path, db="image=a:1 restart.condition=none", **service_fields):
     """Provide the manager, the task of `db`, a queue of the events, and the wait. `other` never starts."""
-    stage = Stage()
-    for line in (
+    stage = Stage(
         "node n1",
         f"create db volume=data {db}",
         "create other image=a:1",
-    ):
-        stage.do(line)
+    )
     view = stage.view
     (volume,) = view.volumes()
     services = [replace(service, **service_fields) for service in view.services()]

@@ -18,8 +18,9 @@ from pyswarm.plumbing.clock import SystemClock
 from pyswarm.rules.volumes.data_loss import drain_notices
 from pyswarm.rules.volumes.held_volumes import move_progress
 from pyswarm.specs import VolumeSpec
+from tests.golden.stage import Stage
 from tests.unit.cli_manager import CliManager
-from tests.unit.manager.volumes.staged_volumes import DATABASE, REPLICATED, home, staged
+from tests.unit.manager.volumes.staged_volumes import DATABASE, REPLICATED, home
 
 MID_DRAIN = (*DATABASE, "freeze", "availability n1 drain")
 PINNED = ("node n1", "create db image=a:1 volume=data constraint=node.id==n1", "node n2")
@@ -53,7 +54,7 @@ def leader(stage, *steps, node="n1"):
 
 @pytest.mark.parametrize("flags", [{}, MANAGER])
 async def test_leave_waits_until_the_volume_has_moved(flags):
-    stage, out = staged(*MID_DRAIN), io.StringIO()
+    stage, out = Stage(*MID_DRAIN), io.StringIO()
     assert await check(leader(stage, lambda: (stage.do("thaw"), stage.tick(60))), out, **flags) == []
     assert home(stage) == "n2"
     assert "Moving volume data to n2: copying" in out.getvalue()
@@ -61,7 +62,7 @@ async def test_leave_waits_until_the_volume_has_moved(flags):
 
 @pytest.mark.parametrize("lines", [DATABASE, REPLICATED])
 async def test_leave_refuses_if_the_move_fails(lines):
-    stage = staged(*lines, "down n3", "freeze", "availability n1 drain")
+    stage = Stage(*lines, "down n3", "freeze", "availability n1 drain")
     volume = stage.view.by_name(Volume, "data")
 
     def fail():
@@ -77,7 +78,7 @@ async def test_leave_refuses_if_the_managers_vanish_during_a_move():
         raise Unavailable("no leader")
 
     with pytest.raises(Conflict, match="has not left"):
-        await check(leader(staged(*MID_DRAIN), vanish))
+        await check(leader(Stage(*MID_DRAIN), vanish))
 
 
 @pytest.mark.parametrize(
@@ -92,11 +93,11 @@ async def test_leave_refuses_if_the_managers_vanish_during_a_move():
 )
 async def test_leave_refuses_with_the_only_copy(lines, flags, remedy):
     with pytest.raises(Conflict, match=f"n1 has the only copy of volume data, needed by db\n.*{remedy}"):
-        await check(leader(staged(*lines)), **flags)
+        await check(leader(Stage(*lines)), **flags)
 
 
 async def test_the_last_replica_of_a_lost_volume_is_protected_too():
-    stage = staged(*REPLICATED)
+    stage = Stage(*REPLICATED)
     assert await check(leader(stage, node="n2")) == []
     stage.do("down n1")
     with pytest.raises(Conflict, match="n2 has the last replica of volume data"):
@@ -115,7 +116,7 @@ async def test_the_last_replica_of_a_lost_volume_is_protected_too():
     ],
 )
 async def test_leave_goes_ahead_with_a_warning(lines, flags, warning):
-    assert warning in (await check(leader(staged(*lines)), **flags))[0]
+    assert warning in (await check(leader(Stage(*lines)), **flags))[0]
 
 
 async def test_a_node_that_gets_no_answer_leaves_with_a_warning():
@@ -129,20 +130,20 @@ async def test_a_node_that_gets_no_answer_leaves_with_a_warning():
 
 
 async def test_an_unused_volume_holds_nothing_up():
-    assert await check(leader(staged(*DATABASE, "remove db"))) == []
+    assert await check(leader(Stage(*DATABASE, "remove db"))) == []
 
 
 def test_the_manager_removes_a_node_with_the_only_copy_only_by_force():
-    stage = staged(*DATABASE, "down n1")
+    stage = Stage(*DATABASE, "down n1")
     with pytest.raises(Conflict, match=r"only copy of volume data, needed by db\n.*--force"):
         stage._change(lambda tx: remove(tx, "node", "n1", force=False))
-    stage = staged(*REPLICATED, "down n1")
+    stage = Stage(*REPLICATED, "down n1")
     stage._change(lambda tx: remove(tx, "node", "n1", force=False))
     assert stage.view.node("n1") is None
 
 
 def test_a_drain_names_an_anonymous_volume_by_service_and_path():
-    view = staged(*DATABASE).view
+    view = Stage(*DATABASE).view
     owner = VolumeOwner(service="db", replica="1", path="/wal")
     spec, move = VolumeSpec(name="f" * 64), VolumeMove(to="n2", group="g")
     volume = Volume(id="v", spec=spec, node_id="n1", move=move, owner=owner)
@@ -151,7 +152,7 @@ def test_a_drain_names_an_anonymous_volume_by_service_and_path():
 
 
 def test_wait_reports_a_drain_that_cannot_complete(tmp_path):
-    with CliManager(tmp_path, objects=list(staged(*STUCK).view.objects())) as manager:
+    with CliManager(tmp_path, objects=list(Stage(*STUCK).view.objects())) as manager:
         assert "only copy of volume data" in manager("node", "update", "--wait", "n1", code=1).stderr
         refused = manager("node", "update", "--wait", "--availability", "pause", "n2", code=None)
         assert refused.exit_code and "--wait waits for a drain" in refused.stderr
@@ -160,7 +161,7 @@ def test_wait_reports_a_drain_that_cannot_complete(tmp_path):
 
 
 def test_a_drains_progress_gives_a_target_only_for_the_volume_that_it_names():
-    held = volumes_held_by(staged(*MID_DRAIN).view, "n1")
+    held = volumes_held_by(Stage(*MID_DRAIN).view, "n1")
     (data,) = held.volumes
     both = replace(held, volumes=(data, replace(data, name="logs", move_to="n3")))
     assert move_progress(both).startswith("Moving volume data to n2, and 1 more: ")

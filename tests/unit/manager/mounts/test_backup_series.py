@@ -10,27 +10,23 @@ from manager.mounts.backup_series import as_copy, expects_repository, request_st
 from manager.volumes.changes import request_backup
 from manager.volumes.replication import next_backup
 from pyswarm.errors import Conflict, NotFound
-from pyswarm.objects import Secret, Volume, VolumeBackups, VolumeMove
+from pyswarm.objects import Secret, VolumeBackups, VolumeMove
 from pyswarm.rules.backups.series import latest_series
 from pyswarm.rules.volumes.backup_rules import choose_backup, choose_group
 from pyswarm.specs import BackupSpec, SecretSpec
 from tests.golden.stage import Stage
+from tests.unit.manager.volumes.staged_volumes import record
 
 BACKUP = BackupSpec(to="/backups", secret="key")
 
 
 def _stage(**backups: VolumeBackups) -> Stage:
-    stage = Stage()
-    stage.do("node n1 n2")
+    stage = Stage("node n1 n2")
     for name, status in backups.items():
         stage.do(f"volume {name}")
-        volume = _volume(stage, name)
+        volume = record(stage, name)
         stage._put(replace(volume, spec=replace(volume.spec, backup=BACKUP), node_id="n1", backups=status))
     return stage
-
-
-def _volume(stage: Stage, name: str = "data") -> Volume:
-    return stage.view.by_name(Volume, name)
 
 
 @pytest.mark.parametrize(
@@ -82,8 +78,8 @@ def test_a_copy_does_not_pass_for_latest() -> None:
 def test_a_restore_never_adopts_the_series_of_another_volume(status, source, expected) -> None:
     stage = _stage(data=status)
     move = VolumeMove(to="n1", group="volume-data", phase="finished", snapshot="latest", series=source)
-    stage._put(replace(_volume(stage), move=move))
-    assert re.fullmatch(expected, next_backup(_volume(stage), stage.now).series)
+    stage._put(replace(record(stage), move=move))
+    assert re.fullmatch(expected, next_backup(record(stage), stage.now).series)
 
 
 def test_a_restored_cluster_is_a_copy_until_it_takes_over() -> None:
@@ -97,26 +93,26 @@ def test_a_restored_cluster_is_a_copy_until_it_takes_over() -> None:
         request_state_backup(tx, tx.view.cluster, take_over=True, new_repository=False)
 
     assert series() == ["cluster/x", "A/x", "volume-unsaved/x"]
-    stage._put(replace(_volume(stage, "unsaved"), backups=VolumeBackups(series="B/staging")))
+    stage._put(replace(record(stage, "unsaved"), backups=VolumeBackups(series="B/staging")))
     stage._change(take_over)
     assert series() == ["cluster+x", "A+x", "B/staging"]
-    assert _volume(stage).backups.asked
+    assert record(stage).backups.asked
     with pytest.raises(Conflict, match="no backups to take over"):
         stage._change(take_over)
-    stage._change(lambda tx: request_backup(tx, _volume(stage, "unsaved"), take_over=True))
+    stage._change(lambda tx: request_backup(tx, record(stage, "unsaved"), take_over=True))
     assert series()[-1] == "B+staging"
 
 
 def test_a_destination_that_the_cluster_has_used_must_have_a_repository() -> None:
     stage = _stage(data=VolumeBackups(snapshot="abc", destination="/backups"), new=VolumeBackups())
-    data, new = _volume(stage), _volume(stage, "new")
+    data, new = record(stage), record(stage, "new")
     assert expects_repository(stage.view, data, "/backups") and expects_repository(
         stage.view, new, "/backups"
     )
     assert not expects_repository(stage.view, data, "/changed")
     assert not expects_repository(stage.view, replace(new, node_id="n2"), "/backups")
     stage._change(lambda tx: request_backup(tx, data, new_repository=True))
-    assert not expects_repository(stage.view, _volume(stage), "/backups")
+    assert not expects_repository(stage.view, record(stage), "/backups")
 
 
 def test_only_a_changed_destination_lets_the_state_create_its_repository() -> None:

@@ -27,8 +27,7 @@ def test_ports_are_not_compared_pairwise(monkeypatch):
         return ServiceSpec(name=name, task=task, endpoint=EndpointSpec(ports=ports))
 
     specs = [spec("turn", 10_000), spec("media", 20_000)]
-    stage = Stage()
-    stage.do("node n1")
+    stage = Stage("node n1")
     stage._put(Network(id="ingress", spec=NetworkSpec(name="ingress", ingress=True)))
     reads = 0
     number = PortConfig.__dict__["published_port"]

@@ -13,9 +13,10 @@ from pyswarm.errors import Unavailable
 from pyswarm.objects import ManagerStatus
 from pyswarm.operations import draining
 from pyswarm.rules.tasks.states import running
+from tests.golden.stage import Stage
 from tests.unit.cli_manager import CliManager
 from tests.unit.leader_parts import part
-from tests.unit.manager.volumes.staged_volumes import DATABASE, staged
+from tests.unit.manager.volumes.staged_volumes import DATABASE
 from tests.unit.staged_risks import risks_of
 
 APP, BASE = f"app:1@sha256:{'a' * 64}", f"base:1@sha256:{'b' * 64}"
@@ -31,21 +32,19 @@ def drain_risks(stage):
 
 def test_an_ordinary_drain_has_no_risk():
     assert (
-        drain_risks(staged(*DATABASE, "create web image=a:1 replicas=4", "create log image=a:1 mode=global"))
+        drain_risks(Stage(*DATABASE, "create web image=a:1 replicas=4", "create log image=a:1 mode=global"))
         == []
     )
 
 
 def test_replicas_compete_for_the_room_that_is_left():
-    (risk,) = drain_risks(
-        staged("node n1 cpus=4", "create web image=a:1 replicas=3 cpus=1", "node n2 cpus=2")
-    )
+    (risk,) = drain_risks(Stage("node n1 cpus=4", "create web image=a:1 replicas=3 cpus=1", "node n2 cpus=2"))
     assert risk.startswith("web loses 1 of its 3 replicas while n1 is drained: no suitable node")
 
 
 def test_a_constraint_strands_all_services_of_a_volume():
     pinned = "create dump image=a:1 volume=data constraint=node.id==n1"
-    db, dump = sorted(drain_risks(staged(*DATABASE, pinned)))
+    db, dump = sorted(drain_risks(Stage(*DATABASE, pinned)))
     assert "share its volumes" in db
     assert "node.id" in dump
 
@@ -54,7 +53,7 @@ def test_a_constraint_strands_all_services_of_a_volume():
     ("managers", "down", "asks"), [(1, 0, False), (3, 0, False), (3, 1, True), (5, 1, False)]
 )
 def test_the_quorum_is_at_risk_if_it_needs_the_node(managers, down, asks):
-    stage = staged("node n1 n2 n3 n4 n5")
+    stage = Stage("node n1 n2 n3 n4 n5")
     for number in range(1, managers + 1):
         reachability = "unreachable" if number > managers - down else "reachable"
         status = ManagerStatus(raft_id=str(number), reachability=reachability)
@@ -64,7 +63,7 @@ def test_the_quorum_is_at_risk_if_it_needs_the_node(managers, down, asks):
 
 @pytest.mark.parametrize(("size", "fits"), [(300, True), (301, False)])
 def test_a_volume_needs_space_on_one_of_the_other_nodes(tmp_path, size, fits):
-    view = staged(*DATABASE).view
+    view = Stage(*DATABASE).view
     with CliManager(tmp_path, objects=list(view.objects())) as manager:
         manager.played.answers["volume.measure"] = size
         for name, used in {"n1": 500, "n2": 900, "n3": 700}.items():
@@ -99,7 +98,7 @@ def play_stores(manager, *, copies_fail=False):
 )
 def test_a_drain_copies_images_or_names_them(tmp_path, monkeypatch, role, copies_fail, copied, named):
     monkeypatch.setattr(draining, "POLL_INTERVAL", 0.01)
-    view = staged(*IDLE_APP).view
+    view = Stage(*IDLE_APP).view
     with CliManager(tmp_path, objects=list(view.objects())) as manager:
         manager.note(view.node("n1"), role=role)
         stores = play_stores(manager, copies_fail=copies_fail)
@@ -117,13 +116,13 @@ def test_a_drain_copies_images_or_names_them(tmp_path, monkeypatch, role, copies
     ],
 )
 def test_a_removal_names_the_images_that_go_with_the_node(tmp_path, state, warning):
-    with CliManager(tmp_path, objects=list(staged(*IDLE_APP, f"{state} n1").view.objects())) as manager:
+    with CliManager(tmp_path, objects=list(Stage(*IDLE_APP, f"{state} n1").view.objects())) as manager:
         play_stores(manager)
         assert warning in manager("node", "rm", "--force", "n1").stderr
 
 
 def test_the_dependents_of_a_stranded_service_are_named():
-    stage = staged(
+    stage = Stage(
         "node n1",
         "create db image=a:1 constraint=node.id==n1",
         "create api image=a:1 depends=db:healthy",
@@ -150,12 +149,12 @@ def running_on(stage, *services):
     ids=["reservations", "replicas"],
 )
 def test_volumes_that_move_at_the_same_time_count_each_other(services):
-    stage = staged("node n1 memory=8", *services, "node n2 n3 memory=4", "availability n1 drain", "tick 2m")
+    stage = Stage("node n1 memory=8", *services, "node n2 n3 memory=4", "availability n1 drain", "tick 2m")
     assert running_on(stage, "a", "b") == ["n2", "n3"]
 
 
 def test_a_volume_gets_another_target_if_the_first_fills_up_during_the_copy():
-    stage = staged(
+    stage = Stage(
         "node n1 n2 n3 memory=4",
         "create db image=a:1 volume=data memory=3",
         "freeze",

@@ -7,7 +7,7 @@ from dataclasses import replace
 import pytest
 
 from manager.nodes.drain_outcome import DrainRecorder
-from tests.unit.manager.volumes.staged_volumes import staged
+from tests.golden.stage import Stage
 
 WEB = "create web image=a:1"
 PINNED = "create db image=a:1 constraint=node.id==n1"
@@ -15,7 +15,7 @@ DRAIN = "availability n1 drain"
 
 
 def drained(*services, then=(DRAIN,)):
-    return staged("node n1", *services, "node n2", "tick 1m", *then)
+    return Stage("node n1", *services, "node n2", "tick 1m", *then)
 
 
 def outcome(stage):
@@ -29,8 +29,7 @@ def test_a_replica_has_arrived_once_it_has_run_for_the_monitor_period():
     stage.tick(15)
     assert outcome(stage) == ("done", {})
     assert stage.view.node("n1").drain.has_replacements
-    for line in ("freeze", "fail web.1", "tick 1h"):
-        stage.do(line)
+    stage.do("freeze", "fail web.1", "tick 1h")
     assert outcome(stage) == ("done", {})
     stage.do("availability n1 active")
     assert stage.view.node("n1").drain is None

@@ -17,8 +17,9 @@ from pyswarm.objects import DnsAddress, ManagerStatus, NodeState
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
 from pyswarm.status.wording import advice
+from tests.golden.stage import Stage
 from tests.unit.manager.nodes.staged_reboots import phases, power_off, request
-from tests.unit.manager.volumes.staged_volumes import DATABASE, home, staged
+from tests.unit.manager.volumes.staged_volumes import DATABASE, home
 
 FAILS_OVER = ("volume data copies=2 failover=1m", *DATABASE, "copied data n2")
 
@@ -50,7 +51,7 @@ def boot(stage, name):
 
 
 def test_nodes_take_turns_with_the_leader_last_and_the_data_stays():
-    stage = staged(*DATABASE, "create web image=a:1 replicas=3", "create agent image=a:1 mode=global")
+    stage = Stage(*DATABASE, "create web image=a:1 replicas=3", "create agent image=a:1 mode=global")
     make_managers(stage, "n1", "n2")
     assert request(stage, "n1", "n2", "n3") == ["these services pause for the reboot of n1: db"]
     for name in ("n3", "n2", "n1"):
@@ -70,7 +71,7 @@ def test_nodes_take_turns_with_the_leader_last_and_the_data_stays():
 
 
 def test_a_single_server_serves_until_its_shutdown_and_broken_services_do_not_count():
-    stage = staged("node n1", "create web image=a:1 replicas=2", "create bad image=crash:1", "tick 1m")
+    stage = Stage("node n1", "create web image=a:1 replicas=2", "create bad image=crash:1", "tick 1m")
     assert request(stage, "n1") == ["these services pause for the reboot of n1: web"]
     stage.tick(60)
     assert serving(stage, "web") == ["n1", "n1"]
@@ -79,7 +80,7 @@ def test_a_single_server_serves_until_its_shutdown_and_broken_services_do_not_co
 
 
 def test_a_replica_that_was_still_starting_moves_too():
-    stage = staged("node n1", "freeze", "create web image=a:1", "node n2")
+    stage = Stage("node n1", "freeze", "create web image=a:1", "node n2")
     request(stage, "n1")
     stage.do("thaw")
     stage.tick(60)
@@ -87,7 +88,7 @@ def test_a_replica_that_was_still_starting_moves_too():
 
 
 def test_failover_and_alarms_wait_for_the_deadline_which_stops_the_series():
-    stage = staged(*FAILS_OVER)
+    stage = Stage(*FAILS_OVER)
     request(stage, "n1", "n2")
     power_off(stage)
     stage.tick(TIME_LIMIT - 100)
@@ -99,7 +100,7 @@ def test_failover_and_alarms_wait_for_the_deadline_which_stops_the_series():
 
 
 def test_a_replica_of_a_volume_is_not_rebuilt_elsewhere():
-    stage = staged(*FAILS_OVER)
+    stage = Stage(*FAILS_OVER)
     request(stage, "n2")
     power_off(stage)
     assert volume_replication.due(stage.view, stage.now).copies == []
@@ -107,7 +108,7 @@ def test_a_replica_of_a_volume_is_not_rebuilt_elsewhere():
 
 def test_a_task_does_not_start_elsewhere_without_its_data():
     service = "create db image=a:1 volume=data volumes_per_slot=true volumes_move_after=10s"
-    stage = staged("node n1", service, "node n2")
+    stage = Stage("node n1", service, "node n2")
     request(stage, "n1")
     power_off(stage)
     stage.tick(60)
@@ -117,7 +118,7 @@ def test_a_task_does_not_start_elsewhere_without_its_data():
 
 
 def test_the_next_node_waits_for_the_services_of_the_last():
-    stage = staged(*DATABASE)
+    stage = Stage(*DATABASE)
     request(stage, "n1", "n2")
     power_off(stage)
     stage.do("freeze")
@@ -129,7 +130,7 @@ def test_the_next_node_waits_for_the_services_of_the_last():
 
 
 def test_the_quorum_is_checked_at_the_request_and_in_the_turn():
-    stage = staged("node n1 n2 n3")
+    stage = Stage("node n1 n2 n3")
     make_managers(stage, "n1", "n2", "n3")
     request(stage, "n2")
     stage.do("down n3")
@@ -140,7 +141,7 @@ def test_the_quorum_is_checked_at_the_request_and_in_the_turn():
 
 
 def test_locked_managers_and_absent_nodes_are_refused():
-    stage = staged("node n1 n2 n3", "down n3")
+    stage = Stage("node n1 n2 n3", "down n3")
     make_managers(stage, "n1")
     cluster = stage.view.cluster
     stage._put(replace(cluster, spec=replace(cluster.spec, autolock=True)))
@@ -154,7 +155,7 @@ def test_a_node_leaves_dns_until_its_reboot_is_cancelled():
         address = DnsAddress(id="192.0.2.1")
         return dns_addresses.advanced(address, stage.view.node("n1"), None, None, stage.now).reason
 
-    stage = staged("node n1 n2")
+    stage = Stage("node n1 n2")
     request(stage, "n1", "n2")
     assert dns_reason().code == Code.DNS_NODE_REBOOTING
     request(stage, "n1", "n2", cancel=True)
@@ -162,14 +163,14 @@ def test_a_node_leaves_dns_until_its_reboot_is_cancelled():
 
 
 def test_the_only_managers_reboot_warns_about_fencing():
-    stage = staged(*FAILS_OVER)
+    stage = Stage(*FAILS_OVER)
     make_managers(stage, "n3")
     (risk,) = request(stage, "n3")
     assert "volume data pause if the manager n3 is away" in risk
 
 
 def test_a_single_replica_moves_to_a_node_that_has_had_its_reboot():
-    stage = staged("node n1", "create app image=a:1", "node n2 n3", "tick 1m")
+    stage = Stage("node n1", "create app image=a:1", "node n2 n3", "tick 1m")
     stage.do("create ballast image=a:1 replicas=3 constraint=node.hostname==n1")
     stage.tick(60)
     risks = request(stage, "n1", "n2", "n3")
@@ -180,7 +181,7 @@ def test_a_single_replica_moves_to_a_node_that_has_had_its_reboot():
 
 
 def test_a_replica_that_does_not_start_elsewhere_ends_the_reboot_at_its_own_deadline():
-    stage = staged(
+    stage = Stage(
         "node n1", "create app image=a:1 update.progress_deadline=1m", "node n2", "tick 1m", "freeze"
     )
     request(stage, "n1")
@@ -192,17 +193,16 @@ def test_a_replica_that_does_not_start_elsewhere_ends_the_reboot_at_its_own_dead
 
 
 def test_a_replica_whose_dependency_is_down_is_announced_and_not_awaited():
-    stage = staged(
+    stage = Stage(
         "node n1", "create db image=a:1", "create app image=a:1 replicas=2 depends=db:healthy", "tick 1m"
     )
-    for line in ("remove db", "node n2", "tick 1m"):
-        stage.do(line)
+    stage.do("remove db", "node n2", "tick 1m")
     assert request(stage, "n1") == ["these services pause for the reboot of n1: app"]
     assert power_off(stage) == "n1"
 
 
 def test_a_task_that_waits_for_its_rebooting_node_gets_no_advice_for_a_dead_one():
-    stage = staged(*DATABASE)
+    stage = Stage(*DATABASE)
     request(stage, "n1")
     power_off(stage)
     stage.tick(30)
@@ -212,12 +212,12 @@ def test_a_task_that_waits_for_its_rebooting_node_gets_no_advice_for_a_dead_one(
 
 
 def test_a_running_job_is_announced_as_stopped_and_not_as_pausing():
-    stage = staged("node n1", "create dump image=a:1 mode=job restart.condition=none", "tick 1m")
+    stage = Stage("node n1", "create dump image=a:1 mode=job restart.condition=none", "tick 1m")
     assert request(stage, "n1") == ["dump is working on n1, and is stopped unless it ends before the reboot"]
 
 
 def test_a_program_that_holds_up_the_reboot_is_named_until_the_time_limit():
-    stage = staged(*DATABASE)
+    stage = Stage(*DATABASE)
     request(stage, "n3")
     stage.tick(60)
     node, awaited = stage.view.node("n3"), reason(Code.REBOOT_AWAITS_PROGRAM, detail="apt still runs")

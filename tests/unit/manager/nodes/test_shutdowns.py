@@ -7,7 +7,7 @@ import pytest
 from manager.dispatcher.assignments import same_for_agent
 from manager.networks.members import healthy
 from tests.golden.stage import Stage
-from tests.unit.manager.volumes.staged_volumes import DATABASE, staged
+from tests.unit.manager.volumes.staged_volumes import DATABASE
 
 
 def serving(stage: Stage) -> list[str]:
@@ -17,17 +17,16 @@ def serving(stage: Stage) -> list[str]:
 @pytest.mark.parametrize("policy", ["any", "on-failure", "none"])
 def test_a_database_starts_once_where_it_was(policy):
     database = f"create db image=a:1 volume=data defaults=compose restart.condition={policy}"
-    stage = staged("node n1", database, "node n2", "freeze", "shutdown n1")
+    stage = Stage("node n1", database, "node n2", "freeze", "shutdown n1")
     assert not any(volume.move for volume in stage.view.volumes())
-    for command in ("thaw", "down n1", "tick 1m", "up n1", "tick 5m"):
-        stage.do(command)
+    stage.do("thaw", "down n1", "tick 1m", "up n1", "tick 5m")
     assert [task.node_id for task in stage.view.tasks()] == ["n1", "n1"]
     assert serving(stage) == ["db"]
 
 
 @pytest.mark.parametrize("kind", ["volume=data", "replicas=1", "mode=global"])
 def test_a_dependency_stays_reachable_until_its_dependent_has_ended(kind):
-    stage = staged("node n1", f"create db image=a:1 {kind}", "create app image=a:1 depends=db:started")
+    stage = Stage("node n1", f"create db image=a:1 {kind}", "create app image=a:1 depends=db:started")
     stage.do("shutdown n1")
     assert serving(stage) == ["db"]
     stage.do("stopped app n1")
@@ -35,7 +34,7 @@ def test_a_dependency_stays_reachable_until_its_dependent_has_ended(kind):
 
 
 def test_the_order_holds_through_a_service_on_another_node():
-    stage = staged(
+    stage = Stage(
         *DATABASE,
         "create api image=a:1 depends=db:started constraint=node.id==n2",
         "create web image=a:1 depends=api:started constraint=node.id==n1",
@@ -47,7 +46,7 @@ def test_the_order_holds_through_a_service_on_another_node():
 
 
 def test_a_running_task_learns_of_a_new_dependency():
-    stage = staged(*DATABASE, "create app image=a:1")
+    stage = Stage(*DATABASE, "create app image=a:1")
     app, database = map(stage.view.service_named, ("app", "db"))
     [before] = stage.view.tasks_of_service(app.id)
     stage.do("update app depends=db:started")
@@ -65,7 +64,7 @@ def test_a_running_task_learns_of_a_new_dependency():
     ],
 )
 def test_a_running_task_learns_of_a_changed_indirect_dependency(command, needed):
-    stage = staged(
+    stage = Stage(
         "node n1",
         "create disk image=a:1",
         "create cache image=a:1",

@@ -30,8 +30,7 @@ class Delivered(Watched):
 
     def received(self, *commands: str, seconds: int = 60) -> dict[str, list[str]]:
         """Return the titles that reach each channel within so many seconds after the commands."""
-        for command in commands:
-            self.do(command)
+        self.do(*commands)
         titles = defaultdict(list)
         for _ in range(0, seconds, 5):
             self.tick(5)

@@ -25,8 +25,7 @@ class Watched(Stage):
 
     def after(self, *commands: str, seconds: int = 60) -> list[str]:
         """Return the titles that are sent within so many seconds after the commands."""
-        for command in commands:
-            self.do(command)
+        self.do(*commands)
         for _ in range(0, seconds, 10):
             self.tick(10)
             asyncio.run(self._watcher._report_problems())

@@ -35,8 +35,7 @@ KINDS = {
 
 class Shop(Stage):
     def __init__(self, spec=GOOD, **request):
-        super().__init__()
-        self.do("node n1")
+        super().__init__("node n1")
         self.do("ingress")
         self._put(replace(self.view.cluster, spec=replace(self.view.settings, ui_domain="ui.test")))
         self.deploy(spec, **request)

@@ -33,8 +33,7 @@ class Stacks(Stage):
     """Production, which runs on the network `shared`, and staging."""
 
     def __init__(self):
-        super().__init__()
-        self.do("node n1")
+        super().__init__("node n1")
         self.apply(lambda tx: [FACTORY.network(tx, NetworkSpec(name=name)) for name in ("shared", "back")])
         self.deploy(service("shop", "db", "sql"), service("shop", "mail"), stack="shop")
 

@@ -84,15 +84,13 @@ def test_a_service_that_fits_nowhere_does_not_hold_up_its_group() -> None:
 
 @pytest.mark.parametrize("replicas", [0, 1])
 def test_a_drain_moves_the_group_even_if_the_connecting_service_is_idle(replicas: int) -> None:
-    stage = Stage()
-    for line in (
+    stage = Stage(
         "node n1 n2 n3",
         f"create c image=a:1 volume=one+two replicas={replicas}",
         "create a image=a:1 volume=one",
         "create b image=a:1 volume=two constraint=node.id!=n2",
         "availability n1 drain",
-    ):
-        stage.do(line)
+    )
     assert [volume.move.to if volume.move else volume.node_id for volume in stage.view.volumes()] == [
         "n3",
         "n3",

@@ -11,13 +11,13 @@ from manager.networks.members import healthy
 from pyswarm.rules.tasks.states import wanted
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason, with_error
-from tests.unit.manager.volumes.staged_volumes import staged
+from tests.golden.stage import Stage
 
 SINGLE = ("node n1", "create db image=a:1 defaults=compose")
 
 
 def test_a_running_task_learns_whether_it_is_the_only_replica():
-    stage = staged(*SINGLE)
+    stage = Stage(*SINGLE)
     [alone] = stage.view.tasks()
     assert alone.only_replica
     stage.do("scale db 2")
@@ -30,6 +30,6 @@ def test_a_running_task_learns_whether_it_is_the_only_replica():
 
 @pytest.mark.parametrize(("code", "served"), [(Code.HEALTH_CHECK_TIMES_OUT, True), (Code.UNHEALTHY, False)])
 def test_only_timeouts_leave_an_unhealthy_task_its_traffic(code, served):
-    [task] = staged(*SINGLE).view.tasks()
+    [task] = Stage(*SINGLE).view.tasks()
     status = with_error(replace(task.status, health="unhealthy"), reason(code), 1.0)
     assert healthy(replace(task, status=status)) == served

@@ -27,13 +27,13 @@ from pyswarm.objects.anonymous_volumes import (
     OWNER_SERVICE_LABEL,
     PATH_LABEL,
 )
-from pyswarm.rules.tasks.up_to_date import Known
 from pyswarm.rules.volumes.changed_files import UNTIL_CHANGED_LABEL
 from pyswarm.rules.volumes.data_loss import drain_notices
 from pyswarm.specs import STACK_LABEL, VolumeSpec, with_container
 from tests.golden import stage as stages
 from tests.unit.manager.migrations.stores import upgrade
 from tests.unit.manager.tasks.replica_steps import mounted, play, running, write
+from tests.unit.pyswarm.diagnosis.staged_diagnosis import snapshot
 
 CHANGES = [
     ["fail db.1"],
@@ -294,12 +294,7 @@ def reconnect_after_write(stage, task):
 
 
 def diagnosis_of(stage):
-    view = stage.view
-    known = Known({node.id: node for node in view.nodes()}, {s.id: s for s in view.services()})
-    cluster = explanations.Snapshot(
-        known=known, tasks=list(view.tasks()), now=stage.now, volumes=list(view.volumes())
-    )
-    return explanations.service(view.by_name(Service, "db"), cluster)
+    return explanations.service(stage.view.by_name(Service, "db"), snapshot(stage))
 
 
 @pytest.mark.parametrize("options", ["replicas=2", "mode=global", "volume=rows"])

@@ -86,11 +86,8 @@ def test_an_eviction_does_not_count_as_an_attempt() -> None:
 
 @pytest.mark.parametrize(("since_crash", "is_crash_loop"), [("30s", True), ("120s", False)])
 def test_a_drain_carries_over_only_a_recent_crash(since_crash: str, is_crash_loop: bool) -> None:
-    stage = Stage()
-    for line in ("node n1", "create web image=app:1", "tick 1s", "fail web.1", f"tick {since_crash}"):
-        stage.do(line)
-    for line in ("node n2", "availability n1 drain", "tick 1s"):
-        stage.do(line)
+    stage = Stage("node n1", "create web image=app:1", "tick 1s", "fail web.1", f"tick {since_crash}")
+    stage.do("node n2", "availability n1 drain", "tick 1s")
     (moved,) = (task for task in stage.view.all(Task) if task.node_id == "n2")
     assert bool(moved.backoff) == is_crash_loop
     assert bool(moved.failing_since) == is_crash_loop

@@ -12,9 +12,7 @@ from tests.golden import stage as stages
 def stage(monkeypatch):
     changed, hooks = stages.changed, (PreStartHook(command=("migrate",)),)
     monkeypatch.setattr(stages, "changed", lambda *given: with_container(changed(*given), pre_start=hooks))
-    stage = stages.Stage()
-    stage.do("node n1 n2 n3")
-    return stage
+    return stages.Stage("node n1 n2 n3")
 
 
 def released(stage):
@@ -32,8 +30,7 @@ def released(stage):
     ],
 )
 def test_the_hooks_run_once_for_each_version(stage, replicas, event, runs):
-    for line in (f"create web image=v1 replicas={replicas}", "tick 1m", event, "tick 5m"):
-        stage.do(line)
+    stage.do(f"create web image=v1 replicas={replicas}", "tick 1m", event, "tick 5m")
     [service] = stage.view.services()
     assert sum(map(running, stage.view.tasks())) == service.replicas
     assert sum(task.runs_pre_start for task in stage.view.tasks()) == runs

@@ -6,15 +6,16 @@ from pyswarm.objects import Volume
 from tests.golden.stage import Stage
 
 
-def staged(*lines: str) -> Stage:
-    stage = Stage()
-    for line in lines:
-        stage.do(line)
-    return stage
+def on_three_nodes(*lines: str) -> Stage:
+    return Stage("node n1 n2 n3", *lines)
+
+
+def record(stage: Stage, name: str = "data") -> Volume:
+    return stage.view.by_name(Volume, name)
 
 
 def home(stage: Stage, name: str = "data") -> str:
-    return stage.view.by_name(Volume, name).node_id
+    return record(stage, name).node_id
 
 
 DATABASE = ("node n1", "create db image=a:1 volume=data", "node n2 n3")

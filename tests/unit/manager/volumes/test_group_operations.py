@@ -15,24 +15,19 @@ from pyswarm.objects import OtherData, Volume
 from pyswarm.rules.tasks.states import running
 from pyswarm.specs import BackupSpec
 from tests.golden.stage import Stage
-from tests.unit.manager.volumes.staged_volumes import home, staged
+from tests.unit.manager.volumes.staged_volumes import home, record
 from tests.unit.staged_risks import risks_of
 
 MEMBERS = ["data", "wal"]
 
 
 def database(*lines: str) -> Stage:
-    stage = staged("node n1", "volume data wal copies=2", "create db image=a:1 volume=data+wal", "node n2 n3")
+    stage = Stage("node n1", "volume data wal copies=2", "create db image=a:1 volume=data+wal", "node n2 n3")
     for volume in members(stage):
         spec = replace(volume.spec, backup=BackupSpec(to="/backups", secret="key"))
         stage._put(replace(volume, spec=spec, stored_on="n1"))
-    for line in lines:
-        stage.do(line)
+    stage.do(*lines)
     return stage
-
-
-def record(stage: Stage, name: str) -> Volume:
-    return stage.view.by_name(Volume, name)
 
 
 def members(stage: Stage) -> list[Volume]:

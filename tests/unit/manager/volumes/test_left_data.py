@@ -44,8 +44,7 @@ def service(*mounts, name="db", image="db", **fields):
 
 class Shop(Stage):
     def __init__(self, *services):
-        super().__init__()
-        self.do("node n1 n2")
+        super().__init__("node n1 n2")
         assert not self.deploy(*services)
         for task in filter(running, list(self.view.tasks())):
             if ANONYMOUS in task.spec.container.mounts and DEFAULTS_LABEL in task.service_labels:

@@ -9,17 +9,12 @@ from pyswarm.api import EventMessage
 from pyswarm.diagnosis import explanations
 from pyswarm.objects import Volume
 from pyswarm.objects.anonymous_volumes import generated_name
-from pyswarm.rules.tasks.up_to_date import Known
 from tests.unit.manager.tasks.replica_steps import mounted, play, running, write
+from tests.unit.pyswarm.diagnosis.staged_diagnosis import snapshot
 
 
 def why(stage):
-    view = stage.view
-    known = Known({node.id: node for node in view.nodes()}, {s.id: s for s in view.services()})
-    cluster = explanations.Snapshot(
-        known=known, tasks=list(view.tasks()), now=stage.now, volumes=list(view.volumes())
-    )
-    return " ".join(text for answer in explanations.stack("shop", cluster) for text in answer.said)
+    return " ".join(text for answer in explanations.stack("shop", snapshot(stage)) for text in answer.said)
 
 
 def reports(stage, name):

@@ -24,9 +24,7 @@ def unused(name, home="n1", backup=BACKUP, stack=None):
 
 
 def staged(*lines, volumes=()):
-    stage = Stage()
-    for line in ("node n1", *lines, "node n2"):
-        stage.do(line)
+    stage = Stage("node n1", *lines, "node n2")
     for volume in list(stage.view.volumes()):
         stage._put(replace(volume, spec=replace(volume.spec, backup=BACKUP)))
     for volume in volumes:

@@ -44,8 +44,7 @@ OWNER = service("shop_data", ANONYMOUS, shared_with=("shop_app",))
 
 class Shop(Stage):
     def __init__(self, *services):
-        super().__init__()
-        self.do("node n1 n2 n3")
+        super().__init__("node n1 n2 n3")
         self.deploy(*services)
 
     def deploy(self, *services, access=None):

@@ -18,13 +18,7 @@ from manager.volumes.replication import (
 from pyswarm.objects import Service, Volume
 from pyswarm.specs import BackupSpec, VolumeSpec
 from tests.golden.stage import Stage
-
-
-def _stage(*lines: str) -> Stage:
-    stage = Stage()
-    for line in ("node n1 n2 n3", *lines):
-        stage.do(line)
-    return stage
+from tests.unit.manager.volumes.staged_volumes import on_three_nodes
 
 
 def _due(stage: Stage) -> tuple[list[str], float]:
@@ -33,7 +27,7 @@ def _due(stage: Stage) -> tuple[list[str], float]:
 
 
 def test_replicas_are_placed_where_their_services_can_run() -> None:
-    stage = _stage("volume data copies=2", "create db image=a:1 volume=data constraint=node.id!=n2")
+    stage = on_three_nodes("volume data copies=2", "create db image=a:1 volume=data constraint=node.id!=n2")
     assert _due(stage) == (["n3"], float("inf"))
     stage.do("copied data n3")
     assert _due(stage) == ([], stage.now + 300)
@@ -51,7 +45,7 @@ def test_replicas_are_placed_where_their_services_can_run() -> None:
 
 def test_a_volume_is_not_copied_while_its_service_is_starting() -> None:
     """A database that is still creating its first files could not start from a copy of them."""
-    stage = _stage("volume data copies=2", "create db image=hang:1 volume=data")
+    stage = on_three_nodes("volume data copies=2", "create db image=hang:1 volume=data")
     assert _due(stage) == ([], stage.now + 3)
     stage.do("update db image=a:1")
     stage.do("tick 1m")
@@ -68,19 +62,21 @@ def test_a_failed_copy_is_retried_before_the_last_one_is_too_old() -> None:
 
 
 def test_a_node_whose_tasks_have_their_own_volume_gets_no_replica() -> None:
-    stage = _stage("volume data copies=3", "create db image=a:1 volume=data")
+    stage = on_three_nodes("volume data copies=3", "create db image=a:1 volume=data")
     stage.do("create each image=b:1 mode=global volume=data constraint=node.id==n3")
     assert _due(stage)[0] == ["n2"]
 
 
 def test_a_per_slot_volume_is_replicated_with_its_parents_settings() -> None:
-    stage = _stage("volume data copies=2", "create db image=a:1 volume=data replicas=2 volumes_per_slot=true")
+    stage = on_three_nodes(
+        "volume data copies=2", "create db image=a:1 volume=data replicas=2 volumes_per_slot=true"
+    )
     found = due(stage.view, stage.now).copies
     assert sorted(volume.spec.name for each in found for volume in each.volumes) == ["data.1", "data.2"]
 
 
 def test_backups_are_due_on_request_and_on_schedule() -> None:
-    stage = _stage("volume data", "create db image=a:1 volume=data")
+    stage = on_three_nodes("volume data", "create db image=a:1 volume=data")
     volume = stage.view.by_name(Volume, "data")
     assert volume is not None
     spec = replace(volume.spec, backup=BackupSpec(to="/b", secret="s", every=3600.0))
@@ -109,7 +105,7 @@ def test_backups_are_due_on_request_and_on_schedule() -> None:
 )
 def test_a_deploy_warns_if_each_node_gets_its_own_volume(words: str, first: str, then: str) -> None:
     """The warning is the same before and after the tasks are placed."""
-    stage = _stage("volume nas type=nfs", "volume cache per_node=true", "nobody-leads")
+    stage = on_three_nodes("volume nas type=nfs", "volume cache per_node=true", "nobody-leads")
     stage.do(f"create web image=a:1 {words}")
     for warnings in (first, then):
         service = stage.view.by_name(Service, "web")

@@ -11,7 +11,7 @@ from pyswarm.objects import Finding, TaskState, Volume
 from pyswarm.rules.tasks.states import live, running
 from pyswarm.rules.volumes.data_loss import drain_notices
 from tests.golden.stage import Stage
-from tests.unit.manager.volumes.staged_volumes import DATABASE, staged
+from tests.unit.manager.volumes.staged_volumes import DATABASE
 
 
 def running_on(stage: Stage) -> list[str]:
@@ -32,7 +32,7 @@ def change_move(stage: Stage, name: str = "data", **changes: str) -> None:
 def drained_replicas(options: str = "") -> Stage:
     """Drain a node with three slowly starting replicas, each with its own volume."""
     create = f"create db image=hang:1 volume=data volumes_per_slot=true replicas=3 {options}"
-    stage = staged("node n1", create, "node n2")
+    stage = Stage("node n1", create, "node n2")
     become_healthy(stage)
     stage.do("availability n1 drain")
     return stage
@@ -68,10 +68,9 @@ def test_a_replica_that_stays_unhealthy_holds_the_next_until_the_deadline():
 
 
 def test_a_replica_that_is_down_elsewhere_uses_up_a_turn():
-    stage = staged("node n1 n2", "create db image=hang:1 volume=data volumes_per_slot=true replicas=2")
+    stage = Stage("node n1 n2", "create db image=hang:1 volume=data volumes_per_slot=true replicas=2")
     become_healthy(stage)
-    for line in ("fail db.n2", "availability n1 drain", "tick 1m"):
-        stage.do(line)
+    stage.do("fail db.n2", "availability n1 drain", "tick 1m")
     assert running_on(stage) == ["n1"]
     become_healthy(stage)
     assert running_on(stage) == ["n2"]
@@ -79,15 +78,14 @@ def test_a_replica_that_is_down_elsewhere_uses_up_a_turn():
 
 @pytest.mark.parametrize("first", ["data", "uploads"])
 def test_a_service_and_its_dependency_are_not_down_together(first):
-    stage = staged(
+    stage = Stage(
         "node n1",
         "create db image=hang:1 volume=data",
         "create web image=hang:1 volume=uploads depends=db:healthy",
     )
     become_healthy(stage)
     become_healthy(stage)
-    for line in ("node n2", "freeze", "availability n1 drain"):
-        stage.do(line)
+    stage.do("node n2", "freeze", "availability n1 drain")
     change_move(stage, first, phase="copied")
     stage.do("thaw")
     for expected in (["n1"], ["n2"], ["n2", "n2"]):
@@ -97,7 +95,7 @@ def test_a_service_and_its_dependency_are_not_down_together(first):
 
 
 def test_a_failed_move_tries_another_node():
-    stage = staged(*DATABASE, "freeze", "availability n1 drain")
+    stage = Stage(*DATABASE, "freeze", "availability n1 drain")
     change_move(stage, error="No space left")
     assert running_on(stage) == ["n1"]
     stage.do("thaw")
@@ -107,7 +105,7 @@ def test_a_failed_move_tries_another_node():
 
 
 def test_a_node_that_is_short_of_space_is_tried_last():
-    stage = staged(*DATABASE)
+    stage = Stage(*DATABASE)
     findings = (Finding(check="disk", text="the disk is 91% full"),)
     stage._node("n2", lambda node: replace(node, description=replace(node.description, findings=findings)))
     stage.do("availability n1 drain")
@@ -116,11 +114,10 @@ def test_a_node_that_is_short_of_space_is_tried_last():
 
 @pytest.mark.parametrize(("remedy", "target"), [("move", "n3"), ("drain again", "n2"), ("add a node", "n4")])
 def test_a_database_keeps_running_if_every_move_fails(remedy, target):
-    stage = staged(*DATABASE, "freeze", "availability n1 drain")
+    stage = Stage(*DATABASE, "freeze", "availability n1 drain")
     for _ in ("n2", "n3"):
         change_move(stage, error="No space left")
-    for line in ("thaw", "tick 1h", "new-leader"):
-        stage.do(line)
+    stage.do("thaw", "tick 1h", "new-leader")
     volume = stage.view.by_name(Volume, "data")
     assert running_on(stage) == ["n1"] and "No space left" in volume.trouble
     (notice,) = drain_notices(stage.view.node("n1"), [], [volume], list(stage.view.services()), [])
@@ -138,7 +135,7 @@ def test_a_database_keeps_running_if_every_move_fails(remedy, target):
 
 
 def test_a_database_keeps_running_until_its_only_target_returns():
-    stage = staged(*DATABASE, "down n3", "freeze", "availability n1 drain", "down n2", "tick 5m", "thaw")
+    stage = Stage(*DATABASE, "down n3", "freeze", "availability n1 drain", "down n2", "tick 5m", "thaw")
     assert running_on(stage) == ["n1"]
     stage.do("up n2")
     stage.tick(30)

@@ -11,29 +11,25 @@ from manager.volumes.copy_requests import copy_volume
 from manager.volumes.work import record_kept
 from pyswarm.diagnosis import explanations
 from pyswarm.diagnosis.stacks import State, judge_service
-from pyswarm.objects import Volume, VolumeBackups, VolumeOwner
+from pyswarm.objects import VolumeBackups, VolumeOwner
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason, with_copy_failure
-from tests.unit.manager.volumes.staged_volumes import home, staged
+from tests.golden.stage import Stage
+from tests.unit.manager.volumes.staged_volumes import home, record
 from tests.unit.pyswarm.diagnosis.staged_diagnosis import snapshot
 
 
 def replicated(*lines, options=""):
     """Return a stage with a fresh replica on n2, which is overdue at the age of 80 seconds."""
     create = f"create db image=a:1 volume=data {options}"
-    stage = staged("volume data copies=2 failover=1m", "node n1", create, "node n2", "tick 5m")
+    stage = Stage("volume data copies=2 failover=1m", "node n1", create, "node n2", "tick 5m")
     change_spec(stage, every=10.0)
     return run(stage, "copied data n2", *lines)
 
 
 def run(stage, *lines):
-    for line in lines:
-        stage.do(line)
+    stage.do(*lines)
     return stage
-
-
-def record(stage, name="data"):
-    return stage.view.by_name(Volume, name)
 
 
 def change_spec(stage, **settings):
@@ -139,7 +135,7 @@ LOST = ("down n1", "tick 2m")
 
 def database(*lines, settings="copies=2 failover=1m"):
     create = "create db image=a:1 volume=data+wal"
-    return staged(f"volume data wal {settings}", "node n1", create, "node n2", "tick 5m", *lines)
+    return Stage(f"volume data wal {settings}", "node n1", create, "node n2", "tick 5m", *lines)
 
 
 def keep_data(stage, *names):

@@ -27,16 +27,12 @@ from pyswarm.rules.volumes.left_data import notices
 from pyswarm.specs import BackupSpec
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
-from tests.unit.manager.volumes.staged_volumes import DATABASE, REPLICATED, home, staged
-
-
-def record(stage, name="data"):
-    return stage.view.by_name(Volume, name)
+from tests.golden.stage import Stage
+from tests.unit.manager.volumes.staged_volumes import DATABASE, REPLICATED, home, record
 
 
 def run(stage, *lines):
-    for line in lines:
-        stage.do(line)
+    stage.do(*lines)
 
 
 def running_on(stage):
@@ -64,7 +60,7 @@ REPLACEMENTS = {
 
 @pytest.mark.parametrize("origin", REPLACEMENTS)
 def test_replaced_data_gets_a_replica_at_once_and_does_not_fail_over_to_the_old_one(origin):
-    stage = staged(*REPLICATED)
+    stage = Stage(*REPLICATED)
     assert not due(stage.view, stage.now).copies
     REPLACEMENTS[origin](stage)
     stage.do("tick 10s")
@@ -88,7 +84,7 @@ def test_replaced_data_is_not_protected_until_its_own_backup(origin):
     def status():
         return protection(Cluster(id="c"), None, [record(stage)], (), stage.now)[1].status
 
-    stage = staged(*DATABASE)
+    stage = Stage(*DATABASE)
     volume = with_schedule(record(stage))
     stage._put(replace(volume, backups=replace(next_backup(volume, stage.now), at=stage.now, snapshot="1")))
     assert (status(), backups_due(stage.view, stage.now)[0]) == (Status.PROTECTED, [])
@@ -100,16 +96,14 @@ def test_replaced_data_is_not_protected_until_its_own_backup(origin):
 
 @pytest.mark.parametrize(("chosen", "still_counting"), [("n3", ["n2"]), ("n2", [])])
 def test_after_a_failover_only_the_state_that_it_continued_counts(chosen, still_counting):
-    stage = staged(
-        "volume data copies=3", *DATABASE, "copied data n2", "tick 5s", "copied data n3", "down n1"
-    )
+    stage = Stage("volume data copies=3", *DATABASE, "copied data n2", "tick 5s", "copied data n3", "down n1")
     run(stage, f"bind data {chosen}", "tick 10s")
     assert [copy.node_id for copy in record(stage).copies] == still_counting
     assert due(stage.view, stage.now).copies
 
 
 def test_a_move_keeps_the_generation_and_its_replicas():
-    stage = staged(*REPLICATED)
+    stage = Stage(*REPLICATED)
     stage._change(lambda tx: move_volume(tx, record(stage), "n3"))
     stage.do("tick 10s")
     assert record(stage).generation == replace(FIRST, epoch=1)
@@ -117,7 +111,7 @@ def test_a_move_keeps_the_generation_and_its_replicas():
 
 
 def test_an_empty_start_says_where_the_replica_is_until_the_user_chooses():
-    stage = staged(*REPLICATED, "down n1", "bind data n3")
+    stage = Stage(*REPLICATED, "down n1", "bind data n3")
     assert "`pyswarm volume update --node n2 data`" in advice(stage)
     stage._change(lambda tx: record_kept(tx, record(stage), "data.kept-1", "n2"))
     assert "`pyswarm volume copy data.kept-1 data`" in advice(stage)
@@ -128,7 +122,7 @@ def test_an_empty_start_says_where_the_replica_is_until_the_user_chooses():
 
 @pytest.mark.parametrize("wrong_node", ["n3", "''"])
 def test_a_volume_returns_to_its_former_home_with_its_replicas_and_backups(wrong_node):
-    stage = staged(*REPLICATED, "tick 5s", "new-leader", "freeze")
+    stage = Stage(*REPLICATED, "tick 5s", "new-leader", "freeze")
     stage._put(replace(record(stage), backups=replace(record(stage).backups, series="own")))
     stage.do(f"bind data {wrong_node}")
     assert record(stage).other_data == OtherData(node_id="n1")
@@ -144,7 +138,7 @@ def test_a_volume_returns_to_its_former_home_with_its_replicas_and_backups(wrong
 
 
 def test_a_backup_that_is_newer_than_the_failovers_replica_is_named_and_never_pruned():
-    stage = staged(*REPLICATED, "tick 1m")
+    stage = Stage(*REPLICATED, "tick 1m")
     stage._put(replace(record(stage), backups=VolumeBackups(at=stage.now, snapshot="1a", series="own")))
     run(stage, "down n1", "tick 20m")
     backups = record(stage).backups
@@ -163,7 +157,7 @@ async def test_a_disk_that_went_back_to_replaced_data_is_no_source(monkeypatch):
         return [{"Name": "data", "Generation": to_json(FIRST)}]
 
     monkeypatch.setattr("manager.volumes.stored_data.ask_node", ask_node)
-    stage = staged(*REPLICATED, "new-leader")
+    stage = Stage(*REPLICATED, "new-leader")
     await require_data(None, stage.view.node("n1"), [record(stage)])
     run(stage, "restore data", "tick 10s")
     with pytest.raises(Invalid, match="no longer on its home node"):
@@ -172,7 +166,7 @@ async def test_a_disk_that_went_back_to_replaced_data_is_no_source(monkeypatch):
 
 @pytest.mark.parametrize("replica", ["n2", "n3", None])
 def test_a_slot_that_leaves_its_node_starts_from_its_replica_or_says_so(replica):
-    stage = staged(
+    stage = Stage(
         "volume data copies=2",
         "node n1",
         "create db image=a:1 volume=data volumes_per_slot=true volumes_move_after=1m",
@@ -186,7 +180,7 @@ def test_a_slot_that_leaves_its_node_starts_from_its_replica_or_says_so(replica)
 
 
 def test_no_failover_to_a_node_that_may_not_run_the_service():
-    stage = staged(*REPLICATED, "freeze", "update db constraint=node.id==n1")
+    stage = Stage(*REPLICATED, "freeze", "update db constraint=node.id==n1")
     assert replica_shortfall(stage.view, record(stage)).code == Code.COPIES_MISSING
     run(stage, "thaw", "tick 1m", "down n1", "tick 20m")
     assert home(stage) == "n1"
@@ -195,7 +189,7 @@ def test_no_failover_to_a_node_that_may_not_run_the_service():
 
 
 def test_the_first_deploy_of_a_pinned_service_warns_that_it_gets_no_replica():
-    stage = staged(
+    stage = Stage(
         "volume data copies=2",
         "node n1 n2",
         "nobody-leads",
@@ -205,14 +199,14 @@ def test_the_first_deploy_of_a_pinned_service_warns_that_it_gets_no_replica():
 
 
 def test_a_restore_takes_over_from_a_move_whose_source_has_died():
-    stage = staged(*DATABASE, "freeze")
+    stage = Stage(*DATABASE, "freeze")
     stage._change(lambda tx: move_volume(tx, record(stage), "n2"))
     run(stage, "down n1", "restore data n3", "thaw", "tick 10s")
     assert running_on(stage) == ["n3"]
 
 
 def test_a_node_with_data_that_a_notice_offers_does_not_leave_in_silence():
-    view = staged(*REPLICATED, "down n1", "bind data n3").view
+    view = Stage(*REPLICATED, "down n1", "bind data n3").view
     held = held_volumes(
         view.node("n2"), nodes=view.nodes(), volumes=view.volumes(), services=view.services(), tasks=()
     )
@@ -222,7 +216,7 @@ def test_a_node_with_data_that_a_notice_offers_does_not_leave_in_silence():
 
 
 def test_a_failover_passes_on_from_a_replica_that_is_gone():
-    stage = staged(
+    stage = Stage(
         "volume data copies=3 failover=1m", *DATABASE, "copied data n2 n3", "down n1", "freeze", "tick 2m"
     )
     (task,) = stage.view.tasks_of_node("n3")
@@ -233,7 +227,7 @@ def test_a_failover_passes_on_from_a_replica_that_is_gone():
 
 
 def test_data_that_per_node_has_left_is_offered_once_the_volume_has_a_home_again():
-    stage = staged(*DATABASE, "new-leader")
+    stage = Stage(*DATABASE, "new-leader")
     spec = record(stage).spec
     stage._put(with_new_spec(record(stage), replace(spec, per_node=True)))
     run(stage, "update db constraint=node.id==n2", "tick 1m")
@@ -243,13 +237,13 @@ def test_data_that_per_node_has_left_is_offered_once_the_volume_has_a_home_again
 
 def test_a_slot_does_not_take_its_replica_before_the_old_node_is_fenced():
     create = "create db image=a:1 volume=data volumes_per_slot=true volumes_move_after=1m"
-    stage = staged("volume data copies=2 failover=10m", "node n1", create, "node n2", "copied data.1 n2")
+    stage = Stage("volume data copies=2 failover=10m", "node n1", create, "node n2", "copied data.1 n2")
     run(stage, "down n1", "tick 9m")
     assert home(stage, "data.1") == "n1"
 
 
 def test_the_source_of_a_copy_is_in_use():
-    stage = staged(*DATABASE)
+    stage = Stage(*DATABASE)
     start_copy(stage)
     assert query.in_use(record(stage, "old"), stage.view)
     with pytest.raises(InUse, match="being copied"):
@@ -259,7 +253,7 @@ def test_the_source_of_a_copy_is_in_use():
 
 
 def test_missing_data_is_given_up_only_after_the_node_has_refused_a_task():
-    stage = staged(*REPLICATED, "new-leader", "bind data n1", "freeze")
+    stage = Stage(*REPLICATED, "new-leader", "bind data n1", "freeze")
     assert has_data(record(stage))
     (task,) = stage.view.tasks()
     missing = reason(Code.VOLUME_DATA_MISSING, volume="data")
@@ -293,7 +287,7 @@ RESTORED = StoredData(generation=replace(FIRST, id="new", epoch=1, origin="resto
     ],
 )
 def test_restored_state_waits_for_the_disks_and_follows_the_data(disks, expected_home, replicas):
-    stage, nodes = staged(*REPLICATED, "scale db 0", "tick 6m"), ("n1", "n2", "n3")
+    stage, nodes = Stage(*REPLICATED, "scale db 0", "tick 6m"), ("n1", "n2", "n3")
     stage._put(from_backup(record(stage), nodes))
     run(stage, "scale db 1", "tick 10s")
     assert (running_on(stage), due(stage.view, stage.now).copies) == ([], [])
@@ -303,7 +297,7 @@ def test_restored_state_waits_for_the_disks_and_follows_the_data(disks, expected
 
 
 def test_newer_data_on_a_node_that_returns_late_is_the_users_choice():
-    stage = staged(*REPLICATED, "down n3")
+    stage = Stage(*REPLICATED, "down n3")
     volume = with_disks(stage.view, from_backup(record(stage), ("n1", "n3")), {"n1": LIVE}, stage.now)
     assert volume.unchecked_nodes == ("n3",)
     stage.do("up n3")
@@ -314,7 +308,7 @@ def test_newer_data_on_a_node_that_returns_late_is_the_users_choice():
 @pytest.mark.parametrize("choice", ["restore data", "bind data n2"])
 @pytest.mark.parametrize("late_data", [LIVE, MOVED])
 def test_a_late_nodes_data_is_offered_even_if_the_volume_was_recovered_without_it(choice, late_data):
-    stage = staged(*REPLICATED, "down n3")
+    stage = Stage(*REPLICATED, "down n3")
     stage._put(from_backup(record(stage), ["n3"]))
     run(stage, choice, "tick 10s", "up n3")
     volume = record(stage)
@@ -324,7 +318,7 @@ def test_a_late_nodes_data_is_offered_even_if_the_volume_was_recovered_without_i
 
 
 def test_a_restore_that_is_aborted_at_its_end_has_the_disk_checked():
-    stage = staged(*REPLICATED, "scale db 0", "tick 5s", "freeze", "restore data", "tick 1s", "bind data n1")
+    stage = Stage(*REPLICATED, "scale db 0", "tick 5s", "freeze", "restore data", "tick 1s", "bind data n1")
     assert record(stage).unchecked_nodes == ("n1",)
     volume = with_disks(stage.view, record(stage), {"n1": RESTORED}, stage.now)
     assert (generation_of(volume).id, volume.copies) == ("new", ())

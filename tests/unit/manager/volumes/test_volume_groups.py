@@ -21,20 +21,10 @@ from pyswarm.rules.volumes.volume_state import failures, late
 from pyswarm.specs import BackupSpec, VolumeSpec
 from pyswarm.status.codes import Code
 from tests.golden.stage import Stage
+from tests.unit.manager.volumes.staged_volumes import on_three_nodes, record
 from tests.unit.staged_risks import risks_of
 
 BACKUP = BackupSpec(to="/backups", secret="key")
-
-
-def _stage(*lines: str) -> Stage:
-    stage = Stage()
-    for line in ("node n1 n2 n3", *lines):
-        stage.do(line)
-    return stage
-
-
-def _volume(stage: Stage, name: str) -> Volume:
-    return stage.view.by_name(Volume, name)
 
 
 def _due(stage: Stage) -> list[tuple[str, list[str]]]:
@@ -42,11 +32,11 @@ def _due(stage: Stage) -> list[tuple[str, list[str]]]:
 
 
 def _homes(stage: Stage) -> list[str]:
-    return [_volume(stage, name).node_id for name in ("data", "wal")]
+    return [record(stage, name).node_id for name in ("data", "wal")]
 
 
 def test_groups_follow_shared_volumes_and_slots() -> None:
-    stage = _stage(
+    stage = on_three_nodes(
         "volume cache per_node=true",
         "create db image=a:1 volume=data+wal",
         "create shipper image=a:1 volume=wal+archive",
@@ -54,11 +44,11 @@ def test_groups_follow_shared_volumes_and_slots() -> None:
         "create shard image=a:1 volume=x+y replicas=2 volumes_per_slot=true",
     )
     for name, members in (("data", ["archive", "data", "wal"]), ("x.2", ["x.2", "y.2"])):
-        assert [v.spec.name for v in consistency_group(stage.view, _volume(stage, name))] == members
+        assert [v.spec.name for v in consistency_group(stage.view, record(stage, name))] == members
 
 
 def test_replicas_on_different_nodes_or_of_different_moments_are_brought_together() -> None:
-    stage = _stage(
+    stage = on_three_nodes(
         "volume data wal copies=2", "create db image=a:1 volume=data+wal", "copied data n2", "copied wal n3"
     )
     ((node, names),) = _due(stage)
@@ -72,55 +62,55 @@ def test_replicas_on_different_nodes_or_of_different_moments_are_brought_togethe
 
 
 def test_a_volume_with_more_copies_keeps_its_first_replica_with_the_group() -> None:
-    stage = _stage("volume data copies=3", "volume wal copies=2", "create db image=a:1 volume=data+wal")
+    stage = on_three_nodes(
+        "volume data copies=3", "volume wal copies=2", "create db image=a:1 volume=data+wal"
+    )
     assert _due(stage) == [("n2", ["data", "wal"]), ("n3", ["data"])]
 
 
 @pytest.mark.parametrize("failover", ["failover=1m", ""])
 def test_a_group_fails_over_as_one_even_while_its_service_is_stopped(failover: str) -> None:
-    stage = _stage(f"volume data wal copies=2 {failover}", "create db image=a:1 volume=data+wal")
-    for line in ("copied data n2", "copied wal n2", "update db replicas=0", "down n1", "tick 2m"):
-        stage.do(line)
+    stage = on_three_nodes(f"volume data wal copies=2 {failover}", "create db image=a:1 volume=data+wal")
+    stage.do("copied data n2", "copied wal n2", "update db replicas=0", "down n1", "tick 2m")
     if not failover:
         assert _homes(stage) == ["n1", "n1"]
-        stage._change(lambda tx: bind_volume(tx, _volume(stage, "data"), "n2"))
+        stage._change(lambda tx: bind_volume(tx, record(stage, "data"), "n2"))
     assert _homes(stage) == ["n2", "n2"]
 
 
 def test_failover_waits_for_the_writer_that_is_fenced_last() -> None:
-    stage = _stage(
+    stage = on_three_nodes(
         "volume data copies=2 failover=1m",
         "volume wal copies=2 failover=10m",
         "create db image=a:1 volume=data+wal",
         "create shipper image=a:1 volume=wal",
     )
-    for line in ("copied data n2", "copied wal n2", "down n1", "tick 2m"):
-        stage.do(line)
+    stage.do("copied data n2", "copied wal n2", "down n1", "tick 2m")
     assert _homes(stage) == ["n1", "n1"]
     stage.do("tick 9m")
     assert _homes(stage) == ["n2", "n2"]
 
 
 def test_a_failover_that_cannot_happen_is_reported() -> None:
-    stage = _stage(
+    stage = on_three_nodes(
         "volume data copies=2 failover=1m", "volume logs copies=1", "create db image=a:1 volume=data+logs"
     )
-    why = replica_shortfall(stage.view, _volume(stage, "data"))
+    why = replica_shortfall(stage.view, record(stage, "data"))
     assert why.code == Code.FAILOVER_BLOCKED and "volume logs" in why.text
 
 
 @pytest.mark.parametrize(("only", "restored"), [(False, ["data", "wal"]), (True, ["wal"])])
 def test_a_group_is_backed_up_and_restored_together(only: bool, restored: list[str]) -> None:
-    stage = _stage("create db image=a:1 volume=data+wal")
+    stage = on_three_nodes("create db image=a:1 volume=data+wal")
     for name, asked in (("data", stage.now), ("wal", 0.0)):
-        volume = _volume(stage, name)
+        volume = record(stage, name)
         stage._put(
             replace(volume, spec=replace(volume.spec, backup=BACKUP), backups=VolumeBackups(asked=asked))
         )
     (group,), _ = backups_due(stage.view, stage.now)
     assert [volume.spec.name for volume in group] == ["data", "wal"]
     stage.do("nobody-leads")
-    stage._change(lambda tx: restore_volume(tx, _volume(stage, "wal"), "latest", "", only=only))
+    stage._change(lambda tx: restore_volume(tx, record(stage, "wal"), "latest", "", only=only))
     assert sorted(v.spec.name for v in stage.view.volumes() if v.move is not None) == restored
 
 
@@ -155,28 +145,28 @@ def test_overdue_and_missing_replicas_and_backups_are_reported() -> None:
 
 @pytest.mark.parametrize("reflinks", [True, False])
 def test_a_deploy_names_partial_protection_and_the_cost_of_a_freeze(reflinks: bool) -> None:
-    stage = _stage("volume data copies=2", "create db image=a:1 volume=data+wal")
+    stage = on_three_nodes("volume data copies=2", "create db image=a:1 volume=data+wal")
     node = stage.view.get(Node, "n1")
     described = replace(node.description, volume_filesystem="ext4", volume_reflinks=reflinks)
     stage._put(replace(node, description=described))
-    partial, *freeze = map(str, notes_on_protection(stage.view, [_volume(stage, "data").spec]))
+    partial, *freeze = map(str, notes_on_protection(stage.view, [record(stage, "data").spec]))
     assert partial.startswith("volume wal has no copies")
     assert ["ext4 cannot clone files" in note for note in freeze] == ([] if reflinks else [True])
 
 
 @pytest.mark.parametrize("name", ["data", "shard.2"])
 def test_a_lost_volume_record_is_rebuilt_on_the_node_with_the_data(name: str) -> None:
-    stage = _stage(
+    stage = on_three_nodes(
         "create db image=a:1 volume=data", "create kv image=a:1 volume=shard replicas=2 volumes_per_slot=true"
     )
-    lost, finder = _volume(stage, name), HomeFinder()
+    lost, finder = record(stage, name), HomeFinder()
     stage._change(lambda tx: tx.delete(lost))
     (rebuilt,) = finder.plan(stage.view, list(finder.everything(stage.view)), stage.now).puts
     assert (rebuilt.spec, rebuilt.node_id) == (lost.spec, lost.node_id)
 
 
 def test_a_reader_ties_restores_together_only_when_the_node_is_lost() -> None:
-    stage = _stage(
+    stage = on_three_nodes(
         "create dumps image=a:1 reads=data+wal",
         "create db image=a:1 volume=data",
         "create web image=a:1 volume=wal",
@@ -186,7 +176,7 @@ def test_a_reader_ties_restores_together_only_when_the_node_is_lost() -> None:
 
     def restored(node: str) -> list[str]:
         tx = Transaction(stage._state, stage.now)
-        restore_volume(tx, _volume(stage, "wal"), "latest", node)
+        restore_volume(tx, record(stage, "wal"), "latest", node)
         names = [change.obj.spec.name for change in tx.changes]
         tx.undo()
         return names
@@ -199,13 +189,13 @@ def test_a_reader_ties_restores_together_only_when_the_node_is_lost() -> None:
 
 
 def test_a_restore_names_the_other_services_whose_data_goes_back() -> None:
-    stage = _stage("create db image=a:1 volume=data+wal", "create shipper image=a:1 volume=wal")
+    stage = on_three_nodes("create db image=a:1 volume=data+wal", "create shipper image=a:1 volume=wal")
     for volume in list(stage.view.volumes()):
         stage._put(replace(volume, spec=replace(volume.spec, backup=BACKUP)))
 
     def restore(name):
         return risks_of(
-            stage.view.objects(), lambda tx: restore_volume(tx, _volume(stage, name), "latest", "")
+            stage.view.objects(), lambda tx: restore_volume(tx, record(stage, name), "latest", "")
         )
 
     assert not restore("wal")
@@ -214,12 +204,12 @@ def test_a_restore_names_the_other_services_whose_data_goes_back() -> None:
 
 
 def test_bringing_back_one_kept_volume_names_the_rest_of_its_group() -> None:
-    stage = _stage("create db image=a:1 volume=data+wal", "create web image=a:1 volume=files")
+    stage = on_three_nodes("create db image=a:1 volume=data+wal", "create web image=a:1 volume=files")
     for name in ("data", "wal", "files"):
-        stage._put(kept_volume(f"kept-{name}", _volume(stage, name), f"{name}.kept", "n1"))
+        stage._put(kept_volume(f"kept-{name}", record(stage, name), f"{name}.kept", "n1"))
 
     def bring_back(name):
-        kept = _volume(stage, f"{name}.kept")
+        kept = record(stage, f"{name}.kept")
         return risks_of(stage.view.objects(), lambda tx: copy_volume(tx, kept, name, tx.sees))
 
     assert not bring_back("files")

@@ -38,13 +38,11 @@ def test_backups_use_the_newest_version_of_their_own_stacks_secret(setting):
 
 
 async def test_the_backup_secret_cannot_be_removed_and_a_move_to_an_unsuitable_node_is_refused(tmp_path):
-    stage = Stage()
-    for line in (
+    stage = Stage(
         "node n1 n2",
         "label n1 disk=ssd",
         "create db image=a:1 volume=data constraint=node.labels.disk==ssd",
-    ):
-        stage.do(line)
+    )
     view = stage.view
     (volume,) = view.volumes()
     volume = replace(volume, spec=replace(volume.spec, backup=BackupSpec(to="/b", secret="bk")))
@@ -71,9 +69,7 @@ async def test_the_backup_secret_cannot_be_removed_and_a_move_to_an_unsuitable_n
 
 
 def test_a_volume_does_not_move_to_a_node_without_room_for_its_service():
-    stage = Stage()
-    for line in ("node n1 memory=4", "node n2 memory=1", "create db image=a:1 volume=data memory=3"):
-        stage.do(line)
+    stage = Stage("node n1 memory=4", "node n2 memory=1", "create db image=a:1 volume=data memory=3")
     (volume,) = stage.view.volumes()
     with pytest.raises(Conflict, match="insufficient memory"):
         stage._change(lambda tx: move_volume(tx, volume, "n2"))
@@ -82,9 +78,7 @@ def test_a_volume_does_not_move_to_a_node_without_room_for_its_service():
 
 
 def _one_database(*more):
-    stage = Stage()
-    for line in ("node n1", "create db image=a:1 volume=data", "node n2", *more):
-        stage.do(line)
+    stage = Stage("node n1", "create db image=a:1 volume=data", "node n2", *more)
     return stage, lambda tx: move_volume(tx, tx.view.by_name(Volume, "data"), "n2")
 
 

@@ -15,7 +15,7 @@ from pyswarm.status.codes import Code
 from pyswarm.status.reasons import task_error
 from pyswarm.status.wording import advice
 from tests.golden.stage import Stage
-from tests.unit.manager.volumes.staged_volumes import DATABASE, REPLICATED, home, staged
+from tests.unit.manager.volumes.staged_volumes import DATABASE, REPLICATED, home
 
 
 def running_on(stage: Stage) -> list[str]:
@@ -40,7 +40,7 @@ def remove_node(stage: Stage, ref: str) -> None:
 
 @pytest.mark.parametrize("phase", ["copying", "stopping", "finishing"])
 def test_a_volume_does_not_stay_on_a_target_that_is_drained_too(phase):
-    stage = staged(*DATABASE, "freeze", "availability n1 drain")
+    stage = Stage(*DATABASE, "freeze", "availability n1 drain")
     volume = stage.view.by_name(Volume, "data")
     assert volume.move.to == "n2"
     stage._put(replace(volume, move=replace(volume.move, phase=phase)))
@@ -63,7 +63,7 @@ def test_a_volume_does_not_stay_on_a_target_that_is_drained_too(phase):
 )
 def test_a_drain_takes_idle_volumes_where_their_service_may_run(lines, name):
     first, *rest = lines
-    stage = staged(
+    stage = Stage(
         "node n1", f"{first} constraint=node.id!=n2", *rest, "node n2", "tick 60", "availability n1 drain"
     )
     view = stage.view
@@ -77,7 +77,7 @@ def test_a_drain_takes_idle_volumes_where_their_service_may_run(lines, name):
 
 
 def test_a_drain_names_all_services_that_move_with_a_volume():
-    view = staged("node n1", "create a image=a:1 volume=data", "create b image=a:1 volume=data").view
+    view = Stage("node n1", "create a image=a:1 volume=data", "create b image=a:1 volume=data").view
     moving = replace(view.by_name(Volume, "data"), move=VolumeMove(to="n2", group="g"))
     (notice,) = drain_notices(view.node("n1"), list(view.nodes()), [moving], list(view.services()), [])
     assert notice.startswith("a, b move to") and notice.endswith("with their volume data")
@@ -85,7 +85,7 @@ def test_a_drain_names_all_services_that_move_with_a_volume():
 
 @pytest.mark.parametrize(("lines", "left"), [((), 600), (("down n1", "tick 4m"), 360)])
 def test_failover_waits_for_the_fence_of_a_node_removed_by_force(lines, left):
-    stage = staged(*REPLICATED, *lines)
+    stage = Stage(*REPLICATED, *lines)
     remove_node(stage, "n1")
     stage.tick(left - 1)
     assert running_on(stage) == []
@@ -94,7 +94,7 @@ def test_failover_waits_for_the_fence_of_a_node_removed_by_force(lines, left):
 
 
 def test_removing_a_node_warns_of_lost_data_and_its_name_is_remembered():
-    stage = staged(*DATABASE, "down n1")
+    stage = Stage(*DATABASE, "down n1")
     stage._node("n1", lambda node: replace(node, description=replace(node.description, hostname="w1")))
     view = stage.view
     (warning,) = removal_warnings(
@@ -109,7 +109,7 @@ def test_removing_a_node_warns_of_lost_data_and_its_name_is_remembered():
 
 @pytest.mark.parametrize("removed", [False, True])
 def test_a_machine_that_joins_again_gets_its_volume_back(removed):
-    stage = staged(*DATABASE, "down n1")
+    stage = Stage(*DATABASE, "down n1")
     if removed:
         remove_node(stage, "n1")
     join_again(stage, inherited_volumes={"data": "n1"})
@@ -118,7 +118,7 @@ def test_a_machine_that_joins_again_gets_its_volume_back(removed):
 
 @pytest.mark.parametrize("removed", [False, True])
 def test_an_older_member_cannot_claim_the_volume_of_a_node_that_goes_down(removed):
-    stage = staged(*DATABASE, "tick 11m", "down n1")
+    stage = Stage(*DATABASE, "tick 11m", "down n1")
     if removed:
         remove_node(stage, "n1")
     claim = {"inherited_volumes": {"data": "n1"}}
@@ -129,20 +129,20 @@ def test_an_older_member_cannot_claim_the_volume_of_a_node_that_goes_down(remove
 
 @pytest.mark.parametrize(("lines", "expected"), [((), "n1"), (("down n1", "tick 11m"), "n2")])
 def test_a_machine_cannot_claim_a_volume_that_is_in_use_elsewhere(lines, expected):
-    stage = staged(*REPLICATED, *lines)
+    stage = Stage(*REPLICATED, *lines)
     join_again(stage, inherited_volumes={"data": "n1"})
     assert home(stage) == expected
 
 
 def test_data_on_an_unrecognised_machine_is_offered_but_not_used():
-    stage = staged(*DATABASE, "down n1")
+    stage = Stage(*DATABASE, "down n1")
     join_again(stage, volumes=("data",))
     assert running_on(stage) == []
     assert "`pyswarm volume update --node n1 data`" in advice(waiting(stage))
 
 
 def test_a_duplicate_name_means_the_live_node_except_for_removal():
-    stage = staged(*DATABASE)
+    stage = Stage(*DATABASE)
     stage._node("n2", lambda node: replace(node, description=replace(node.description, hostname="w")))
     stage._node("n3", lambda node: replace(node, description=replace(node.description, hostname="w")))
     with pytest.raises(Conflict, match="ambiguous"):
@@ -154,7 +154,7 @@ def test_a_duplicate_name_means_the_live_node_except_for_removal():
 
 
 def test_taking_a_volume_from_an_unreachable_node_warns_of_a_second_writer():
-    stage = staged(*DATABASE)
+    stage = Stage(*DATABASE)
 
     def warning():
         return second_writer_warning(stage.view.by_name(Volume, "data"), stage.view.nodes())
@@ -168,13 +168,13 @@ def test_taking_a_volume_from_an_unreachable_node_warns_of_a_second_writer():
 
 def test_a_move_cannot_be_cut_short_by_naming_its_target():
     """That would look like a finished move, and the source would give up the only complete data."""
-    stage = staged(*DATABASE, "freeze", "availability n1 drain")
+    stage = Stage(*DATABASE, "freeze", "availability n1 drain")
     with pytest.raises(Conflict, match="already moving"):
         stage.do("bind data n2")
 
 
 def test_a_move_outlasts_an_outage_of_a_minute_but_not_of_three():
-    stage = staged(*DATABASE, "freeze", "availability n1 drain", "down n2", "tick 90")
+    stage = Stage(*DATABASE, "freeze", "availability n1 drain", "down n2", "tick 90")
     assert stage.view.by_name(Volume, "data").move.to == "n2"
     stage.tick(90)
     assert stage.view.by_name(Volume, "data").move.to == "n3"
@@ -183,9 +183,7 @@ def test_a_move_outlasts_an_outage_of_a_minute_but_not_of_three():
 @pytest.mark.parametrize("name", ["settings", "data"])
 @pytest.mark.parametrize("phase", ["copying", "finishing"])
 def test_an_operation_on_any_volume_outranks_placement_reasons(name, phase):
-    stage = staged(
-        "node n1", "create db image=a:1 volume=settings+data", "availability n1 pause", "fail db.1"
-    )
+    stage = Stage("node n1", "create db image=a:1 volume=settings+data", "availability n1 pause", "fail db.1")
     stage.tick(10)
     assert waiting(stage).code == Code.WAITING_FOR_VOLUME_NODE
     stage.do("freeze")

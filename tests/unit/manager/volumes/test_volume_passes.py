@@ -38,8 +38,8 @@ from pyswarm.objects import (
 from pyswarm.plumbing.clock import RandomIds, SystemClock
 from pyswarm.plumbing.concurrency import run_concurrently
 from pyswarm.specs import STACK_LABEL, BackupSpec, ClusterSpec, DataBackupSpec, SecretSpec, VolumeSpec
+from tests.golden.stage import Stage
 from tests.memory_store import MemoryStore
-from tests.unit.manager.volumes.staged_volumes import staged
 
 pytestmark = pytest.mark.virtual_time
 
@@ -519,7 +519,7 @@ async def test_a_move_fails_without_its_running_tasks_image(
     error_class: str, after: float, cause: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("manager.volumes.mover.IMAGE_TIMEOUT", 5.0)
-    (task,) = staged("node source", "create db image=a:1 volume=data").view.tasks()
+    (task,) = Stage("node source", "create db image=a:1 volume=data").view.tasks()
     reply = NodeReply(kind="error", text="refused", error_class=error_class)
     objects = [replace(task, meta=Meta()), _moving("data", "source", "target")]
     move = await _run_mover(objects, reply, after)

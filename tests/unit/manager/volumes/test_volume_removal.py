@@ -10,13 +10,13 @@ from node_agent.volumes.copies import RECEIVED, mark_generation
 from node_agent.volumes.store import LocalVolume
 from pyswarm.objects import Generation, Node, TaskState
 from pyswarm.status.codes import Code
-from tests.unit.manager.volumes.staged_volumes import staged
+from tests.golden.stage import Stage
 
 BEFORE, REMOVED_AT, AFTER = 100.0, 200.0, 300.0
 
 
 def test_a_new_volume_waits_until_the_node_has_given_up_the_old_data():
-    stage = staged("node n1", "volume data", "bind data n1")
+    stage = Stage("node n1", "volume data", "bind data n1")
     stage._change(lambda tx: remove(tx, "volume", "data", force=True))
     stage.do("create db image=a:1 volume=data")
     (task,) = stage.view.tasks()

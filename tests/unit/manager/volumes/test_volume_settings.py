@@ -12,8 +12,8 @@ from pyswarm.identity.stack_names import stack_labels
 from pyswarm.objects import Volume
 from pyswarm.specs import VolumeSpec, with_container
 from pyswarm.status.risks import RiskCode
+from tests.golden.stage import Stage
 from tests.unit.manager.tasks.replica_steps import mounted, play, running, write
-from tests.unit.manager.volumes.staged_volumes import staged
 from tests.unit.staged_risks import risks_of
 
 SOURCE = "volume data copies=2 failover=1m"
@@ -37,7 +37,7 @@ def test_an_anonymous_volume_that_is_written_later_fails_over_too(stage):
 
 
 def test_a_service_that_writes_only_to_a_follower_is_fenced():
-    view = staged(*DATABASE, "create shipper image=a:1 volume=wal").view
+    view = Stage(*DATABASE, "create shipper image=a:1 volume=wal").view
     assert [time for _, time in failover_times(view.tasks(), view.volumes())] == [60, 60]
 
 
@@ -50,7 +50,7 @@ def test_a_service_that_writes_only_to_a_follower_is_fenced():
     ],
 )
 def test_a_followers_settings_change_with_its_group(lines, expected):
-    assert settings(staged(*DATABASE, *lines, "tick 1m"), "wal") == expected
+    assert settings(Stage(*DATABASE, *lines, "tick 1m"), "wal") == expected
 
 
 @pytest.mark.parametrize(
@@ -64,7 +64,7 @@ def test_a_followers_settings_change_with_its_group(lines, expected):
     ],
 )
 def test_a_volumes_own_setting_wins(own, expected):
-    stage = staged(*DATABASE)
+    stage = Stage(*DATABASE)
     stage._put(with_new_spec(stage.view.by_name(Volume, "wal"), VolumeSpec(name="wal", **own)))
     stage.do("tick 1s")
     assert settings(stage, "wal") == expected
@@ -75,25 +75,25 @@ def risk_codes(stage, change):
 
 
 def test_a_follower_that_loses_its_source_is_announced():
-    stage = staged(*DATABASE)
+    stage = Stage(*DATABASE)
     db = stage.view.service_named("db")
     only_wal = with_container(db.spec, mounts=db.spec.task.container.mounts[1:])
     assert RiskCode.PROTECTION_LOST in risk_codes(stage, lambda tx: update_service(tx, db, only_wal))
 
 
 def test_becoming_a_follower_is_no_risk():
-    stage = staged("volume wal copies=2 failover=1m", *DATABASE)
+    stage = Stage("volume wal copies=2 failover=1m", *DATABASE)
     plain = with_new_spec(stage.view.by_name(Volume, "wal"), VolumeSpec(name="wal"))
     assert risk_codes(stage, lambda tx: tx.put(plain)) == []
 
 
 @pytest.mark.parametrize(("copied", "is_split"), [(["data"], True), (["data", "wal"], False)])
 def test_a_manual_failover_names_a_member_without_a_replica(copied, is_split):
-    stage = staged(*DATABASE, *(f"copied {name} n2" for name in copied), "down n1")
+    stage = Stage(*DATABASE, *(f"copied {name} n2" for name in copied), "down n1")
     codes = risk_codes(stage, lambda tx: bind_volume(tx, tx.view.by_name(Volume, "data"), "n2"))
     assert (RiskCode.GROUP_SPLIT in codes) == is_split
 
 
 def test_a_global_reader_blocks_no_replica():
-    stage = staged(*DATABASE, "create logs image=a:1 mode=global reads=data")
+    stage = Stage(*DATABASE, "create logs image=a:1 mode=global reads=data")
     assert [copy.node_id for copy in due(stage.view, stage.now).copies] == ["n2"]

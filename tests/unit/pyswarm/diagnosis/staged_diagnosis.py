@@ -16,7 +16,5 @@ def snapshot(stage: Stage) -> Snapshot:
 
 
 def played(*commands: str) -> tuple[Stage, Answer]:
-    stage = Stage()
-    for command in ("node n1", *commands):
-        stage.do(command)
+    stage = Stage("node n1", *commands)
     return stage, explanations.service(stage.view.by_name(Service, "web"), snapshot(stage))

@@ -19,13 +19,10 @@ def change_cluster(stage, **fields):
 
 def restored(*lines, series="c/copy"):
     """Return a cluster whose only node was replaced by a restore, which has ended with this backup series."""
-    stage = Stage()
-    for line in ("node old", JOB, *lines, "tick 1s"):
-        stage.do(line)
+    stage = Stage("node old", JOB, *lines, "tick 1s")
     held = tuple(service.id for service in stage.view.services())
     change_cluster(stage, backup_series="c/copy", restoring=True, unrestored_services=held)
-    for line in ("down old", "node new", "tick 20m"):
-        stage.do(line)
+    stage.do("down old", "node new", "tick 20m")
     change_cluster(stage, backup_series=series)
     change_cluster(stage, restoring=False, unrestored_services=())
     stage.tick(300)

@@ -60,9 +60,7 @@ def test_weights_give_the_new_tasks_their_share(share: float, new: int, old: int
 
 
 def in_canary() -> Stage:
-    stage = Stage()
-    for line in ("node n1", "ingress", "create web image=a:1 replicas=3 canary=0.1", "tick 1s"):
-        stage.do(line)
+    stage = Stage("node n1", "ingress", "create web image=a:1 replicas=3 canary=0.1", "tick 1s")
     stage.do("update web image=a:2")
     return stage
 
@@ -121,8 +119,7 @@ def test_old_tasks_keep_their_port_during_an_update_that_changes_it() -> None:
 )
 def test_a_waiting_command_says_if_the_canary_got_no_requests(step: str, notes: tuple[str, ...]) -> None:
     stage = in_canary()
-    for line in (step, "tick 120s"):
-        stage.do(line)
+    stage.do(step, "tick 120s")
     service = next(stage.view.services())
     known = Known({node.id: node for node in stage.view.nodes()}, {service.id: service})
     progress = assess(service, list(stage.view.tasks()), stage.now, known)
@@ -138,9 +135,7 @@ def test_a_node_without_a_proxy_cannot_fail_a_canary() -> None:
 
 
 def beside_one_old_task() -> Stage:
-    stage = Stage()
-    for line in ("node n1", "ingress", "create web image=a:1 canary=0.5", "tick 9s", "node n2"):
-        stage.do(line)
+    stage = Stage("node n1", "ingress", "create web image=a:1 canary=0.5", "tick 9s", "node n2")
     stage.do("update web image=a:2")
     return stage
 
@@ -149,8 +144,7 @@ def beside_one_old_task() -> Stage:
 @pytest.mark.parametrize("fault", ["down n1", "availability n1 drain", "new-leader", "down n2"])
 def test_a_fault_that_loses_the_counters_does_not_change_the_verdict(fault, errors, image) -> None:
     stage = beside_one_old_task()
-    for line in (f"traffic web.1 requests=3 errors={errors}", "tick 3s", fault):
-        stage.do(line)
+    stage.do(f"traffic web.1 requests=3 errors={errors}", "tick 3s", fault)
     stage.proxies.clear()
     assert proxy_service(stage.view, next(stage.view.services()), "ingress").targets
     stage.do("tick 120s")
@@ -160,22 +154,19 @@ def test_a_fault_that_loses_the_counters_does_not_change_the_verdict(fault, erro
 
 def test_a_leader_that_takes_over_after_the_canarys_time_waits_for_the_counters() -> None:
     stage = beside_one_old_task()
-    for line in ("outage 5m", "traffic web.1 requests=3 errors=3", "tick 9s"):
-        stage.do(line)
+    stage.do("outage 5m", "traffic web.1 requests=3 errors=3", "tick 9s")
     assert next(stage.view.services()).spec.task.container.image == "a:1"
 
 
 @pytest.mark.parametrize("command", ["scale web 0", "force web"])
 def test_a_canarys_errors_outlast_its_tasks(command) -> None:
     stage = beside_one_old_task()
-    for line in ("traffic web.1 requests=3 errors=3", "tick 3s", command, "tick 120s"):
-        stage.do(line)
+    stage.do("traffic web.1 requests=3 errors=3", "tick 3s", command, "tick 120s")
     assert next(stage.view.services()).spec.task.container.image == "a:1"
 
 
 def test_a_canary_that_crashes_again_is_rolled_back_again() -> None:
     stage = Stage()
     attempt = ("update web image=crash:2", "tick 60s")
-    for line in ("node n1", "ingress", "create web image=a:1 canary=0.5", "tick 9s", *attempt, *attempt):
-        stage.do(line)
+    stage.do("node n1", "ingress", "create web image=a:1 canary=0.5", "tick 9s", *attempt, *attempt)
     assert next(stage.view.services()).spec.task.container.image == "a:1"

@@ -40,8 +40,7 @@ class Working(Watched):
         names, began = tuple(service.spec.name for service in self.view.services()), self.now
         revision = StackRevision(id="r", changed=names, services=names, started_at=began, applied_at=began)
         deadline = ProgressDeadline(began)
-        for command in commands:
-            self.do(command)
+        self.do(*commands)
         while (outcome := decide(self.view, revision, self.now, deadline)) is None:
             assert self.now < began + 86_400
             self.tick(20)
