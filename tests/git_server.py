@@ -6,12 +6,13 @@ import base64
 import os
 import ssl
 import subprocess
-import threading
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 from urllib.parse import urlsplit
+
+from tests.threaded_server import in_thread
 
 _ENVIRONMENT = {"PATH": os.environ["PATH"], "GIT_CONFIG_NOSYSTEM": "1", "GIT_CONFIG_GLOBAL": os.devnull}
 POINTER = f"version https://git-lfs.github.com/spec/v1\noid sha256:{'0' * 64}\nsize 5\n"
@@ -95,10 +96,5 @@ def serving(
         if tls:
             server.socket = tls.wrap_socket(server.socket, server_side=True)
         repository.url = f"{'https' if tls else 'http'}://{host}:{server.server_port}/{directory.name}"
-        thread = threading.Thread(target=server.serve_forever, args=(0.05,))
-        thread.start()
-        try:
+        with in_thread(server):
             yield repository
-        finally:
-            server.shutdown()
-            thread.join()

@@ -5,12 +5,13 @@ from __future__ import annotations
 import email
 import email.policy
 import json
-import threading
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
-from socketserver import BaseServer, StreamRequestHandler, ThreadingTCPServer
+from socketserver import StreamRequestHandler, ThreadingTCPServer
+
+from tests.threaded_server import in_thread
 
 
 @dataclass
@@ -23,18 +24,6 @@ class Inbox:
     @property
     def titles(self) -> list[str]:
         return [each["title"] for each in self.messages]
-
-
-@contextmanager
-def _running(server: BaseServer) -> Iterator[None]:
-    thread = threading.Thread(target=server.serve_forever, args=(0.05,))
-    thread.start()
-    with server:
-        try:
-            yield
-        finally:
-            server.shutdown()
-            thread.join()
 
 
 @contextmanager
@@ -54,7 +43,7 @@ def webhook(host: str = "127.0.0.1") -> Iterator[Inbox]:
 
     server = ThreadingHTTPServer((host, 0), Handler)
     inbox.url = f"http://{host}:{server.server_port}/hook?token=private&x=a+b&x=%2525&flag"
-    with _running(server):
+    with in_thread(server):
         yield inbox
 
 
@@ -74,5 +63,5 @@ def mail() -> Iterator[Inbox]:
 
     server = ThreadingTCPServer(("127.0.0.1", 0), Handler)
     inbox.url = f"mailto://127.0.0.1:{server.server_address[1]}?from=cluster@example.test&to=ops@example.test"
-    with _running(server):
+    with in_thread(server):
         yield inbox

@@ -6,7 +6,6 @@ import base64
 import hashlib
 import json
 import secrets
-import threading
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -14,6 +13,8 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from urllib.parse import parse_qsl, urlsplit
 
 from joserfc import jwk, jwt
+
+from tests.threaded_server import in_thread
 
 CLIENT_ID, CLIENT_SECRET = "pyswarm", "zebra-client-secret"
 
@@ -99,8 +100,5 @@ def serving(tls=None) -> Iterator[Provider]:
         if tls:
             server.socket = tls.wrap_socket(server.socket, server_side=True)
         provider = Provider(f"{'https' if tls else 'http'}://127.0.0.1:{server.server_port}")
-        threading.Thread(target=server.serve_forever, args=[0.01], daemon=True).start()
-        try:
+        with in_thread(server):
             yield provider
-        finally:
-            server.shutdown()

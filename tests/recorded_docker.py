@@ -6,7 +6,6 @@ from __future__ import annotations
 import json
 import socketserver
 import tempfile
-import threading
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from http.server import BaseHTTPRequestHandler
@@ -16,6 +15,7 @@ from typing import Any
 from pydantic import TypeAdapter
 
 from deployer.migration.inventory import Inventory
+from tests.threaded_server import in_thread
 
 FIXTURE = Path(__file__).parent / "fixtures/docker_inventory.json"
 
@@ -50,12 +50,6 @@ def serving(respond: Callable[[str, str, Any], Any]) -> Iterator[str]:
 
     with (
         tempfile.TemporaryDirectory() as directory,
-        socketserver.UnixStreamServer(f"{directory}/docker.sock", Handler) as server,
+        in_thread(socketserver.UnixStreamServer(f"{directory}/docker.sock", Handler)),
     ):
-        thread = threading.Thread(target=server.serve_forever, args=(0.01,))
-        thread.start()
-        try:
-            yield f"{directory}/docker.sock"
-        finally:
-            server.shutdown()
-            thread.join()
+        yield f"{directory}/docker.sock"

@@ -3,19 +3,19 @@
 from __future__ import annotations
 
 import gzip
-import hashlib
 import io
 import json
 import platform
 import secrets
 import shutil
 import tarfile
-import threading
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
 from pyswarm.rules.tasks.constraints import normal_architecture
+from tests.archives import digest_of
+from tests.threaded_server import in_thread
 
 OCI = "application/vnd.oci.image"
 LAYER = f"{OCI}.layer.v1.tar+gzip"
@@ -38,7 +38,7 @@ class SlowRegistry(ThreadingHTTPServer):
             "os": "linux",
             "architecture": normal_architecture(platform.machine()),
             "config": {"Env": ["PATH=/bin"]},
-            "rootfs": {"type": "layers", "diff_ids": [_digest(layer)]},
+            "rootfs": {"type": "layers", "diff_ids": [digest_of(layer)]},
         }
         manifest = {
             "schemaVersion": 2,
@@ -48,12 +48,12 @@ class SlowRegistry(ThreadingHTTPServer):
         }
         data = json.dumps(manifest).encode()
         self._add(f"{OCI}.manifest.v1+json", data)
-        self.files[tag] = self.files[_digest(data)]
+        self.files[tag] = self.files[digest_of(data)]
         return f"127.0.0.1:{self.server_port}/app:{tag}"
 
     def _add(self, media_type: str, data: bytes) -> dict[str, object]:
-        self.files[_digest(data)] = media_type, data
-        return {"mediaType": media_type, "digest": _digest(data), "size": len(data)}
+        self.files[digest_of(data)] = media_type, data
+        return {"mediaType": media_type, "digest": digest_of(data), "size": len(data)}
 
 
 class _Handler(BaseHTTPRequestHandler):
@@ -77,7 +77,7 @@ class _Handler(BaseHTTPRequestHandler):
         self.send_response(200)
         self.send_header("Content-Type", media_type)
         self.send_header("Content-Length", str(len(data)))
-        self.send_header("Docker-Content-Digest", _digest(data))
+        self.send_header("Docker-Content-Digest", digest_of(data))
         self.end_headers()
         self.wfile.write(data if self.command == "GET" else b"")
 
@@ -89,12 +89,8 @@ class _Handler(BaseHTTPRequestHandler):
 
 @contextmanager
 def slow_registry(delay: Callable[[], object]) -> Iterator[SlowRegistry]:
-    with SlowRegistry(delay) as registry:
-        threading.Thread(target=registry.serve_forever, daemon=True).start()
-        try:
-            yield registry
-        finally:
-            registry.shutdown()
+    with in_thread(SlowRegistry(delay)) as registry:
+        yield registry
 
 
 def _layer(version: str) -> bytes:
@@ -109,7 +105,3 @@ def _layer(version: str) -> bytes:
             tar.addfile(link)
         tar.addfile(tarfile.TarInfo(f"version-{version}"))
     return data.getvalue()
-
-
-def _digest(data: bytes) -> str:
-    return f"sha256:{hashlib.sha256(data).hexdigest()}"

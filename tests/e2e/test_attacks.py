@@ -53,6 +53,7 @@ from pyswarm.objects import (
 from pyswarm.specs import Platform, Resources
 from pyswarm.transport import pki
 from pyswarm.transport.rpc import MAX_MESSAGE, OPTIONS, TLS, Stub, channel
+from tests.archives import digest_of, tar_of
 from tests.e2e.cluster import DEADLINE, Cluster, until
 from tests.e2e.file_search import files_with
 
@@ -562,27 +563,15 @@ def hostile_layers() -> Iterator[tuple[str, bytes]]:
 
 def archive_of(layer: bytes) -> bytes:
     """A `docker save` archive of an image with that layer."""
-    import hashlib
-
-    digest = hashlib.sha256(layer).hexdigest()
     config = {
         "architecture": "amd64",
         "os": "linux",
         "config": {"Cmd": ["/x"]},
-        "rootfs": {"type": "layers", "diff_ids": [f"sha256:{digest}"]},
+        "rootfs": {"type": "layers", "diff_ids": [digest_of(layer)]},
     }
     index = [{"Config": "config.json", "RepoTags": ["evil:latest"], "Layers": ["layer.tar"]}]
-    file = io.BytesIO()
-    with tarfile.open(fileobj=file, mode="w") as tar:
-        for name, data in (
-            ("layer.tar", layer),
-            ("config.json", json.dumps(config).encode()),
-            ("manifest.json", json.dumps(index).encode()),
-        ):
-            info = tarfile.TarInfo(name)
-            info.size = len(data)
-            tar.addfile(info, io.BytesIO(data))
-    return file.getvalue()
+    documents = {"config.json": json.dumps(config).encode(), "manifest.json": json.dumps(index).encode()}
+    return tar_of({"layer.tar": layer, **documents})
 
 
 def test_layers_and_archives_cannot_escape_their_directory(target: Cluster, tmp_path: Path) -> None:

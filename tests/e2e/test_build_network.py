@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import threading
 from collections.abc import Iterator
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
@@ -10,6 +9,7 @@ from pathlib import Path
 import pytest
 
 from tests.e2e.cluster import Cluster, busybox_context
+from tests.threaded_server import in_thread
 
 pytestmark = [pytest.mark.e2e, pytest.mark.root]
 
@@ -30,10 +30,8 @@ class NodeService(BaseHTTPRequestHandler):
 @pytest.fixture
 def port() -> Iterator[int]:
     """The port of a server on the node's loopback, which answers with the path that it was asked for."""
-    with ThreadingHTTPServer(("127.0.0.1", 0), NodeService) as server:
-        threading.Thread(target=server.serve_forever, daemon=True).start()
+    with in_thread(ThreadingHTTPServer(("127.0.0.1", 0), NodeService)) as server:
         yield server.server_port
-        server.shutdown()
 
 
 def build(cluster: Cluster, directory: Path, lines: str, *options: str) -> tuple[int, list[str], str]:

@@ -22,8 +22,9 @@ from pyswarm.errors import NotFound
 from pyswarm.objects import TaskState
 from tests.e2e.cluster import DEADLINE, busybox_context, until
 from tests.e2e.delivery.clients import SERVERS, Clients, Request, Response, Responses, new_batch, open_clients
-from tests.e2e.delivery.ledger import Ledger, serve_ledger
+from tests.e2e.delivery.ledger import Ledger
 from tests.e2e.lab_cluster import LabCluster, containers_of
+from tests.threaded_server import in_thread
 
 pytestmark = [
     pytest.mark.extended,
@@ -158,7 +159,7 @@ def lab(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Site]:
         swarm.build("busybox", busybox_context(directory))
         swarm.lab.join(swarm.lab.machine("w1"))
         with (
-            serve_ledger(directory / "socket") as ledger,
+            in_thread(Ledger(directory / "socket")) as ledger,
             open_clients(swarm.first.address, swarm.lab.machine("w2"), directory) as clients,
         ):
             yield Site(swarm, ledger, clients)

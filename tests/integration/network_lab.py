@@ -14,7 +14,6 @@ import subprocess
 import sys
 import tempfile
 import threading
-import time
 from collections.abc import AsyncGenerator, Callable, Generator, Sequence
 from dataclasses import dataclass, field, replace
 from pathlib import Path
@@ -288,14 +287,6 @@ def udp(address: str, port: int = 80, timeout: float = DEADLINE) -> str:
         item.connect((address, port))
         item.send(b"hello")
         return item.recv(1000).decode()
-
-
-def until(check: Callable[[], bool]) -> None:
-    """Wait for `check` to become true."""
-    deadline = time.monotonic() + DEADLINE
-    while not check():
-        assert time.monotonic() < deadline, "the condition was not met in time"
-        time.sleep(0.01)
 
 
 # ------------------------------------------------------------------------------------------------ tables

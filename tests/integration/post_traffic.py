@@ -18,7 +18,8 @@ from pathlib import Path
 from pyswarm.objects import ProxyTarget
 from pyswarm.specs import Route
 from tests import lane
-from tests.integration.proxy_rig import PORTS, Rig, certificate, service, until
+from tests.integration.proxy_rig import PORTS, Rig, certificate, service
+from tests.unit.timing import until
 
 APPS = Path(__file__).with_name("frameworks")
 BURST = 500

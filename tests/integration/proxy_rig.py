@@ -212,12 +212,6 @@ async def running(directory: Path) -> AsyncGenerator[Rig]:
 REFUSING = ProxyTarget(task_id="refusing", address="127.0.0.1", port=1)
 
 
-async def until(condition):
-    async with asyncio.timeout(60):
-        while not condition():  # noqa: ASYNC110 - another process changes it
-            await asyncio.sleep(0.02)
-
-
 async def curl(rig, address, *arguments):
     host = address.partition("/")[0]
     process = await asyncio.create_subprocess_exec(

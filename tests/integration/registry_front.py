@@ -10,13 +10,11 @@ import json
 import select
 import socket
 import ssl
-import threading
 import urllib.parse
-from collections.abc import Iterator, Mapping
-from contextlib import contextmanager, suppress
+from collections.abc import Mapping
+from contextlib import suppress
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
-from typing import TypeVar
 
 from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
@@ -25,7 +23,6 @@ from cryptography.hazmat.primitives.asymmetric import ec
 HOST = "registry.test"
 """Only the proxy knows this name. (A loopback address would be trusted without TLS.)"""
 USER, PASSWORD, IDENTITY_TOKEN = "alice", "wonderland", "refresh-me"
-_Server = TypeVar("_Server", bound=ThreadingHTTPServer)
 
 
 def write_certificate(path: Path, name: str) -> None:
@@ -44,18 +41,6 @@ def write_certificate(path: Path, name: str) -> None:
     path.write_bytes(certificate.public_bytes(pem))
     private = key.private_bytes(pem, serialization.PrivateFormat.PKCS8, serialization.NoEncryption())
     path.with_suffix(".key").write_bytes(private)
-
-
-@contextmanager
-def serving(server: _Server) -> Iterator[_Server]:
-    thread = threading.Thread(target=server.serve_forever, args=(0.05,))
-    thread.start()
-    try:
-        yield server
-    finally:
-        server.shutdown()
-        thread.join()
-        server.server_close()
 
 
 class _Handler(BaseHTTPRequestHandler):

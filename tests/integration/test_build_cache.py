@@ -26,7 +26,7 @@ from pyswarm.plumbing.concurrency import run_concurrently, until_first
 from pyswarm.remote import node_client
 from tests.integration.image_lab import *  # noqa: F403  fixtures
 from tests.integration.image_lab import Lab, build_from_client, link_to, open_images
-from tests.integration.registry_front import serving
+from tests.threaded_server import in_thread
 from tests.unit.build_events import as_lines
 
 pytestmark = pytest.mark.root
@@ -201,7 +201,7 @@ async def test_a_selection_in_a_directory_of_the_node_follows_dockerignore(lab: 
 async def test_a_download_is_verified_and_cached_by_its_checksum(lab: Lab, images: Images) -> None:
     checksum = hashlib.sha256(b"right").hexdigest()
     handler = partial(SimpleHTTPRequestHandler, directory=lab.directory)
-    with serving(ThreadingHTTPServer(("127.0.0.1", 0), handler)) as server:
+    with in_thread(ThreadingHTTPServer(("127.0.0.1", 0), handler)) as server:
         url = f"http://me:secret@127.0.0.1:{server.server_port}/tool?v=1"
         request = _request(lab, f"FROM scratch\nADD --checksum=sha256:{checksum} {url} /opt/")
         (lab.directory / "tool").write_text("wrong")
@@ -295,7 +295,7 @@ async def test_an_outside_dockerfile_has_its_own_ignore_file(
 
 async def test_a_build_that_stands_in_for_a_registry_has_a_warning(lab: Lab, images: Images) -> None:
     handler = partial(SimpleHTTPRequestHandler, directory=str(lab.context))
-    with serving(server := ThreadingHTTPServer(("127.0.0.1", 0), handler)):
+    with in_thread(server := ThreadingHTTPServer(("127.0.0.1", 0), handler)):
         name = f"127.0.0.1:{server.server_port}/app"
         await build_from_client(lab, images, _request(lab, SHELL, name))
         pin = await images.transfer.lookups.pin(name)

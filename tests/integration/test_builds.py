@@ -25,9 +25,9 @@ from pyswarm.images.access import RegistryAccess
 from tests.builds.corpus import CASES, FAILED, RECORDED, base_build, builds, describe
 from tests.integration.image_lab import *  # noqa: F403  fixtures
 from tests.integration.image_lab import Lab, build_from_client, open_images
-from tests.integration.registry_front import serving
 from tests.integration.sandbox_builds import build_as_from_git
 from tests.suites import parameters
+from tests.threaded_server import in_thread
 from tests.unit.build_events import as_lines
 
 pytestmark = pytest.mark.root
@@ -202,7 +202,7 @@ async def test_a_context_behind_a_url(path: str, lab: Lab, images: Images) -> No
         "cp sub/Dockerfile . && tar cf context.tar Dockerfile"
     )
     await asyncio.to_thread(subprocess.run, ["sh", "-c", script], cwd=served, check=True)
-    with serving(
+    with in_thread(
         ThreadingHTTPServer(("127.0.0.1", 0), partial(SimpleHTTPRequestHandler, directory=served))
     ) as server:
         url = f"http://127.0.0.1:{server.server_port}/{path}"

@@ -30,7 +30,7 @@ from pyswarm.transport.pki import KeyPair, Subject, identity, issue
 from pyswarm.transport.rpc import TLS
 from tests.etcd_rig import CLUSTER, Member, free_port, manager_tls, new_root
 from tests.store_contract import task, within
-from tests.unit.timing import DEADLINE, NEVER
+from tests.unit.timing import DEADLINE, NEVER, until
 
 pytestmark = pytest.mark.root
 
@@ -47,12 +47,6 @@ async def member(tmp_path: Path, root: KeyPair) -> AsyncGenerator[Member, None]:
         yield member
     finally:
         await member.stop()
-
-
-async def until(condition: Callable[[], bool]) -> None:
-    async with asyncio.timeout(DEADLINE):
-        while not condition():  # noqa: ASYNC110 - there is no event for another process's state
-            await asyncio.sleep(0.01)
 
 
 def alive(pid: int) -> bool:

@@ -3,11 +3,9 @@
 from __future__ import annotations
 
 import hashlib
-import io
 import json
 import shutil
 import subprocess
-import tarfile
 from pathlib import Path
 
 import pytest
@@ -18,6 +16,7 @@ from node_agent.images.store.syncing import MARKER
 from node_agent.storage import mounts
 from pyswarm.api.node_commands import BuildImage
 from pyswarm.errors import Invalid
+from tests.archives import tar_of
 from tests.integration.image_lab import *  # noqa: F403  fixtures
 from tests.integration.image_lab import Lab, built, open_images
 
@@ -93,16 +92,6 @@ async def test_damaged_indexes_and_locks_lose_no_image(lab: Lab, images: Images)
     await _build(lab, images, "next")
 
 
-def _tar(*files: tuple[str, bytes]) -> bytes:
-    packed = io.BytesIO()
-    with tarfile.open(fileobj=packed, mode="w") as archive:
-        for name, content in files:
-            entry = tarfile.TarInfo(name)
-            entry.size = len(content)
-            archive.addfile(entry, io.BytesIO(content))
-    return packed.getvalue()
-
-
 def _sparse_tar(directory: Path) -> bytes:
     (directory / "page").write_text("x")
     with (directory / "hole").open("wb") as file:
@@ -114,13 +103,13 @@ def _sparse_tar(directory: Path) -> bytes:
 
 @pytest.mark.parametrize("sparse", [False, True])
 async def test_an_unusual_archive_is_not_taken_for_damage(lab: Lab, images: Images, sparse: bool) -> None:
-    odd_names = _tar(("./page", b"x"), (".wh.gone", b"x"), ("caf\udce9", b"x"))
+    odd_names = tar_of({"./page": b"x", ".wh.gone": b"x", "caf\udce9": b"x"})
     layer = _sparse_tar(lab.context) if sparse else odd_names
     rootfs = {"type": "layers", "diff_ids": [f"sha256:{hashlib.sha256(layer).hexdigest()}"]}
     config = json.dumps({"os": "linux", "architecture": "amd64", "rootfs": rootfs}).encode()
     manifest = json.dumps([{"Config": "c.json", "RepoTags": ["odd:1"], "Layers": ["l.tar"]}]).encode()
     archive = lab.directory / "odd.tar"
-    archive.write_bytes(_tar(("l.tar", layer), ("c.json", config), ("manifest.json", manifest)))
+    archive.write_bytes(tar_of({"l.tar": layer, "c.json": config, "manifest.json": manifest}))
     await images.transfer.archives.load(archive)
     (marker,) = lab.paths.state.glob(f"images/overlay/*/{MARKER}")
     marker.unlink()

@@ -14,20 +14,9 @@ import pytest
 from node_agent.network import link_messages, namespaces, netlink
 from pyswarm.errors import Unavailable
 from pyswarm.objects import Task, TunnelEnd
-from tests.integration.network_lab import (
-    Lab,
-    Machine,
-    Net,
-    by_id,
-    echo,
-    open_lab,
-    tables,
-    task,
-    tcp,
-    until,
-)
+from tests.integration.network_lab import Lab, Machine, Net, by_id, echo, open_lab, tables, task, tcp
 from tests.integration.wire_capture import ENCRYPTED, Wire, send_text, tapped
-from tests.unit.timing import DEADLINE
+from tests.unit.timing import DEADLINE, eventually
 
 pytestmark = pytest.mark.root
 
@@ -76,7 +65,7 @@ async def test_an_encrypted_network_sends_nothing_in_plain_text(lab: Lab) -> Non
         assert 1450 <= max(sizes) <= 1514, "packets fill the link's MTU and are not fragmented"
         assert not any(frame[12:14] == b"\x08\x00" and frame[20] & 0x3F for frame in wire.frames)
         assert one.in_task("m1", lambda: send_text("10.0.1.2", text)) == b"m2 " + text
-        until(lambda: wire.carries(text))
+        eventually(lambda: wire.carries(text))
         with contextlib.closing(two.in_task("m2", lambda: Wire("eth1"))) as link:
             one.in_task("m1", lambda: send_text("10.0.2.2", long))
         received = [frame for frame in link.frames if frame[26:30] == socket.inet_aton("10.0.2.10")]

@@ -30,11 +30,10 @@ from tests.integration.network_lab import (
     tables,
     task,
     tcp,
-    until,
 )
 from tests.integration.upstream_dns import Upstream
 from tests.suites import parameters
-from tests.unit.timing import DEADLINE
+from tests.unit.timing import DEADLINE, eventually
 
 pytestmark = pytest.mark.root
 lab = lab_fixture(machines=2)
@@ -325,7 +324,7 @@ async def test_a_network_is_removed_with_its_last_task(lab: Lab) -> None:
     await machine.call("detach", "a")
     assert "br4097" in namespaces.run_in(fabric, _names)
     await machine.call("detach", "b")
-    until(lambda: namespaces.run_in(fabric, _names) == {"lo", "up", "local"})
+    eventually(lambda: namespaces.run_in(fabric, _names) == {"lo", "up", "local"})
 
 
 async def test_two_agents_of_one_machine(lab: Lab) -> None:
@@ -390,7 +389,7 @@ async def test_any_order_of_calls_converges_to_the_desired_state(lab: Lab, seed:
     assert await machine.call("repair") == []
     fabric = machine.paths.run / "network" / "fabric"
     expected = sum(max(len(item.networks), 1) for item in wanted.values())
-    until(lambda: namespaces.run_in(fabric, _veths) == expected + 1)
+    eventually(lambda: namespaces.run_in(fabric, _veths) == expected + 1)
     for item in wanted.values():
         assert machine.in_task(item.id, _has_resolver), item.id
     await _leave(machine)
@@ -410,7 +409,7 @@ def _has_resolver() -> bool:
 
 async def _leave(machine: Machine) -> None:
     await machine.call("stop", remove=True)
-    await asyncio.to_thread(until, lambda: machine.inside(_names) == {"lo", "eth0"})
+    await asyncio.to_thread(eventually, lambda: machine.inside(_names) == {"lo", "eth0"})
     assert not [
         line
         for line in Path("/proc/self/mountinfo").read_text().splitlines()

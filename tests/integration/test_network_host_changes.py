@@ -31,8 +31,8 @@ from tests.integration.network_lab import (
     task,
     tcp,
     udp,
-    until,
 )
+from tests.unit.timing import eventually
 
 pytestmark = pytest.mark.root
 
@@ -61,9 +61,9 @@ async def test_published_ports_come_back_after_a_firewall_reload(lab: Lab) -> No
 
     with echo(machine, "web"):
         for change in ("flush ruleset", _UFW):
-            until(answers)
+            eventually(answers)
             subprocess.run(["nsenter", f"--net={machine.net}", "nft", change], check=True)  # noqa: ASYNC221
-        until(answers)
+        eventually(answers)
 
 
 def _mtus() -> dict[str, int]:
@@ -92,7 +92,7 @@ async def test_networks_and_running_tasks_follow_the_links_mtu(lab: Lab) -> None
     assert everything_has(1500)
     for mtu in (1280, 9000):
         _set_mtu(machine, mtu)
-        until(lambda mtu=mtu: everything_has(mtu))
+        eventually(lambda mtu=mtu: everything_has(mtu))
     await machine.call("attach", new)
     assert machine.in_task("new", _mtus) == {"eth0": 8950}
     assert await machine.call("repair") == []

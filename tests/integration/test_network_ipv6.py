@@ -22,9 +22,8 @@ from tests.integration.network_lab import (
     tables,
     task,
     tcp,
-    until,
 )
-from tests.unit.timing import DEADLINE
+from tests.unit.timing import DEADLINE, eventually
 
 pytestmark = pytest.mark.root
 lab = lab_fixture(machines=2)
@@ -146,12 +145,12 @@ async def test_names_and_virtual_ips_of_both_families(lab: Lab) -> None:
         with one.in_task("a", _udp_socket) as talking:
             talking.settimeout(0.1)
             talking.connect(("fd00:1::2", 80))
-            until(lambda: _answer(talking) in ("b", "c"))
+            eventually(lambda: _answer(talking) in ("b", "c"))
             talking.settimeout(DEADLINE)
             net.set_health(gone := _answer(talking), False)
             talking.settimeout(0.1)
             await one.call("apply", tables(net), (), by_id(tasks["a"], tasks["b"]))
-            until(lambda: _answer(talking) == ("b" if gone == "c" else "c"))
+            eventually(lambda: _answer(talking) == ("b" if gone == "c" else "c"))
         net.set_health("c", True)
         net.set_health("b", False)
         await one.call("apply", tables(net), (), by_id(tasks["a"], tasks["b"]))

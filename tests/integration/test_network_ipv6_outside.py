@@ -24,9 +24,8 @@ from tests.integration.network_lab import (
     tables,
     task,
     tcp,
-    until,
 )
-from tests.unit.timing import DEADLINE
+from tests.unit.timing import DEADLINE, eventually
 
 pytestmark = pytest.mark.root
 
@@ -125,7 +124,7 @@ async def test_published_ports_keep_the_clients_address(lab: Lab, others: int) -
     with pytest.raises(ConnectionRefusedError):
         lab.in_outside(lambda: tcp(HERE6, 80))
     await machine.call("apply", everything[0], [], everything[2])
-    until(lambda: lab.in_outside(_refused))
+    eventually(lambda: lab.in_outside(_refused))
 
 
 def _refused() -> bool:

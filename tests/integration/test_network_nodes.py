@@ -30,9 +30,8 @@ from tests.integration.network_lab import (
     task,
     tcp,
     udp,
-    until,
 )
-from tests.unit.timing import DEADLINE
+from tests.unit.timing import DEADLINE, eventually
 
 pytestmark = pytest.mark.root
 lab = lab_fixture(machines=2)
@@ -133,7 +132,7 @@ async def test_a_single_replica_connects_from_its_vip_through_an_update(lab: Lab
             gossip["server"].sendto(b"hello", (front, 7000))
             return bool(select.select([gossip["new"]], [], [], 0.1)[0])
 
-        until(reaches_new_task)
+        eventually(reaches_new_task)
         assert gossip["new"].recvfrom(10)[1][0] == server
     assert await one.call("repair") == []
 
@@ -391,8 +390,8 @@ async def test_drift_is_repaired_automatically(lab: Lab, monkeypatch: pytest.Mon
     machine.inside(_flush_rules)
     fabric = machine.paths.run / "network" / "fabric"
     namespaces.run_in(fabric, lambda: _delete((1 << 26) + 4097))
-    await asyncio.to_thread(until, lambda: machine.inside(_host_tables) == "table ip pyswarm_pst\n")
-    await asyncio.to_thread(until, lambda: namespaces.run_in(fabric, _plugged))
+    await asyncio.to_thread(eventually, lambda: machine.inside(_host_tables) == "table ip pyswarm_pst\n")
+    await asyncio.to_thread(eventually, lambda: namespaces.run_in(fabric, _plugged))
 
 
 @pytest.mark.parametrize("earlier_repairs", [0, 1, 2])
@@ -510,7 +509,7 @@ async def test_removal_leaves_nothing(lab: Lab) -> None:
         line for line in Path("/proc/self/mountinfo").read_text().splitlines() if str(lab.directory) in line
     ]
     await machine.call("stop", remove=True)
-    until(lambda: machine.inside(_links) == {"lo", "eth0"})
+    eventually(lambda: machine.inside(_links) == {"lo", "eth0"})
     assert machine.inside(_host_tables) == ""
     left = [
         line
@@ -534,7 +533,7 @@ async def test_removal_without_a_start(lab: Lab) -> None:
     machine.kill()
     await machine.start(ready=False)
     await machine.call("stop", remove=True)
-    until(lambda: machine.inside(_links) == {"lo", "eth0"})
+    eventually(lambda: machine.inside(_links) == {"lo", "eth0"})
     left = [
         line
         for line in Path("/proc/self/mountinfo").read_text().splitlines()

@@ -26,10 +26,9 @@ from tests.integration.network_lab import (
     tables,
     task,
     tcp,
-    until,
 )
 from tests.integration.wire_capture import ENCRYPTED, send_text, tapped
-from tests.unit.timing import DEADLINE
+from tests.unit.timing import DEADLINE, eventually
 
 pytestmark = pytest.mark.root
 lab = lab_fixture(machines=3)
@@ -123,9 +122,9 @@ async def test_a_blocked_plain_path_is_reported_until_it_works_again(lab: Lab, h
 
     rule = f"type filter hook {hook} priority -10; meta l4proto udp drop;"
     two.inside(lambda: _shell(f"nft 'table ip provider {{ chain closed {{ {rule} }}; }}'"))
-    await asyncio.to_thread(until, lambda: blocked() == ["m2"])
+    await asyncio.to_thread(eventually, lambda: blocked() == ["m2"])
     two.inside(lambda: _shell("nft delete table ip provider"))
-    await asyncio.to_thread(until, lambda: not blocked())
+    await asyncio.to_thread(eventually, lambda: not blocked())
 
 
 async def test_plain_vxlan_is_exchanged_only_with_known_nodes(lab: Lab) -> None:
@@ -147,7 +146,7 @@ async def test_plain_vxlan_is_exchanged_only_with_known_nodes(lab: Lab) -> None:
     with tapped(lab, two) as wire, one.in_task("m1", _udp_socket) as sender:
         sender.sendto(SECRET, (two.addr, two.port))
         sender.sendto(b"another port", (two.addr, 9))
-        until(lambda: wire.carries(b"another port"))
+        eventually(lambda: wire.carries(b"another port"))
     assert not wire.carries(SECRET), "a container cannot use its node's address to send VXLAN"
 
     for number, (here, there) in enumerate(((one, three), (three, one)), 1):
@@ -176,7 +175,7 @@ async def test_connections_survive_each_step_of_a_switch_and_back(lab: Lab) -> N
                 peers = await cluster.peers(policy)
                 for machine in lab.machines:
                     await cluster.apply(peers, machine)
-                    until(lambda: _arrives(one, two) and _arrives(two, one))
+                    eventually(lambda: _arrives(one, two) and _arrives(two, one))
                 for connection in connections:
                     _exchange(connection)
 
@@ -205,7 +204,7 @@ async def test_a_translated_node_is_relayed_repaired_and_never_sent_plain_packet
         assert lab.in_outside(lambda: tcp(one.addr, 8080)).startswith("m2 ")
     cluster.keys["m2"] = tunnel_address(2)
     await cluster.apply(await cluster.peers(AUTO))
-    until(lambda: _arrives(one, two))
+    eventually(lambda: _arrives(one, two))
     assert node_mac(tunnel_address(2)) in two.in_task("m2", lambda: _shell("ip neighbour show 10.0.1.1"))
     for drift in (
         "ip link delete tx4097",
@@ -223,7 +222,7 @@ async def test_a_translated_node_is_relayed_repaired_and_never_sent_plain_packet
         here.inside(
             lambda there=there: _shell(f"ip neighbour replace {there.addr} lladdr 2:0:0:0:0:1 dev eth0")
         )
-    until(lambda: _arrives(one, two) and _arrives(two, one))
+    eventually(lambda: _arrives(one, two) and _arrives(two, one))
     assert f"dst {tunnel_address(2, via=3)}" in _in_fabric(one, "bridge fdb show dev tx4097")
     with echo(two, "m2"):
         assert lab.in_outside(lambda: send_text(one.addr, SECRET * 1000, 8080)) == b"m2 " + SECRET * 1000
@@ -246,4 +245,4 @@ async def test_an_upgrade_keeps_the_devices_of_the_previous_release(lab: Lab) ->
     await cluster.apply(peers, one)
     devices = _in_fabric(one, "ip -details link show type vxlan")
     assert [devices.count(text) for text in ("alias kept", "isolated on", f"local {one.addr}")] == [2, 2, 1]
-    until(lambda: _arrives(one, two) and _arrives(two, one))
+    eventually(lambda: _arrives(one, two) and _arrives(two, one))

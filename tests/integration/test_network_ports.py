@@ -27,9 +27,8 @@ from tests.integration.network_lab import (
     task,
     tcp,
     udp,
-    until,
 )
-from tests.unit.timing import DEADLINE
+from tests.unit.timing import DEADLINE, eventually
 
 pytestmark = pytest.mark.root
 lab = lab_fixture(machines=2)
@@ -214,12 +213,12 @@ async def test_udp_client_follows_its_service(lab: Lab) -> None:
             return None
 
     with echo(machine, "web1"), echo(machine, "web2"), lab.in_outside(client) as item:
-        until(lambda: ask(item) == "refused")  # no task yet, so the host itself tracks the flow
+        eventually(lambda: ask(item) == "refused")  # no task yet, so the host itself tracks the flow
         for targets in (["web1"], ["web2"], [], ["web1"]):
             ports = [ingress_port(ingress, 53, targets, protocol="udp")]
             await machine.call("apply", tables(ingress), ports, by_id(*tasks))
             expected = f"{targets[0]} {OUTSIDE}" if targets else "refused"
-            until(lambda expected=expected: ask(item) == expected)
+            eventually(lambda expected=expected: ask(item) == expected)
 
 
 @pytest.mark.parametrize("shift", [0, 1000], ids=["same numbers", "other numbers"])
@@ -252,7 +251,7 @@ async def test_a_range_of_ports(lab: Lab, shift: int) -> None:
             await there.call("apply", tables(ingress), table, by_id(*tasks))
             expected = {f"{name} {OUTSIDE}" for name in targets}
             for address in clients:
-                until(lambda address=address, expected=expected: answers(address) == expected)
+                eventually(lambda address=address, expected=expected: answers(address) == expected)
     assert await there.call("repair") == []
 
 
@@ -286,12 +285,12 @@ async def test_a_removed_backend_cannot_keep_a_udp_client_by_sending_to_it(
             web1.udp.sendto(b"first", client.getsockname())
             assert client.recvfrom(100) == (b"first", published)  # a backend keeps its source port
         await balance_to("web2")
-        until(lambda: _ask(other, published) == f"web2 {OUTSIDE}")  # the stale entries have been deleted
+        eventually(lambda: _ask(other, published) == f"web2 {OUTSIDE}")  # the stale entries have been deleted
         if when == "after":
             web1.udp.sendto(b"late", client.getsockname())
             data, (_, source_port) = client.recvfrom(100)
             assert data == b"late" and source_port >= 1024
-        until(lambda: _ask(client, published) == f"web2 {OUTSIDE}")
+        eventually(lambda: _ask(client, published) == f"web2 {OUTSIDE}")
 
 
 def _udp_client() -> socket.socket:

@@ -10,9 +10,9 @@ import pytest
 from node_agent.network import dns
 from node_agent.task.records import Records
 from pyswarm.objects import Assignments
-from tests.integration.network_lab import Lab, Machine, Net, by_id, lab_fixture, tables, task, until
+from tests.integration.network_lab import Lab, Machine, Net, by_id, lab_fixture, tables, task
 from tests.integration.upstream_dns import Upstream
-from tests.unit.timing import DEADLINE
+from tests.unit.timing import DEADLINE, eventually
 
 pytestmark = pytest.mark.root
 lab = lab_fixture(machines=1)
@@ -85,4 +85,4 @@ async def test_leaving_closes_the_resolver(lab: Lab, has_crashed: bool) -> None:
 
         assert not can_bind()
         await machine.call("stop", remove=True)
-        until(can_bind)
+        eventually(can_bind)

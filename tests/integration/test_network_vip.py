@@ -8,18 +8,8 @@ from collections import Counter
 
 import pytest
 
-from tests.integration.network_lab import (
-    Lab,
-    Net,
-    by_id,
-    echo,
-    lab_fixture,
-    tables,
-    task,
-    tcp,
-    udp,
-    until,
-)
+from tests.integration.network_lab import Lab, Net, by_id, echo, lab_fixture, tables, task, tcp, udp
+from tests.unit.timing import eventually
 
 pytestmark = pytest.mark.root
 lab = lab_fixture(machines=1)
@@ -51,10 +41,10 @@ async def test_a_vip_balances_evenly_over_healthy_tasks_and_keeps_the_client_add
         with pytest.raises(ConnectionRefusedError):
             machine.in_task("client", lambda: tcp(vip))
         with machine.in_task("client", lambda: _udp_socket(vip)) as talking:
-            until(lambda: _answer(talking) == "refused")
+            eventually(lambda: _answer(talking) == "refused")
             net.set_health("web13", True)
             await machine.call("apply", tables(net), (), by_id(*tasks))
-            until(lambda: _answer(talking) == f"web13 {client}")
+            eventually(lambda: _answer(talking) == f"web13 {client}")
         net.set_health("web13", True)
         await machine.call("apply", tables(net), (), by_id(*tasks))
         assert machine.in_task("client", lambda: tcp(vip)) == f"web13 {client}"

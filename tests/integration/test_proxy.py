@@ -38,10 +38,10 @@ from tests.integration.proxy_rig import (
     running,
     service,
     stopping,
-    until,
 )
 from tests.unit.certificate_leader import certifying, secret, site
 from tests.unit.leader import unseal
+from tests.unit.timing import until
 
 
 @pytest.fixture

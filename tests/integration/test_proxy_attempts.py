@@ -18,18 +18,8 @@ import pytest
 from node_agent.proxy import config, layout
 from pyswarm.objects import ProxyTarget
 from pyswarm.specs import Route
-from tests.integration.proxy_rig import (
-    PORTS,
-    REFUSING,
-    certificate,
-    curl,
-    plain,
-    running,
-    service,
-    stopping,
-    until,
-)
-from tests.unit.timing import DEADLINE
+from tests.integration.proxy_rig import PORTS, REFUSING, certificate, curl, plain, running, service, stopping
+from tests.unit.timing import DEADLINE, until
 
 API_CERTIFICATE = certificate("api.test")
 

@@ -25,8 +25,8 @@ from pyswarm.objects import Visitor
 from pyswarm.rules.domains.sign_in import TICKET_PATH, signing_key
 from pyswarm.specs import Route
 from tests.integration.gate_requests import AMBIGUOUS, LINK, SPELLINGS, chunked, private, web_ui
-from tests.integration.proxy_rig import PORTS, App, curl, plain, running, send_raw, service, until
-from tests.unit.timing import DEADLINE
+from tests.integration.proxy_rig import PORTS, App, curl, plain, running, send_raw, service
+from tests.unit.timing import DEADLINE, until
 
 LATER = time.time() + 40_000
 ANN = Visitor(

@@ -16,17 +16,8 @@ import pytest
 
 from pyswarm.objects import ProxyChallenge, ProxyTarget
 from pyswarm.specs import ProxySettings, Route
-from tests.integration.proxy_rig import (
-    PORTS,
-    REFUSING,
-    certificate,
-    curl,
-    plain,
-    running,
-    service,
-    stopping,
-    until,
-)
+from tests.integration.proxy_rig import PORTS, REFUSING, certificate, curl, plain, running, service, stopping
+from tests.unit.timing import until
 
 CDN, BALANCER, STRANGER, VISITOR = "127.0.0.1", "127.0.0.2", "127.0.0.3", "198.51.100.7"
 SETTINGS = ProxySettings(trusted_proxies=(CDN, "10.0.0.0/8", "fd00::/8"), proxy_protocol_from=(BALANCER,))

@@ -5,7 +5,6 @@ Every store here uses a proxy that reaches only the test's own servers, so no re
 from __future__ import annotations
 
 import gzip
-import hashlib
 import io
 import json
 import shutil
@@ -32,17 +31,11 @@ from pyswarm.images.references import parse
 from pyswarm.images.registries import header
 from pyswarm.images.registry_http import Credentials
 from pyswarm.objects import Task
+from tests.archives import digest_of
 from tests.integration.image_lab import Lab, LocalRegistry, open_images
-from tests.integration.registry_front import (
-    IDENTITY_TOKEN,
-    PASSWORD,
-    USER,
-    Front,
-    Proxy,
-    serving,
-    write_certificate,
-)
+from tests.integration.registry_front import IDENTITY_TOKEN, PASSWORD, USER, Front, Proxy, write_certificate
 from tests.integration.sandbox_builds import MEMORY, EmptyNetwork, build_in_sandbox
+from tests.threaded_server import in_thread
 
 pytestmark = pytest.mark.root
 LOGIN = header({"username": USER, "password": PASSWORD})
@@ -51,13 +44,13 @@ INDEX, MANIFEST = MANIFEST_TYPES[0], MANIFEST_TYPES[2]
 
 @pytest.fixture
 def proxy() -> Iterator[Proxy]:
-    with serving(Proxy()) as server:
+    with in_thread(Proxy()) as server:
         yield server
 
 
 @pytest.fixture
 def front(registry: LocalRegistry, tmp_path: Path) -> Iterator[Front]:
-    with serving(Front(registry.address, tmp_path)) as server:
+    with in_thread(Front(registry.address, tmp_path)) as server:
         yield server
 
 
@@ -87,11 +80,7 @@ def _put(url: str, data: bytes, media_type: str) -> Mapping[str, object]:
     with urllib.request.urlopen(
         urllib.request.Request(url, data, {"Content-Type": media_type}, method="PUT")
     ):
-        return {"mediaType": media_type, "size": len(data), "digest": _digest(data)}
-
-
-def _digest(data: bytes) -> str:
-    return f"sha256:{hashlib.sha256(data).hexdigest()}"
+        return {"mediaType": media_type, "size": len(data), "digest": digest_of(data)}
 
 
 def publish(registry: LocalRegistry, name: str, *architectures: str, index: bool = True) -> str:
@@ -102,7 +91,7 @@ def publish(registry: LocalRegistry, name: str, *architectures: str, index: bool
     def blob(data: bytes, media_type: str) -> Mapping[str, object]:
         with urllib.request.urlopen(f"{root}/blobs/uploads/", b"") as started:
             uploaded = _put(
-                f"{started.headers['Location']}&digest={_digest(data)}", data, "application/octet-stream"
+                f"{started.headers['Location']}&digest={digest_of(data)}", data, "application/octet-stream"
             )
         return {**uploaded, "mediaType": media_type}
 
@@ -113,7 +102,7 @@ def publish(registry: LocalRegistry, name: str, *architectures: str, index: bool
         platform = {"os": "unknown" if architecture == "unknown" else "linux", "architecture": architecture}
         config = {
             **platform,
-            "rootfs": {"type": "layers", "diff_ids": [_digest(layer.getvalue())]},
+            "rootfs": {"type": "layers", "diff_ids": [digest_of(layer.getvalue())]},
             "history": [{}],
         }
         manifest = {

@@ -6,7 +6,6 @@ import asyncio
 import os
 import socket
 import ssl
-from collections.abc import Callable
 from pathlib import Path
 
 import pytest
@@ -14,14 +13,9 @@ import pytest
 from node_agent.runtime.connections import has_outside_client
 from node_agent.runtime.listeners import closed_port
 from tests.integration.proxy_rig import certificate, plain, running, service
-from tests.unit.timing import DEADLINE
+from tests.unit.timing import DEADLINE, until
 
 pytestmark = pytest.mark.root
-
-
-async def until(condition: Callable[[], object]) -> None:
-    while not condition():  # noqa: ASYNC110 (the kernel's socket tables have no event)
-        await asyncio.sleep(0.02)
 
 
 @pytest.mark.parametrize(

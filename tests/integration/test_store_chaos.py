@@ -9,7 +9,7 @@ import os
 import random
 import signal
 import time
-from collections.abc import AsyncGenerator, Callable
+from collections.abc import AsyncGenerator
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 
@@ -22,7 +22,7 @@ from pyswarm.objects import Task
 from tests.etcd_rig import Group, Member, new_root, three_members
 from tests.store_contract import task
 from tests.suites import parameters
-from tests.unit.timing import DEADLINE
+from tests.unit.timing import DEADLINE, until
 
 pytestmark = pytest.mark.root
 
@@ -131,12 +131,6 @@ async def disturb(members: list[Member], chance: random.Random) -> None:
                 await asyncio.sleep(chance.uniform(0.3, 2.0))
             finally:
                 os.kill(pid, signal.SIGCONT)
-
-
-async def until(condition: Callable[[], object]) -> None:
-    async with asyncio.timeout(DEADLINE):
-        while not condition():  # noqa: ASYNC110
-            await asyncio.sleep(0.02)
 
 
 async def settled(store: EtcdStore) -> int:

@@ -16,9 +16,8 @@ from node_agent.network import namespaces
 from node_agent.network.tunnel import Tunnel
 from pyswarm.errors import Conflict
 from pyswarm.status.codes import Code
-from tests.integration.network_lab import until
 from tests.integration.tunnel_lab import PORT, Site, TunnelLab
-from tests.unit.timing import DEADLINE
+from tests.unit.timing import DEADLINE, eventually
 
 pytestmark = pytest.mark.root
 
@@ -101,7 +100,7 @@ def test_two_homes_stay_connected_through_a_manager(lab: TunnelLab) -> None:
 
     # The manager forgets its sessions and the homes' endpoints.
     manager.inside.ip(f"link delete {manager.device}")
-    until(lambda: manager.tunnel.control is None)
+    eventually(lambda: manager.tunnel.control is None)
     lab.connect(manager)
     request_while_probing(lab, two, one)
 

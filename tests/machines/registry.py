@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import gzip
-import hashlib
 import io
 import json
 import subprocess
@@ -12,6 +11,7 @@ from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from pathlib import Path
 
+from tests.archives import digest_of
 from tests.machines.debian import run
 from tests.machines.guest import Lan, until
 from tests.machines.images import GATEWAY
@@ -51,10 +51,6 @@ def _layer(busybox: str | Path) -> bytes:
     return buffer.getvalue()
 
 
-def _digest(data: bytes) -> str:
-    return f"sha256:{hashlib.sha256(data).hexdigest()}"
-
-
 def push_base_image(lan: Lan, scratch: Path, programs: Mapping[str, str | Path], tag: str = "1") -> None:
     """Push an image with the static busybox of each architecture. Several architectures get an index."""
     curl = lan.command("curl", "-fsS", "--noproxy", "*")
@@ -65,13 +61,13 @@ def push_base_image(lan: Lan, scratch: Path, programs: Mapping[str, str | Path],
 
     def push_blob(kind: str, data: bytes) -> dict[str, object]:
         location = run(*curl, "-X", "POST", "-w", "%header{location}", f"{_API}/busybox/blobs/uploads/")
-        put(f"{location}&digest={_digest(data)}", "application/octet-stream", data)
-        return {"mediaType": f"{_OCI}.{kind}", "digest": _digest(data), "size": len(data)}
+        put(f"{location}&digest={digest_of(data)}", "application/octet-stream", data)
+        return {"mediaType": f"{_OCI}.{kind}", "digest": digest_of(data), "size": len(data)}
 
     def push_manifest(kind: str, document: Mapping[str, object]) -> dict[str, object]:
         data = json.dumps(document).encode()
         put(f"{_API}/busybox/manifests/{tag}", f"{_OCI}.{kind}", data)
-        return {"mediaType": f"{_OCI}.{kind}", "digest": _digest(data), "size": len(data)}
+        return {"mediaType": f"{_OCI}.{kind}", "digest": digest_of(data), "size": len(data)}
 
     members = []
     for architecture, busybox in programs.items():
@@ -80,7 +76,7 @@ def push_base_image(lan: Lan, scratch: Path, programs: Mapping[str, str | Path],
             "architecture": architecture,
             "os": "linux",
             "config": {"Env": ["PATH=/bin"]},
-            "rootfs": {"type": "layers", "diff_ids": [_digest(layer)]},
+            "rootfs": {"type": "layers", "diff_ids": [digest_of(layer)]},
             "history": [{"created": "2025-01-01T00:00:00Z", "created_by": "busybox"}],
         }
         manifest = {

@@ -3,16 +3,14 @@
 from __future__ import annotations
 
 import gzip
-import hashlib
-import io
 import json
 import subprocess
-import tarfile
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from pathlib import Path
 from urllib.request import ProxyHandler, Request, build_opener
 
+from tests.archives import digest_of, tar_of
 from tests.e2e.cluster import until
 from tests.e2e.ssh_site import address_of
 from tests.routines import downloads
@@ -54,26 +52,12 @@ def push_release(name: str, tag: str, files: Mapping[str, str]) -> None:
     image = downloads.first_release(name)
     manifest = json.loads((image / "manifest.json").read_text())
     config = json.loads(_read_blob(image, manifest["config"]))
-    layer = _archive(files)
-    config["rootfs"]["diff_ids"].append(_digest(layer))
+    layer = tar_of({path: text.encode() for path, text in files.items()})
+    config["rootfs"]["diff_ids"].append(digest_of(layer))
     config["history"].append({"created": config["created"], "created_by": "COPY . /"})
     manifest["layers"].append(manifest["layers"][-1] | _push_blob(name, gzip.compress(layer, mtime=0)))
     manifest["config"] |= _push_blob(name, json.dumps(config).encode())
     _push_manifest(name, tag, manifest)
-
-
-def _archive(files: Mapping[str, str]) -> bytes:
-    packed = io.BytesIO()
-    with tarfile.open(fileobj=packed, mode="w") as archive:
-        for path, text in files.items():
-            entry = tarfile.TarInfo(path)
-            entry.size = len(text.encode())
-            archive.addfile(entry, io.BytesIO(text.encode()))
-    return packed.getvalue()
-
-
-def _digest(data: bytes) -> str:
-    return f"sha256:{hashlib.sha256(data).hexdigest()}"
 
 
 def _read_blob(image: Path, descriptor: dict) -> bytes:
@@ -81,7 +65,7 @@ def _read_blob(image: Path, descriptor: dict) -> bytes:
 
 
 def _push_blob(name: str, data: bytes) -> dict:
-    digest = _digest(data)
+    digest = digest_of(data)
     upload = _send("POST", f"{URL}/v2/library/{name}/blobs/uploads/", b"")
     _send("PUT", f"{upload}&digest={digest}", data)
     return {"digest": digest, "size": len(data)}

@@ -4,8 +4,7 @@ change."""
 from __future__ import annotations
 
 import asyncio
-import time
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from contextlib import contextmanager
 
 from pyswarm.plumbing.concurrency import end
@@ -27,12 +26,3 @@ def part(manager: CliManager, run) -> Iterator[None]:
 
 def call(manager: CliManager, coroutine):
     return asyncio.run_coroutine_threadsafe(coroutine, manager._loop).result(120)
-
-
-def eventually(condition: Callable[[], object]):
-    """Wait for a condition that depends on child processes, which start slowly on a busy machine."""
-    deadline = time.monotonic() + 120
-    while not (found := condition()):
-        assert time.monotonic() < deadline, "the condition was not met in time"
-        time.sleep(0.02)
-    return found

@@ -26,10 +26,11 @@ from pyswarm.objects import Argument, Reason, Service
 from pyswarm.plumbing.clock import SystemClock
 from pyswarm.specs import with_container
 from pyswarm.status.risks import RISK_NAMES, VERDICTS, RiskCode, Verdict, risk_name
-from tests.unit.leader_parts import call, eventually, part
+from tests.unit.leader_parts import call, part
 from tests.unit.manager.releases.git.git_stacks import compose, connect, source
 from tests.unit.rest_client import Rest
 from tests.unit.stack_releases import history, pinned, service, specs, write
+from tests.unit.timing import eventually
 from tests.unit.web_client import WebClient
 from web import app as web
 from web.auth.authenticator import TokenAuth

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import math
 import time
-from collections.abc import Coroutine, Iterator
+from collections.abc import Callable, Coroutine, Iterator
 from contextlib import contextmanager
 from types import SimpleNamespace
 from typing import Any, TypeVar
@@ -35,6 +35,22 @@ def run_in_virtual_time(main: Coroutine[Any, Any, T]) -> T:
             return await main
 
     return clock.run(with_clock())
+
+
+def eventually(condition: Callable[[], object]):
+    """Wait for a condition, and return its value. Child processes start slowly on a busy machine."""
+    deadline = time.monotonic() + 2 * DEADLINE
+    while not (found := condition()):
+        assert time.monotonic() < deadline, "the condition was not met in time"
+        time.sleep(0.02)
+    return found
+
+
+async def until(condition: Callable[[], object]) -> None:
+    """Wait for a condition that no event announces, such as another process's state, while the loop runs."""
+    async with asyncio.timeout(DEADLINE):
+        while not condition():  # noqa: ASYNC110
+            await asyncio.sleep(0.02)
 
 
 def stall(seconds: float) -> None:

@@ -22,9 +22,9 @@ from tests.builds.seeds.buildkit import expected_outcomes
 from tests.builds.seeds.generator import DOWNLOADS, PORT, Case, generate
 from tests.builds.seeds.outcomes import Outcome, differences
 from tests.integration.image_lab import Lab, build_from_client, open_images
-from tests.integration.registry_front import serving
 from tests.integration.sandbox_builds import SharedNetwork, build_as_from_git
 from tests.no_route_out import only_loopback
+from tests.threaded_server import in_thread
 
 
 def record(seeds: Sequence[int], cache: Path, *, sandboxed: bool) -> dict[int, list[Outcome]]:
@@ -100,7 +100,7 @@ def _isolated_lab() -> Iterator[Lab]:
         paths.run.mkdir()
         mounts.mount("tmpfs", paths.run, "tmpfs")
         try:
-            with serving(ThreadingHTTPServer(("127.0.0.1", PORT), handler)):
+            with in_thread(ThreadingHTTPServer(("127.0.0.1", PORT), handler)):
                 yield Lab(directory, paths)
         finally:
             mounts.unmount_below(directory)

@@ -51,13 +51,3 @@ class _Handler(socketserver.StreamRequestHandler):
     def handle(self) -> None:
         with suppress(ConnectionError):  # the task was killed
             self.wfile.write(self.server.record(self.rfile.readline().decode().strip()))
-
-
-@contextmanager
-def serve_ledger(path: Path) -> Iterator[Ledger]:
-    with Ledger(path) as ledger:
-        threading.Thread(target=ledger.serve_forever).start()
-        try:
-            yield ledger
-        finally:
-            ledger.shutdown()

@@ -16,6 +16,7 @@ from pyswarm.errors import Unavailable
 from pyswarm.host import daemons, startup, supervisor
 from pyswarm.host.deadline import BUSY_FACTOR, IdleDeadline, any_busy
 from pyswarm.host.nodeconfig import NodeConfig
+from tests.unit.timing import eventually
 
 
 def expiry(busy: Callable[[int], bool]) -> int:
@@ -34,10 +35,6 @@ def test_only_idle_time_counts() -> None:
     assert expiry(lambda now: True) == 60 * BUSY_FACTOR
 
 
-def until(condition: Callable[[], bool]) -> None:
-    assert daemons.wait_for(condition, 60)
-
-
 def test_a_daemon_is_busy_while_it_or_its_child_works(tmp_path: Path) -> None:
     (tmp_path / "slow.py").write_text(
         "import subprocess, sys\n"
@@ -50,9 +47,11 @@ def test_a_daemon_is_busy_while_it_or_its_child_works(tmp_path: Path) -> None:
         assert daemon.stdin and daemon.stdout
         try:
             daemon.stdout.readline()
-            until(lambda: not startup.daemons_busy(tmp_path))
+            eventually(lambda: not startup.daemons_busy(tmp_path))
             daemon.stdin.close()
-            until(lambda: all(startup.daemons_busy(tmp_path) and not time.sleep(0.02) for _ in range(10)))
+            eventually(
+                lambda: all(startup.daemons_busy(tmp_path) and not time.sleep(0.02) for _ in range(10))
+            )
             assert not startup.daemons_busy(tmp_path / "other")
         finally:
             (tmp_path / "stop").touch()

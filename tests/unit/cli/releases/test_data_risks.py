@@ -15,10 +15,10 @@ from pyswarm.objects import DatabaseFiles, DatabaseUpgrade, TaskState, Volume
 from pyswarm.objects.anonymous_volumes import generated_name, mounts_of
 from pyswarm.rules.tasks.states import running
 from tests.unit import stack_releases
-from tests.unit.leader_parts import eventually
 from tests.unit.rest_client import rest_over
 from tests.unit.service_data import DATA, POSTGRES_16, image, postgres, report_content
 from tests.unit.stack_releases import history, hooked, service, specs, write
+from tests.unit.timing import eventually
 from tests.unit.web_client import web_client_over
 
 DECLINED = 130

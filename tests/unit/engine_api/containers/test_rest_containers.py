@@ -4,9 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import base64
-import io
 import json
-import tarfile
 from collections.abc import AsyncIterator
 from pathlib import Path
 from typing import Any
@@ -21,6 +19,7 @@ from pyswarm.api import ExecOutputMessage, LogMessage
 from pyswarm.errors import ManifestUnknown, NotFound, PermissionDenied, Unavailable
 from pyswarm.objects import Task, TaskState, TaskStatus
 from pyswarm.transport.rpc import Peer
+from tests.archives import tar_of
 from tests.unit.cli_manager import ScriptedStreams
 from tests.unit.docker_engine import world
 from tests.unit.rest_client import Rest, rest_over
@@ -134,11 +133,9 @@ async def test_a_build_of_version_2_reports_in_buildkits_format(tmp_path: Path) 
 async def test_a_build_is_printed_as_docker_prints_it(tmp_path: Path) -> None:
     async with rest_over(tmp_path, *world(0.0)) as rest:
         _answers(rest, image_build={"id": "f" * 64})
-        context = io.BytesIO()
-        with tarfile.open(fileobj=context, mode="w") as tar:
-            tar.addfile(tarfile.TarInfo("Dockerfile"))
+        context = tar_of({"Dockerfile": b""})
         query = {"t": "web", "buildargs": json.dumps({"A": "1"}), "nocache": "1", "networkmode": "default"}
-        async with rest.http.post("/build", params=query, data=context.getvalue()) as response:
+        async with rest.http.post("/build", params=query, data=context) as response:
             lines = [json.loads(line) for line in (await response.text()).splitlines()]
         assert lines == [
             {"stream": "doing image.build\n"},

@@ -25,9 +25,10 @@ from pyswarm.objects import GitSettings, Grant, InputAuthor, StackVariables
 from pyswarm.specs import STACK_LABEL, SecretSpec
 from pyswarm.transport.rpc import Peer
 from pyswarm.transport.wire import to_bytes
-from tests.unit.leader_parts import call, eventually, part
+from tests.unit.leader_parts import call, part
 from tests.unit.manager.releases.git.git_stacks import connect, source
 from tests.unit.stack_releases import history, pinned, service, specs, write
+from tests.unit.timing import eventually
 from tests.unit.web_client import web_client_over
 
 ROOT = Peer("admin")

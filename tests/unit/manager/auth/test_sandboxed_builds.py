@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import hashlib
-import io
 import json
 import tarfile
 from pathlib import Path
@@ -21,6 +20,7 @@ from pyswarm.api.node_commands import BuildImage, BuildInSandbox, read
 from pyswarm.errors import Invalid, PermissionDenied
 from pyswarm.objects import Grant, Service
 from pyswarm.plumbing.clock import SeededIds
+from tests.archives import tar_of
 from tests.unit.manager.auth.rbac_cluster import service
 
 CI = Access(name="ci", user_id="u1", grants=(Grant(role="operator", stack="shop"),))
@@ -94,11 +94,7 @@ def test_a_user_cannot_choose_the_sandbox() -> None:
 
 
 def packed(path: Path, index: object, **files: bytes) -> Path:
-    with tarfile.open(path, "w") as tar:
-        for name, data in {**files, archive.INDEX: json.dumps(index).encode()}.items():
-            entry = tarfile.TarInfo(name)
-            entry.size = len(data)
-            tar.addfile(entry, io.BytesIO(data))
+    path.write_bytes(tar_of({**files, archive.INDEX: json.dumps(index).encode()}))
     return path
 
 

@@ -21,8 +21,9 @@ from pyswarm.status.reasons import reason, with_error
 from pyswarm.transport.rpc import Peer
 from tests.sim import clock
 from tests.unit import rounds
-from tests.unit.leader_parts import call, eventually, part
+from tests.unit.leader_parts import call, part
 from tests.unit.stack_releases import NODES, history, pinned, service, specs, write
+from tests.unit.timing import eventually
 
 
 def release(swarm, project, *versions: int) -> None:

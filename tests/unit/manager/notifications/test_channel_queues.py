@@ -10,7 +10,8 @@ from manager.notifications import attempts, delivery, outbox, send
 from pyswarm.objects import Channel, Notice
 from pyswarm.plumbing.clock import SystemClock
 from tests.smtp_server import smtp_server
-from tests.unit.leader_parts import eventually, part
+from tests.unit.leader_parts import part
+from tests.unit.timing import eventually
 
 
 @pytest.fixture

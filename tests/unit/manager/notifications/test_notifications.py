@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import threading
 from contextlib import contextmanager
 from dataclasses import replace
 from functools import partial
@@ -38,9 +37,11 @@ from pyswarm.status.reasons import reason, with_error
 from pyswarm.transport.rpc import Peer
 from pyswarm.transport.wire import to_bytes
 from tests import inbox
+from tests.threaded_server import in_thread
 from tests.unit import stack_releases
-from tests.unit.leader_parts import call, eventually, part
+from tests.unit.leader_parts import call, part
 from tests.unit.stack_releases import NODES, QUICK, history, service, settled, write
+from tests.unit.timing import eventually
 
 
 @pytest.fixture(autouse=True)
@@ -101,16 +102,12 @@ def test_a_refused_or_redirected_message_is_dropped_and_a_long_one_is_cut(swarm)
             received.append(json.loads(self.rfile.read(int(self.headers["Content-Length"]))))
             self.do_GET(statuses.pop(0) if statuses else 200)
 
-    with HTTPServer(("127.0.0.1", 0), Handler) as server:
-        threading.Thread(target=server.serve_forever, daemon=True).start()
+    with in_thread(HTTPServer(("127.0.0.1", 0), Handler)) as server:
         notices = tuple(Notice(id=id, title=id, body="x" * 40_000, at=SystemClock().now()) for id in "abc")
         add(swarm, url=f"http://127.0.0.1:{server.server_port}/".encode(), outbox=notices)
-        try:
-            with delivering(swarm):
-                for left in (2, 1, 0):
-                    eventually(lambda left=left: len(channel(swarm).outbox) <= left)
-        finally:
-            server.shutdown()
+        with delivering(swarm):
+            for left in (2, 1, 0):
+                eventually(lambda left=left: len(channel(swarm).outbox) <= left)
     assert [message["title"] for message in received] == ["a", "b", "c", "c"]
     assert channel(swarm).dropped == 2 and len(received[-1]["message"]) < 40_000
 

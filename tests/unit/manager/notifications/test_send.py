@@ -1,12 +1,12 @@
 """How the sender judges HTTP responses, with the real Apprise and a server on loopback."""
 
 import json
-import threading
 from http.server import BaseHTTPRequestHandler, HTTPServer
 
 import pytest
 
 from manager.notifications.send import send
+from tests.threaded_server import in_thread
 
 WEBHOOK = "http://{}/hook"
 SERVICES = (WEBHOOK, "ntfy://{}/topic?mode=private", "gotify://{}/token", "mmost://{}/token")
@@ -37,11 +37,9 @@ class Handler(BaseHTTPRequestHandler):
 @pytest.fixture
 def server(monkeypatch):
     monkeypatch.setenv("no_proxy", "*")
-    with HTTPServer(("127.0.0.1", 0), Handler) as server:
+    with in_thread(HTTPServer(("127.0.0.1", 0), Handler)) as server:
         server.redirected = []
-        threading.Thread(target=server.serve_forever, args=(0.01,), daemon=True).start()
         yield server
-        server.shutdown()
 
 
 def outcome(server, url, status):

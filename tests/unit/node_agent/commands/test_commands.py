@@ -19,6 +19,7 @@ from node_agent.images.transfer.lookup import Pin
 from pyswarm.api import BuildEvent, NodeCommand, NodeReply
 from pyswarm.api.node_commands import BuildImage
 from pyswarm.errors import NotFound
+from tests.archives import tar_of
 from tests.unit.node_link import EndlessBudget, NoOwnership
 
 
@@ -82,16 +83,6 @@ def made(path: Path) -> tuple[Commands, Images]:
     ), images
 
 
-def archive(**members: bytes) -> bytes:
-    out = io.BytesIO()
-    with tarfile.open(fileobj=out, mode="w") as tar:
-        for name, data in members.items():
-            info = tarfile.TarInfo(name)
-            info.size = len(data)
-            tar.addfile(info, io.BytesIO(data))
-    return out.getvalue()
-
-
 @pytest.mark.parametrize(
     ("verb", "args", "words"),
     [
@@ -128,7 +119,7 @@ async def test_a_pinned_image_has_its_tag_and_digest(tmp_path: Path, reference: 
 
 async def test_a_streamed_context_is_unpacked_built_and_removed(tmp_path: Path) -> None:
     commands, images = made(tmp_path)
-    data = archive(Dockerfile=b"FROM scratch", file=b"x" * 5000)
+    data = tar_of({"Dockerfile": b"FROM scratch", "file": b"x" * 5000})
     pieces = [data[n : n + 1000] for n in range(0, len(data), 1000)]
     replies = await run(commands, "image.build", {"context": "-", "tags": ["t"]}, pieces)
     assert [r.kind for r in replies] == ["events", "result"]
@@ -141,7 +132,7 @@ async def test_a_streamed_context_is_unpacked_built_and_removed(tmp_path: Path) 
 @pytest.mark.parametrize("name", ["../outside", "/../../outside"])
 async def test_a_member_that_would_leave_the_context_is_refused(tmp_path: Path, name: str) -> None:
     commands, images = made(tmp_path)
-    (reply,) = await run(commands, "image.build", {"context": "-"}, [archive(**{name: b"x"})])
+    (reply,) = await run(commands, "image.build", {"context": "-"}, [tar_of({name: b"x"})])
     assert (reply.kind, reply.error_class) == ("error", "Invalid")
     assert images.built == []
     assert not list(tmp_path.rglob("outside"))

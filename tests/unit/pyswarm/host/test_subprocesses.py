@@ -1,7 +1,6 @@
 """No subprocess outlives its caller, and ending one never hangs."""
 
 import asyncio
-import time
 from pathlib import Path
 
 import pytest
@@ -9,7 +8,7 @@ import pytest
 from manager.core import child_process
 from pyswarm.host import subprocesses
 from pyswarm.host.subprocesses import spawn
-from tests.unit.timing import DEADLINE
+from tests.unit.timing import DEADLINE, eventually
 
 pytestmark = pytest.mark.timeout(2 * DEADLINE)
 
@@ -21,16 +20,8 @@ def alive(pid):
         return False
 
 
-def block_until(condition):
-    """Wait without letting the event loop run."""
-    deadline = time.monotonic() + DEADLINE
-    while not condition():
-        assert time.monotonic() < deadline
-        time.sleep(0.01)
-
-
 def written_pid(path):
-    block_until(lambda: path.exists() and path.read_text().endswith("\n"))
+    eventually(lambda: path.exists() and path.read_text().endswith("\n"))
     return int(path.read_text())
 
 
@@ -44,7 +35,7 @@ async def test_cancelling_at_any_step_of_the_start_kills_the_children(tmp_path, 
     task.cancel()
     with pytest.raises(asyncio.CancelledError):
         await task
-    block_until(lambda: not alive(child))
+    eventually(lambda: not alive(child))
 
 
 async def test_a_process_ends_although_its_output_was_not_read(monkeypatch):
@@ -59,8 +50,8 @@ async def test_a_process_ends_although_its_output_was_not_read(monkeypatch):
 async def test_children_are_killed_after_their_parent_has_exited():
     async with spawn("sh", "-c", "sleep 600 & echo $!", group=True) as process:
         child = int(await process.stdout.readline())
-        block_until(lambda: not alive(process.pid))
-    block_until(lambda: not alive(child))
+        eventually(lambda: not alive(process.pid))
+    eventually(lambda: not alive(child))
 
 
 async def test_a_child_that_keeps_the_pipes_open_does_not_block_the_caller(monkeypatch, tmp_path):

@@ -8,8 +8,7 @@ import signal
 import subprocess
 import sys
 import threading
-import time
-from collections.abc import Callable, Generator
+from collections.abc import Generator
 from contextlib import suppress
 from pathlib import Path
 from types import SimpleNamespace
@@ -18,7 +17,7 @@ import pytest
 
 from pyswarm.host import supervisor
 from pyswarm.host.supervisor import Daemon, hold, holder
-from tests.unit.timing import DEADLINE
+from tests.unit.timing import DEADLINE, eventually
 
 DAEMON = """
 import os, sys, time
@@ -30,13 +29,6 @@ with (state / "starts").open("a") as file:
     file.write(f"{os.getpid()}\\n")
 time.sleep(600)
 """
-
-
-def until(condition: Callable[[], object]) -> None:
-    deadline = time.monotonic() + DEADLINE
-    while not condition():
-        assert time.monotonic() < deadline, "the condition was not met in time"
-        time.sleep(0.005)
 
 
 class Node:
@@ -88,9 +80,9 @@ def node(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Generator[Node]:
 
 def test_a_daemon_that_dies_is_restarted_and_can_be_stopped(node: Node) -> None:
     node.supervise()
-    until(lambda: len(node.starts) == 1)
+    eventually(lambda: len(node.starts) == 1)
     os.kill(node.starts[0], signal.SIGKILL)
-    until(lambda: len(node.starts) == 2)
+    eventually(lambda: len(node.starts) == 2)
     node.stop()
     supervisor.stop_all([node.daemon])
     assert not Path(f"/proc/{node.starts[1]}").exists()
@@ -101,14 +93,14 @@ def test_a_daemon_that_runs_already_is_adopted(node: Node) -> None:
     command = [sys.executable, "-m", "fakedaemon", str(node.state)]
     process = subprocess.Popen(command, start_new_session=True)
     try:
-        until(lambda: node.starts == [process.pid])  # it records its start after it has taken the lock
+        eventually(lambda: node.starts == [process.pid])  # it records its start after it has taken the lock
         node.supervise()
-        until(lambda: node.daemon.pid)
+        eventually(lambda: node.daemon.pid)
         assert node.daemon.pid == process.pid
         assert len(node.starts) == 1
         process.kill()
         process.wait()
-        until(lambda: len(node.starts) == 2)
+        eventually(lambda: len(node.starts) == 2)
     finally:
         process.kill()
         process.wait()

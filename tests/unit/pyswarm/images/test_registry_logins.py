@@ -5,7 +5,6 @@ from __future__ import annotations
 import base64
 import hashlib
 import json
-import threading
 from collections.abc import Generator, Mapping
 from contextlib import ExitStack, contextmanager
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
@@ -21,6 +20,7 @@ from pyswarm.images.access import RegistryAccess
 from pyswarm.images.references import parse
 from pyswarm.images.registries import check
 from pyswarm.images.registry_http import Challenge, challenges, same_server
+from tests.threaded_server import in_thread
 
 ALICE = Credentials("alice", "wonderland")
 BASIC = "Basic " + base64.b64encode(b"alice:wonderland").decode()
@@ -70,16 +70,9 @@ class Host(BaseHTTPRequestHandler):
 def served(**attributes: Any) -> Generator[type[Host]]:
     """Start a server, which can be reached at its `address`."""
     kind = type("Handler", (Host,), {**attributes, "secrets": []})
-    server = ThreadingHTTPServer(("127.0.0.1", 0), kind)
-    thread = threading.Thread(target=server.serve_forever, args=(0.01,))
-    thread.start()
-    kind.address = f"127.0.0.1:{server.server_port}"  # type: ignore[attr-defined]
-    try:
+    with in_thread(ThreadingHTTPServer(("127.0.0.1", 0), kind)) as server:
+        kind.address = f"127.0.0.1:{server.server_port}"  # type: ignore[attr-defined]
         yield kind
-    finally:
-        server.shutdown()
-        thread.join()
-        server.server_close()
 
 
 @pytest.fixture

@@ -10,10 +10,10 @@ import pytest
 from pyswarm.objects import GitSource, StackPreviews
 from tests import git_server
 from tests.git_server import Repository, serving
-from tests.unit.leader_parts import eventually
 from tests.unit.manager.releases.git.git_stacks import connect
 from tests.unit.previews import cleaning, working
 from tests.unit.stack_releases import pinned, service, specs
+from tests.unit.timing import eventually
 
 pytestmark = pytest.mark.needs("git")
 

@@ -3,8 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import io
-import tarfile
 from contextlib import aclosing, asynccontextmanager
 from dataclasses import replace
 
@@ -16,6 +14,7 @@ from pyswarm.api.node_commands import BuildImage, BuildInSandbox, read
 from pyswarm.errors import Conflict, Invalid, PermissionDenied
 from pyswarm.objects import GitSettings, GitSource, Grant
 from pyswarm.plumbing.concurrency import run_concurrently
+from tests.archives import tar_of
 from tests.unit.build_events import event, reply_of
 from tests.unit.leader import node
 from tests.unit.manager.auth.rbac_cluster import ROOT, SHOP, cluster, messages, service
@@ -127,10 +126,7 @@ async def test_the_current_step_is_shown_to_those_who_may_view_the_stack(shop):
 
 def test_the_base_images_are_read_from_the_dockerfile_in_the_archive(tmp_path):
     text = b"ARG BASE=one\nFROM $BASE\nCOPY --from=tools /x /\n"
-    with tarfile.open(tmp_path / "context", "w") as archive:
-        entry = tarfile.TarInfo("Dockerfile")
-        entry.size = len(text)
-        archive.addfile(entry, io.BytesIO(text))
+    (tmp_path / "context").write_bytes(tar_of({"Dockerfile": text}))
     assert bases.referenced_images(replace(BUILD, args={"BASE": "two"}), tmp_path / "context") == [
         "two",
         "tools",

@@ -9,10 +9,11 @@ from types import SimpleNamespace
 import pytest
 
 from pyswarm.objects import Channel, DatabaseFiles
-from tests.unit.leader_parts import eventually, part
+from tests.unit.leader_parts import part
 from tests.unit.manager.releases.git.git_stacks import connect, source
 from tests.unit.service_data import DATA, POSTGRES_16, image, postgres, report_content
 from tests.unit.stack_releases import CRASH, history, service, specs, write
+from tests.unit.timing import eventually
 
 pytestmark = pytest.mark.needs("git")
 

@@ -39,9 +39,10 @@ from pyswarm.plumbing.clock import SystemClock
 from pyswarm.rules.stacks.git import check_settings
 from pyswarm.transport.rpc import Peer
 from tests import sops_files
-from tests.unit.leader_parts import call, eventually, part
+from tests.unit.leader_parts import call, part
 from tests.unit.manager.releases.git.git_stacks import compose, connect, source
 from tests.unit.stack_releases import fail_pulls, history, pinned, report_database, service, specs
+from tests.unit.timing import eventually
 from web.app import application
 from web.auth.password_auth import PasswordAuth
 from web.routes import git_webhook

@@ -10,9 +10,10 @@ from manager.releases import retries
 from manager.releases.git import sources
 from pyswarm.errors import ManifestUnknown
 from pyswarm.objects import Channel
-from tests.unit.leader_parts import eventually, part
+from tests.unit.leader_parts import part
 from tests.unit.manager.releases.git.git_stacks import compose, connect, source
 from tests.unit.stack_releases import history
+from tests.unit.timing import eventually
 
 pytestmark = pytest.mark.needs("git")
 

@@ -8,9 +8,10 @@ import pytest
 
 from manager.notifications import deploys
 from pyswarm.objects import Channel, GitSettings, GitSource
-from tests.unit.leader_parts import eventually, part
+from tests.unit.leader_parts import part
 from tests.unit.manager.releases.git.git_stacks import compose, connect, source
 from tests.unit.stack_releases import history, service, write
+from tests.unit.timing import eventually
 
 pytestmark = pytest.mark.needs("git")
 

@@ -5,7 +5,6 @@ from __future__ import annotations
 import base64
 import hashlib
 import json
-import threading
 import urllib.parse
 from collections.abc import Generator
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
@@ -17,6 +16,7 @@ from node_agent.images.store.auth import Credentials
 from node_agent.images.store.registry import Registry
 from pyswarm.errors import Invalid, NotFound, PermissionDenied, Unavailable
 from pyswarm.images.references import Reference, parse
+from tests.threaded_server import in_thread
 
 DIGEST = "sha256:" + "cd" * 32
 ALICE = Credentials("alice", "wonderland")
@@ -113,13 +113,8 @@ class Handler(BaseHTTPRequestHandler):
 @pytest.fixture
 def host() -> Generator[str]:
     Handler.mode, Handler.asked = "open", []
-    server = ThreadingHTTPServer(("127.0.0.1", 0), Handler)
-    thread = threading.Thread(target=server.serve_forever, kwargs={"poll_interval": 0.01})
-    thread.start()
-    yield f"127.0.0.1:{server.server_address[1]}"
-    server.shutdown()
-    thread.join()
-    server.server_close()
+    with in_thread(ThreadingHTTPServer(("127.0.0.1", 0), Handler)) as server:
+        yield f"127.0.0.1:{server.server_address[1]}"
 
 
 def app(host: str, tag: str = "1") -> Reference:

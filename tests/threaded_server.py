@@ -1,0 +1,24 @@
+"""Runs a `socketserver` or an `http.server` in a thread."""
+
+from __future__ import annotations
+
+import threading
+from collections.abc import Iterator
+from contextlib import contextmanager
+from socketserver import BaseServer
+from typing import TypeVar
+
+Server = TypeVar("Server", bound=BaseServer)
+
+
+@contextmanager
+def in_thread(server: Server) -> Iterator[Server]:
+    """Answer requests until the block ends, and then close the server."""
+    thread = threading.Thread(target=server.serve_forever, args=(0.01,), daemon=True)
+    with server:
+        thread.start()
+        try:
+            yield server
+        finally:
+            server.shutdown()
+            thread.join()
