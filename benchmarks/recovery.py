@@ -59,7 +59,8 @@ from pyswarm.specs import (
     UpdateConfig,
 )
 from tests.compose.differ import oracle
-from tests.e2e.lab_cluster import LabCluster, containers_of, web_context
+from tests.e2e.cluster import containers_of
+from tests.e2e.lab_cluster import LabCluster, web_context
 
 NODES = 3
 KILLED_WITH = 9

@@ -47,3 +47,9 @@ def faked(service, fake):
     methods = [method for method in of_service(service) if hasattr(fake, snake(method.name))]
     bindings = [bind(method, getattr(fake, snake(method.name))) for method in methods]
     return Handlers(service, *bindings, refusal=lambda: NotFound("the fake lacks this method"))
+
+
+async def streamed(*messages):
+    """Return the messages as a stream of requests."""
+    for message in messages:
+        yield message

@@ -23,7 +23,7 @@ from pyswarm.host import supervisor
 from tests.chaos import clocks, disks
 from tests.chaos.members import Members, NoEffect
 from tests.chaos.plan import LEADER, Fault, Kind
-from tests.e2e.lab_cluster import containers_of
+from tests.e2e.cluster import containers_of
 from tests.e2e.machine import processes
 
 Undo = Callable[[], None]

@@ -20,8 +20,8 @@ from pathlib import Path
 from cli.machine.lab import Machine
 from pyswarm.objects import NodeState, Volume
 from tests.chaos import disks
-from tests.e2e.cluster import until
-from tests.e2e.lab_cluster import LabCluster, containers_of
+from tests.e2e.cluster import containers_of, until
+from tests.e2e.lab_cluster import LabCluster
 from tests.e2e.postgres import DATABASE, Clients, postgres_context
 
 DISK_MIB = 2000

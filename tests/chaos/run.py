@@ -24,8 +24,8 @@ from tests.chaos.linearizability import check
 from tests.chaos.members import Members
 from tests.chaos.model import LINGERING, OBJECT
 from tests.chaos.plan import Kind, plan
-from tests.e2e.cluster import busybox_context, until
-from tests.e2e.lab_cluster import LabCluster, containers_of
+from tests.e2e.cluster import busybox_context, containers_of, until
+from tests.e2e.lab_cluster import LabCluster
 
 MANAGERS, WORKERS = 3, 2
 DISKS = ("m3", "w2")

@@ -8,6 +8,7 @@ import shutil
 import subprocess
 import sys
 from collections.abc import Mapping, Sequence
+from contextlib import closing
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -126,8 +127,7 @@ def environment(engine: Engine, directory: Path) -> dict[str, str]:
 
 def load_images(engine: Engine, directory: Path, *, reapers: bool) -> None:
     """Load the images that the sessions need."""
-    client = docker.DockerClient(base_url=engine.address, timeout=120)
-    try:
+    with closing(docker.DockerClient(base_url=engine.address, timeout=120)) as client:
         if not client.images.list("busybox"):
             client.images.build(path=str(busybox_context(directory)), tag="busybox", rm=True)
         if reapers and not client.images.list(RYUK[0]):
@@ -139,5 +139,3 @@ def load_images(engine: Engine, directory: Path, *, reapers: bool) -> None:
             image, _ = client.images.build(path=str(context), tag=RYUK[0], rm=True)
             for name in RYUK[1:]:
                 image.tag(*name.split(":"))
-    finally:
-        client.close()

@@ -15,6 +15,7 @@ from pathlib import Path
 from typing import TypeVar
 
 from cli.machine import initializing, leaving
+from cli.machine.lab import Machine
 from pyswarm.api import NodeCommand
 from pyswarm.client import Client
 from pyswarm.errors import PyswarmError
@@ -181,15 +182,20 @@ class Cluster:
 
     def containers(self) -> dict[str, int]:
         """Map the task id of each live container to the pid of its first process."""
-        found: dict[str, int] = {}
-        for path in (self.run / "agent" / "tasks").glob("*/bundle/pid"):
-            try:
-                pid = int(path.read_text())
-            except (OSError, ValueError):
-                continue
-            if serves(pid):
-                found[path.parents[1].name] = pid
-        return found
+        return containers_of(self)
+
+
+def containers_of(machine: Cluster | Machine) -> dict[str, int]:
+    """Map the task id of each live container on this machine to the pid of its first process."""
+    found: dict[str, int] = {}
+    for path in (machine.run / "agent" / "tasks").glob("*/bundle/pid"):
+        try:
+            pid = int(path.read_text())
+        except (OSError, ValueError):
+            continue
+        if serves(pid):
+            found[path.parents[1].name] = pid
+    return found
 
 
 def busybox_context(directory: Path) -> Path:

@@ -6,7 +6,9 @@ import os
 import subprocess
 from collections.abc import Callable, Iterator
 from pathlib import Path
+from typing import Any
 
+import docker
 import pytest
 
 from tests.compose.differ import oracle
@@ -99,3 +101,11 @@ def command(session_cluster: Cluster) -> Docker:
         return done.stdout.strip()
 
     return run
+
+
+@pytest.fixture
+def library(shared: Cluster) -> Iterator[Any]:
+    """docker-py (Any: it has no types)."""
+    client = docker.DockerClient(base_url=f"unix://{shared.config.docker_socket}", timeout=120)
+    yield client
+    client.close()

@@ -16,9 +16,9 @@ from typing import cast
 
 from node_agent.network import namespaces
 from pyswarm.objects import Network, Service
-from tests.e2e.cluster import busybox_context, until
+from tests.e2e.cluster import busybox_context, containers_of, until
 from tests.e2e.internet import Namespace, Uplink
-from tests.e2e.lab_cluster import SERVE, containers_of
+from tests.e2e.lab_cluster import SERVE
 from tests.e2e.routed_cluster import RoutedCluster
 
 SERVICE, IMAGE = "echo_web", "echo"

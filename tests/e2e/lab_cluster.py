@@ -8,7 +8,9 @@ import os
 import shutil
 import subprocess
 import tempfile
-from collections.abc import Iterator, Sequence
+import threading
+from collections import Counter
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 from typing import Self
@@ -17,7 +19,7 @@ from cli.machine.lab import Lab, Machine
 from pyswarm.objects import Node, NodeState, Task
 from tests import lane
 from tests.e2e.cluster import DEADLINE, Cluster, busybox_context, until
-from tests.e2e.machine import Traces, serves
+from tests.e2e.machine import Traces
 
 WEB = "web"
 """An image whose httpd answers /cgi-bin/who with its node's name and the client's address."""
@@ -146,19 +148,6 @@ class LabCluster(Cluster):
         return [task for task in self.running(service) if task.node_id == node]
 
 
-def containers_of(machine: Machine) -> dict[str, int]:
-    """Map the task id of each live container on this machine to the pid of its first process."""
-    found: dict[str, int] = {}
-    for path in (machine.run / "agent" / "tasks").glob("*/bundle/pid"):
-        try:
-            pid = int(path.read_text())
-        except (OSError, ValueError):
-            continue
-        if serves(pid):
-            found[path.parents[1].name] = pid
-    return found
-
-
 def web_context(directory: Path) -> Path:
     """The build context of the image `web`."""
     context = busybox_context(directory)
@@ -181,6 +170,24 @@ def fetch(address: str, seconds: float = 3.0, path: str = "/cgi-bin/who") -> str
         return ""
     finally:
         connection.close()
+
+
+@contextmanager
+def steady_requests(request: Callable[[], str]) -> Iterator[Counter[str]]:
+    """Repeat a request until the block ends, and yield how often it gave each answer."""
+    pages, stop = Counter[str](), threading.Event()
+
+    def run() -> None:
+        while not stop.wait(0.05):
+            pages[request()] += 1
+
+    thread = threading.Thread(target=run)
+    thread.start()
+    try:
+        yield pages
+    finally:
+        stop.set()
+        thread.join()
 
 
 def inside(machine: Machine) -> contextlib.AbstractContextManager[None]:

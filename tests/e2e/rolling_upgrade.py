@@ -12,8 +12,8 @@ from pathlib import Path
 
 from pyswarm.objects import NodeState
 from tests.e2e import versions
-from tests.e2e.cluster import SLEEPER, busybox_context, until
-from tests.e2e.lab_cluster import LabCluster, containers_of, fetch
+from tests.e2e.cluster import SLEEPER, busybox_context, containers_of, until
+from tests.e2e.lab_cluster import LabCluster, fetch
 
 PORT = 18099
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import shutil
 from collections.abc import Iterator
+from contextlib import closing
 from pathlib import Path
 
 import pytest
@@ -185,8 +186,7 @@ def test_a_one_off_has_the_terminal(shared: Cluster, project: Path) -> None:
 
 
 def test_the_foreground_ends_with_ctrl_c(shared: Cluster, project: Path) -> None:
-    typist = TerminalProcess(shared, project, "compose", "up", "-t", "3")
-    try:
+    with closing(TerminalProcess(shared, project, "compose", "up", "-t", "3")) as typist:
         typist.expect("| \x1b[0mserving")  # the build prints the word too
         assert "\x1b[36mdb-1   | \x1b[0mdb is up" in typist.text
         assert "\x1b[33mweb-1  | \x1b[0mserving" in typist.text
@@ -194,8 +194,6 @@ def test_the_foreground_ends_with_ctrl_c(shared: Cluster, project: Path) -> None
         typist.expect("Gracefully stopping... (press Ctrl+C again to force)")
         assert typist.end() == 130, typist.text
         assert "Container shop-web-1 Stopped" in typist.text
-    finally:
-        typist.close()
     assert shared.cli("compose", "ps", "-q", cwd=project) == ""
 
 
@@ -209,16 +207,13 @@ services:
     command: [sh, -c, "trap '' TERM; echo here; while :; do sleep 0.1; done"]
     stop_grace_period: 1h
 """)
-    typist = TerminalProcess(shared, project, "compose", "up")
-    try:
+    with closing(TerminalProcess(shared, project, "compose", "up")) as typist:
         typist.expect("here")
         typist.type("\x03")
         typist.expect("Gracefully stopping...")
         typist.type("\x03")
         assert typist.end() == 130, typist.text
         assert "Container shop-deaf-1 Stopped" in typist.text
-    finally:
-        typist.close()
 
 
 @pytest.mark.extended

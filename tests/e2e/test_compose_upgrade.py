@@ -3,8 +3,8 @@
 import pytest
 
 from tests.e2e import versions
-from tests.e2e.cluster import busybox_context, until
-from tests.e2e.lab_cluster import LabCluster, containers_of, fetch
+from tests.e2e.cluster import busybox_context, containers_of, until
+from tests.e2e.lab_cluster import LabCluster, fetch
 from tests.e2e.rolling_upgrade import current_cli
 
 pytestmark = [pytest.mark.e2e, pytest.mark.root, pytest.mark.extended, pytest.mark.timeout(900)]

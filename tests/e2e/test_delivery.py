@@ -20,10 +20,10 @@ import pytest
 
 from pyswarm.errors import NotFound
 from pyswarm.objects import TaskState
-from tests.e2e.cluster import DEADLINE, busybox_context, until
+from tests.e2e.cluster import DEADLINE, busybox_context, containers_of, until
 from tests.e2e.delivery.clients import SERVERS, Clients, Request, Response, Responses, new_batch, open_clients
 from tests.e2e.delivery.ledger import Ledger
-from tests.e2e.lab_cluster import LabCluster, containers_of
+from tests.e2e.lab_cluster import LabCluster
 from tests.threaded_server import in_thread
 
 pytestmark = [

@@ -17,8 +17,8 @@ from pyswarm.host import full_disk, nodeconfig
 from pyswarm.objects import NodeState
 from pyswarm.transport import pki
 from tests.chaos import clocks, disks
-from tests.e2e.cluster import SLEEPER, busybox_context, until
-from tests.e2e.lab_cluster import LabCluster, containers_of
+from tests.e2e.cluster import SLEEPER, busybox_context, containers_of, until
+from tests.e2e.lab_cluster import LabCluster
 from tests.suites import parameters
 
 pytestmark = [pytest.mark.e2e, pytest.mark.root]

@@ -3,11 +3,9 @@
 from __future__ import annotations
 
 import urllib.request
-from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
-import docker
 import pytest
 from docker.errors import APIError, NotFound
 from docker.types import SecretReference
@@ -19,14 +17,6 @@ pytestmark = pytest.mark.e2e
 
 QUICK = ("--update-monitor", "10ms", "--rollback-monitor", "10ms", "--stop-grace-period", "1s")
 """Shortens the time for which Docker's client monitors a running service, which is five seconds by default."""
-
-
-@pytest.fixture
-def library(shared: Cluster) -> Iterator[Any]:
-    """docker-py (Any: it has no types)."""
-    client = docker.DockerClient(base_url=f"unix://{shared.config.docker_socket}", timeout=120)
-    yield client
-    client.close()
 
 
 def test_a_service_is_managed_with_the_docker_cli(shared: Cluster, command: Docker) -> None:

@@ -6,11 +6,9 @@ import json
 import select
 import socket
 import urllib.request
-from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
-import docker
 import pytest
 from docker.errors import APIError, NotFound
 
@@ -20,14 +18,6 @@ from tests.e2e.conftest import Docker
 from tests.integration.image_lab import LocalRegistry
 
 pytestmark = pytest.mark.e2e
-
-
-@pytest.fixture
-def library(shared: Cluster) -> Iterator[Any]:
-    """docker-py (Any: it has no types)."""
-    client = docker.DockerClient(base_url=f"unix://{shared.config.docker_socket}", timeout=120)
-    yield client
-    client.close()
 
 
 def _published(name: str) -> str:

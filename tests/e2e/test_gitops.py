@@ -11,11 +11,10 @@ import os
 import signal
 import socket
 import ssl
-import threading
 import urllib.request
-from collections import Counter
 from collections.abc import Iterator
-from contextlib import contextmanager, nullcontext, suppress
+from contextlib import nullcontext, suppress
+from functools import partial
 
 import pytest
 
@@ -26,7 +25,7 @@ from tests import git_server, inbox
 from tests.e2e import gitops_web_ui
 from tests.e2e.browser import open_web_ui, visit
 from tests.e2e.cluster import busybox_context, until
-from tests.e2e.lab_cluster import LabCluster, fetch
+from tests.e2e.lab_cluster import LabCluster, fetch, steady_requests
 
 pytestmark = [pytest.mark.e2e, pytest.mark.root]
 
@@ -63,24 +62,6 @@ def swarm() -> Iterator[LabCluster]:
         cluster.init()
         cluster.lab.join_all()
         yield cluster
-
-
-@contextmanager
-def steady_requests(address: str) -> Iterator[Counter[str]]:
-    """Yield how often each page was served; "" counts the requests that failed."""
-    pages, stop = Counter[str](), threading.Event()
-
-    def run() -> None:
-        while not stop.wait(0.05):
-            pages[fetch(address, 30, "/")] += 1
-
-    thread = threading.Thread(target=run)
-    thread.start()
-    try:
-        yield pages
-    finally:
-        stop.set()
-        thread.join()
 
 
 def try_cli(machine: Machine, *arguments: str) -> str | None:
@@ -138,7 +119,7 @@ def test_good_commits_go_live_and_each_commit_gets_one_message(swarm: LabCluster
         second.pyswarm("stack", "deploy", "--git", repository.url, "--follow", "--poll", "1s", "shop")
         until(lambda: fetch(address, path="/") == "v0 key0 motd0", "the first commit is served")
 
-        with steady_requests(address) as pages:
+        with steady_requests(partial(fetch, address, 30, "/")) as pages:
             repository.push("Good", {"version": "v1\n", "key": "key1\n", "motd": "motd1\n"})
             reported(2)
             ran = second.pyswarm("service", "inspect", "--format", "{{json .Spec.TaskTemplate}}", "shop_web")

@@ -23,9 +23,9 @@ from pyswarm.docker.time_parsing import duration
 from pyswarm.host import supervisor
 from pyswarm.objects import NodeState
 from tests.e2e import ingress_app
-from tests.e2e.cluster import busybox_context, until
+from tests.e2e.cluster import busybox_context, containers_of, until
 from tests.e2e.ingress_traffic import Traffic
-from tests.e2e.lab_cluster import LabCluster, containers_of
+from tests.e2e.lab_cluster import LabCluster
 
 pytestmark = [pytest.mark.e2e, pytest.mark.root]
 

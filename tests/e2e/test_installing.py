@@ -6,6 +6,7 @@ from __future__ import annotations
 import subprocess
 import sys
 import sysconfig
+from contextlib import closing
 from importlib.metadata import version
 from pathlib import Path
 
@@ -31,8 +32,7 @@ def run(*command: str | Path, **more: object) -> str:
 @pytest.mark.extended
 def test_a_debian_package_installs_runs_and_uninstalls(tmp_path: Path) -> None:
     package = Path(run(ROOT / "packaging" / "deb.sh", tmp_path / "deb").strip().splitlines()[-1])
-    machine = SystemdMachine(tmp_path / "machine")
-    try:
+    with closing(SystemdMachine(tmp_path / "machine")) as machine:
         machine.boot()
         disk = machine.directory / "state"
         package.rename(disk / "p.deb")
@@ -68,8 +68,6 @@ def test_a_debian_package_installs_runs_and_uninstalls(tmp_path: Path) -> None:
         machine.run("dpkg", "-P", "pyswarm")
         assert list(disk.iterdir()) == []
         assert machine.run("ls", "-d", PACKAGED, ok=False) == ""
-    finally:
-        machine.close()
 
 
 @pytest.mark.parametrize(("codename", "needed"), [("bookworm", False), ("trixie", True), ("noble", True)])

@@ -11,8 +11,8 @@ import pytest
 
 from cli.machine.lab import Machine
 from pyswarm.objects import NodeState
-from tests.e2e.cluster import until
-from tests.e2e.lab_cluster import LabCluster, containers_of, fetch, web_context
+from tests.e2e.cluster import containers_of, until
+from tests.e2e.lab_cluster import LabCluster, fetch, web_context
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(600)]
 

@@ -21,8 +21,8 @@ from pyswarm.host import nodeconfig
 from pyswarm.objects import NodeState, Task, TaskState
 from pyswarm.transport import pki
 from tests.e2e.callers import Caller
-from tests.e2e.cluster import SLEEPER, until
-from tests.e2e.lab_cluster import SERVE, WEB, LabCluster, containers_of, fetch, web_context
+from tests.e2e.cluster import SLEEPER, containers_of, until
+from tests.e2e.lab_cluster import SERVE, WEB, LabCluster, fetch, web_context
 
 pytestmark = [pytest.mark.e2e, pytest.mark.root]
 

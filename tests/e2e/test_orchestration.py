@@ -14,6 +14,7 @@ import signal
 import threading
 import time
 from collections.abc import Iterator
+from contextlib import closing
 from pathlib import Path
 
 import pytest
@@ -170,12 +171,9 @@ class Visitor(threading.Thread):
         self.failures: list[str] = []
 
     def ask(self) -> str:
-        connection = http.client.HTTPConnection("127.0.0.1", self._port, timeout=5)
-        try:
+        with closing(http.client.HTTPConnection("127.0.0.1", self._port, timeout=5)) as connection:
             connection.request("GET", "/")
             return connection.getresponse().read().decode().strip()
-        finally:
-            connection.close()
 
     def run(self) -> None:
         while not self._over.wait(0.01):

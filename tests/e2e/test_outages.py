@@ -8,8 +8,8 @@ import signal
 import pytest
 
 from pyswarm.objects import NodeState
-from tests.e2e.cluster import SLEEPER, busybox_context, until
-from tests.e2e.lab_cluster import LabCluster, containers_of
+from tests.e2e.cluster import SLEEPER, busybox_context, containers_of, until
+from tests.e2e.lab_cluster import LabCluster
 
 pytestmark = [pytest.mark.e2e, pytest.mark.root]
 

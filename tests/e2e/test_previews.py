@@ -12,9 +12,7 @@ import socket
 import ssl
 import subprocess
 import sys
-import threading
 import time
-from collections import Counter
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
@@ -30,7 +28,7 @@ from pyswarm.objects import NodeState
 from tests import git_server, gitea
 from tests.e2e import lost_cluster, postgres
 from tests.e2e.cluster import busybox_context, until
-from tests.e2e.lab_cluster import SERVE, LabCluster, inside
+from tests.e2e.lab_cluster import SERVE, LabCluster, inside, steady_requests
 from tests.e2e.manager_roles import leader
 from tests.pebble import Pebble, pebble
 
@@ -148,24 +146,6 @@ def running_site(managers: int, workers: int, forge: str = "plain") -> Iterator[
         yield Site(swarm, ca, ssl.create_default_context(cadata=ca.root()), repository, remote)
 
 
-@contextmanager
-def steady_requests(site: Site) -> Iterator[Counter[str]]:
-    """Yield how often production gave each answer."""
-    pages, stop = Counter[str](), threading.Event()
-
-    def run() -> None:
-        while not stop.wait(0.05):
-            pages[site.get(PRODUCTION).text] += 1
-
-    thread = threading.Thread(target=run)
-    thread.start()
-    try:
-        yield pages
-    finally:
-        stop.set()
-        thread.join()
-
-
 def stored_objects(swarm: LabCluster) -> set[str]:
     """Return the kind and id of each object in etcd."""
     result = swarm.first.exec(sys.executable, "-m", "tests.e2e.stored_objects", str(swarm.state))
@@ -266,7 +246,7 @@ def test_a_branch_is_served_apart_from_production_until_it_is_deleted(forge: str
         before, sent = stored_objects(swarm) | stored_files(swarm), transferred(swarm.lab.machines[1])
 
         with ExitStack() as load:
-            pages = load.enter_context(steady_requests(site))
+            pages = load.enter_context(steady_requests(lambda: site.get(PRODUCTION).text))
             with inside(swarm.first):
                 load.enter_context(clients.writing())
             pushed = time.monotonic()

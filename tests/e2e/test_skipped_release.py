@@ -13,8 +13,8 @@ from pyswarm import __version__
 from pyswarm.objects import NodeState
 from pyswarm.protocol import PROTOCOL, release_of
 from tests.e2e import versions
-from tests.e2e.cluster import SLEEPER, busybox_context, until
-from tests.e2e.lab_cluster import LabCluster, containers_of
+from tests.e2e.cluster import SLEEPER, busybox_context, containers_of, until
+from tests.e2e.lab_cluster import LabCluster
 
 pytestmark = [pytest.mark.e2e, pytest.mark.root, pytest.mark.extended, pytest.mark.timeout(900)]
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import shutil
 from collections.abc import Iterator
+from contextlib import closing
 
 import pytest
 
@@ -29,12 +30,9 @@ services:
 
 @pytest.fixture
 def site() -> Iterator[Site]:
-    made = Site()
-    try:
+    with closing(Site()) as made:
         made.start(servers=2)
         yield made
-    finally:
-        made.close()
 
 
 def test_three_commands_lead_from_an_ssh_key_to_a_served_page(site: Site) -> None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from contextlib import closing
 
 import pytest
 
@@ -40,11 +41,8 @@ systemd-run --unit=holder /usr/bin/python3 -c "$hold"
 
 @pytest.fixture
 def site() -> Iterator[Site]:
-    made = Site()
-    try:
+    with closing(Site()) as made:
         yield made
-    finally:
-        made.close()
 
 
 def leave(site: Site, server: SystemdMachine, url: str) -> None:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import sys
 from collections.abc import Iterator
+from contextlib import closing
 from pathlib import Path
 
 import pytest
@@ -48,8 +49,7 @@ def machine(
     tmp_path_factory: pytest.TempPathFactory, request: pytest.FixtureRequest
 ) -> Iterator[SystemdMachine]:
     directory = tmp_path_factory.mktemp("systemd")
-    machine = SystemdMachine(directory / "machine")
-    try:
+    with closing(SystemdMachine(directory / "machine")) as machine:
         settings = machine.directory / "upper/etc/systemd/system.conf.d/patient.conf"
         settings.parent.mkdir(parents=True)
         settings.write_text("[Manager]\nDefaultTimeoutStopSec=1h\n")
@@ -63,8 +63,6 @@ def machine(
         (machine.directory / "state" / "disk").mkdir()
         machine.pyswarm("stack", "deploy", "--timeout", "60s", "-c", "/var/lib/pyswarm/compose.yml", "shop")
         yield machine
-    finally:
-        machine.close()
 
 
 def containers(machine: SystemdMachine) -> list[str]:

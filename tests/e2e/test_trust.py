@@ -26,9 +26,9 @@ from pyswarm.objects import NodeState
 from pyswarm.transport import pki
 from pyswarm.transport.rpc import TLS
 from tests.cfssl_server import CfsslServer
-from tests.e2e.cluster import SLEEPER, Cluster, busybox_context, until
+from tests.e2e.cluster import SLEEPER, Cluster, busybox_context, containers_of, until
 from tests.e2e.file_search import files_with
-from tests.e2e.lab_cluster import LabCluster, containers_of
+from tests.e2e.lab_cluster import LabCluster
 
 pytestmark = [pytest.mark.e2e, pytest.mark.root]
 

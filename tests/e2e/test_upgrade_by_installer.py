@@ -9,6 +9,7 @@ import shutil
 import subprocess
 import sys
 from collections.abc import Iterator
+from contextlib import closing
 from pathlib import Path
 
 import pytest
@@ -73,12 +74,9 @@ def wheels(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 @pytest.fixture
 def site() -> Iterator[Site]:
-    made = Site()
-    try:
+    with closing(Site()) as made:
         made.start(servers=1)
         yield made
-    finally:
-        made.close()
 
 
 class Laptop:

@@ -14,9 +14,9 @@ from pyswarm import __version__
 from tests import inbox
 from tests.databases import images
 from tests.e2e import ingress_app, postgres, versions
-from tests.e2e.cluster import SLEEPER, busybox_context, until
+from tests.e2e.cluster import SLEEPER, busybox_context, containers_of, until
 from tests.e2e.ingress_traffic import Traffic
-from tests.e2e.lab_cluster import LabCluster, containers_of, fetch
+from tests.e2e.lab_cluster import LabCluster, fetch
 from tests.e2e.rolling_upgrade import Visitors
 from tests.failures import status
 

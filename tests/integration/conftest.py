@@ -16,6 +16,9 @@ from node_agent.interfaces import Paths
 from node_agent.runtime.oci import Conmon
 from node_agent.storage import mounts
 from pyswarm.host import tmpfs
+from pyswarm.transport.pki import KeyPair
+from tests.etcd_rig import new_root
+from tests.integration import proxy_rig
 from tests.integration.containers import APPLETS, Make
 from tests.integration.image_lab import BUSYBOX, DOCKERFILE, Lab, open_images
 
@@ -104,3 +107,14 @@ def small_disk(lab: Lab) -> Generator[None]:
     subprocess.run(["mount", "-o", "loop", lab.directory / "disk", lab.paths.state], check=True)
     yield
     mounts.unmount(lab.paths.state)
+
+
+@pytest.fixture
+async def rig(tmp_path: Path) -> AsyncIterator[proxy_rig.Rig]:
+    async with proxy_rig.running(tmp_path) as made:
+        yield made
+
+
+@pytest.fixture(scope="module")
+def root() -> KeyPair:
+    return new_root()

@@ -19,7 +19,6 @@ from pyswarm.plumbing.concurrency import readable
 from pyswarm.specs import ContainerSpec, ResourceRequirements, TaskSpec
 from tests.unit.timing import DEADLINE
 
-BUSYBOX = Path("/bin/busybox")
 APPLETS = (
     "sh cat echo sleep true false id env hostname mount umount unshare grep ls kill head dd stty wc touch seq "
     "ps readlink stat setsid test uname tr printf mkdir yes df"
@@ -109,3 +108,8 @@ async def wait_for_process_exit(pid: int) -> None:
         await readable(descriptor)
     finally:
         os.close(descriptor)
+
+
+async def shell(runtime: Conmon, make: Make, script: str, **spec: Any) -> str:
+    """Run a shell script in a container with this spec, and return its output."""
+    return await output(runtime, make.paths, make("/bin/sh", "-c", script, **spec))

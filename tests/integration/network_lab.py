@@ -19,6 +19,7 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any, TypeVar
 
+import dnslib
 import pytest
 
 from node_agent.interfaces import Paths
@@ -166,12 +167,9 @@ class Lab:
 @contextlib.asynccontextmanager
 async def open_lab(machines: int) -> AsyncGenerator[Lab]:
     """Run a lab for the duration of the block."""
-    lab = Lab(machines)
-    try:
+    with contextlib.closing(Lab(machines)) as lab:
         await lab.open()
         yield lab
-    finally:
-        lab.close()
 
 
 def lab_fixture(machines: int) -> object:
@@ -427,8 +425,10 @@ def by_id(*tasks: Task) -> dict[str, Task]:
 
 @contextlib.contextmanager
 def echo(machine: Machine, task_id: str, port: int = 80) -> Generator[Echo]:
-    server = machine.in_task(task_id, lambda: Echo(task_id, port))
-    try:
+    with contextlib.closing(machine.in_task(task_id, lambda: Echo(task_id, port))) as server:
         yield server
-    finally:
-        server.close()
+
+
+def resolve(name: str) -> list[str]:
+    answer = dnslib.DNSRecord.question(name).send("127.0.0.11", 53, timeout=DEADLINE)
+    return sorted(str(rr.rdata) for rr in dnslib.DNSRecord.parse(answer).rr)

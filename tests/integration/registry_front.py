@@ -12,7 +12,7 @@ import socket
 import ssl
 import urllib.parse
 from collections.abc import Mapping
-from contextlib import suppress
+from contextlib import closing, suppress
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 
@@ -117,14 +117,11 @@ class _FrontHandler(_Handler):
         self.reply(status, body, {"Content-Type": "application/json", **headers})
 
     def _forward(self) -> None:
-        connection = http.client.HTTPConnection(self.server.registry, timeout=60)
-        try:
+        with closing(http.client.HTTPConnection(self.server.registry, timeout=60)) as connection:
             accept = ", ".join(self.headers.get_all("Accept") or ())
             connection.request(self.command, self.path, headers={"Accept": accept})
             response = connection.getresponse()
             self.reply(response.status, response.read(), dict(response.getheaders()))
-        finally:
-            connection.close()
 
 
 class Proxy(ThreadingHTTPServer):

@@ -6,7 +6,7 @@ import asyncio
 import io
 import json
 import tarfile
-from collections.abc import AsyncIterator, Callable
+from collections.abc import Callable
 from pathlib import Path
 from typing import Any, cast
 
@@ -23,6 +23,7 @@ from pyswarm.images.dockerfiles import PACKED
 from pyswarm.plumbing.clock import SystemClock
 from tests.integration.empty_network import EmptyNetwork
 from tests.integration.image_lab import BUSYBOX, Lab
+from tests.servicers import streamed
 
 MEMORY = 400 * 1024**2
 
@@ -32,11 +33,6 @@ class SharedNetwork(EmptyNetwork):
 
     def _mount(self, namespace: Path) -> None:
         mounts.mount("/proc/thread-self/ns/net", namespace, flags=mounts.MS_BIND)
-
-
-async def no_more_input() -> AsyncIterator[NodeCommand]:
-    return
-    yield
 
 
 def _pack_default_context(lab: Lab) -> bytes:
@@ -71,7 +67,7 @@ async def build_in_sandbox(
         images.builds.node,
         SystemClock(),
     )
-    exchange = Exchange(NodeCommand(data=packed or _pack_default_context(lab), eof=True), no_more_input())
+    exchange = Exchange(NodeCommand(data=packed or _pack_default_context(lab), eof=True), streamed())
     build = asyncio.ensure_future(builds.handlers()[BuildInSandbox](request, exchange))
     try:
         output = [reply.text async for reply in exchange.replies(build)]

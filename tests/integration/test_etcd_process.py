@@ -35,11 +35,6 @@ from tests.unit.timing import DEADLINE, NEVER, until
 pytestmark = pytest.mark.root
 
 
-@pytest.fixture(scope="module")
-def root() -> KeyPair:
-    return new_root()
-
-
 @pytest.fixture
 async def member(tmp_path: Path, root: KeyPair) -> AsyncGenerator[Member, None]:
     member = Member(tmp_path, root)

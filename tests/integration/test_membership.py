@@ -26,16 +26,11 @@ from pyswarm.plumbing.concurrency import run_concurrently
 from pyswarm.transport.pki import KeyPair
 from pyswarm.transport.wire import with_version
 from tests import store_contract
-from tests.etcd_rig import Group, manager_tls, new_root, three_members, when_ready
+from tests.etcd_rig import Group, manager_tls, three_members, when_ready
 from tests.store_contract import lead_once, service, take, task, within
 from tests.unit.timing import DEADLINE, NEVER
 
 pytestmark = pytest.mark.root
-
-
-@pytest.fixture(scope="module")
-def root() -> KeyPair:
-    return new_root()
 
 
 @pytest.fixture

@@ -8,13 +8,12 @@ import socket
 import subprocess
 from collections.abc import AsyncIterator, Sequence
 
-import dnslib
 import pytest
 
 from node_agent.network import link_messages, namespaces, netlink
 from pyswarm.errors import Unavailable
 from pyswarm.objects import Task, TunnelEnd
-from tests.integration.network_lab import Lab, Machine, Net, by_id, echo, open_lab, tables, task, tcp
+from tests.integration.network_lab import Lab, Machine, Net, by_id, echo, open_lab, resolve, tables, task, tcp
 from tests.integration.wire_capture import ENCRYPTED, Wire, send_text, tapped
 from tests.unit.timing import DEADLINE, eventually
 
@@ -31,11 +30,6 @@ async def lab(monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[Lab]:
 async def _tunnel_ends(machines: Sequence[Machine]) -> tuple[TunnelEnd, ...]:
     """Return the tunnel endpoints, as the managers derive them from the nodes' descriptions."""
     return tuple([TunnelEnd(node_addr=m.addr, key=await m.call("wireguard_key")) for m in machines])
-
-
-def _resolve(name: str) -> list[str]:
-    answer = dnslib.DNSRecord.question(name).send("127.0.0.11", 53, timeout=DEADLINE)
-    return sorted(str(rr.rdata) for rr in dnslib.DNSRecord.parse(answer).rr)
 
 
 async def _deploy(machines: Sequence[Machine], nets: Sequence[Net], tasks: dict[str, Task]) -> None:
@@ -57,7 +51,7 @@ async def test_an_encrypted_network_sends_nothing_in_plain_text(lab: Lab) -> Non
     text = b"the cake is in the cellar, behind the apples"
     long = text * 20_000
     with tapped(lab, two) as wire, echo(one, "m1"), echo(two, "m2"):
-        assert one.in_task("m1", lambda: _resolve("web.secret")) == ["10.0.2.2"]
+        assert one.in_task("m1", lambda: resolve("web.secret")) == ["10.0.2.2"]
         assert one.in_task("m1", lambda: send_text("10.0.2.2", long)) == b"m2 " + long
         assert two.in_task("m2", lambda: send_text("10.0.2.10", long)) == b"m1 " + long
         assert not wire.carries(text)

@@ -40,11 +40,8 @@ lab = lab_fixture(machines=2)
 
 
 def _nft(text: str) -> str:
-    rules = nft.Nft()
-    try:
+    with contextlib.closing(nft.Nft()) as rules:
         return rules.run(text)
-    finally:
-        rules.close()
 
 
 _DROPPING = """

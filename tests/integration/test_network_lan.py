@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import dnslib
 import pytest
 
 from pyswarm.errors import Unavailable
@@ -15,11 +14,11 @@ from tests.integration.network_lab import (
     by_id,
     echo,
     lab_fixture,
+    resolve,
     tables,
     task,
     tcp,
 )
-from tests.unit.timing import DEADLINE
 
 pytestmark = pytest.mark.root
 lab = lab_fixture(machines=2)
@@ -28,11 +27,6 @@ lab = lab_fixture(machines=2)
 def _lan(parent: str = "eth0") -> Net:
     driver = Driver(name="macvlan", options={"parent": parent})
     return Net("lan", 4097, "10.77.0.0/24", driver=driver)
-
-
-def _resolve(name: str) -> list[str]:
-    answer = dnslib.DNSRecord.question(name).send("127.0.0.11", 53, timeout=DEADLINE)
-    return sorted(str(rr.rdata) for rr in dnslib.DNSRecord.parse(answer).rr)
 
 
 async def test_containers_are_hosts_on_the_lan(lab: Lab) -> None:
@@ -59,7 +53,7 @@ async def test_containers_are_hosts_on_the_lan(lab: Lab) -> None:
         assert lab.in_outside(lambda: tcp(one.addr, 8080)) == f"a {OUTSIDE}", (
             "published ports use the overlay"
         )
-        assert one.in_task("a", lambda: _resolve("web.b")) == ["10.77.0.51"]
+        assert one.in_task("a", lambda: resolve("web.b")) == ["10.77.0.51"]
         assert await one.call("repair") == []
         one.kill()
         await one.start()

@@ -43,11 +43,8 @@ def _links() -> set[str]:
 
 
 def _host_tables() -> str:
-    rules = nft.Nft()
-    try:
+    with contextlib.closing(nft.Nft()) as rules:
         return rules.run("list tables")
-    finally:
-        rules.close()
 
 
 async def test_two_machines_share_a_network(lab: Lab) -> None:

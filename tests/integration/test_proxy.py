@@ -35,19 +35,12 @@ from tests.integration.proxy_rig import (
     client,
     curl,
     plain,
-    running,
     service,
     stopping,
 )
 from tests.unit.certificate_leader import certifying, secret, site
 from tests.unit.leader import unseal
 from tests.unit.timing import until
-
-
-@pytest.fixture
-async def rig(tmp_path):
-    async with running(tmp_path) as made:
-        yield made
 
 
 def listening(port):

@@ -18,16 +18,10 @@ import pytest
 from node_agent.proxy import config, layout
 from pyswarm.objects import ProxyTarget
 from pyswarm.specs import Route
-from tests.integration.proxy_rig import PORTS, REFUSING, certificate, curl, plain, running, service, stopping
+from tests.integration.proxy_rig import PORTS, REFUSING, certificate, curl, plain, service, stopping
 from tests.unit.timing import DEADLINE, until
 
 API_CERTIFICATE = certificate("api.test")
-
-
-@pytest.fixture
-async def rig(tmp_path):
-    async with running(tmp_path) as made:
-        yield made
 
 
 def target_at(port):

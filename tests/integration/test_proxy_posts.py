@@ -12,7 +12,7 @@ import pytest
 
 from pyswarm.specs import Route
 from tests.integration.post_traffic import APPS, Shop
-from tests.integration.proxy_rig import certificate, curl, running, service
+from tests.integration.proxy_rig import certificate, curl, service
 
 POSTS = int(os.environ.get("PYSWARM_POSTS", "10000"))
 GUNICORN = (
@@ -36,12 +36,6 @@ CLOSE_REUSED = {"uvicorn-fastapi-exceptions"}
 """These close a connection that they have just announced to keep. That is why reuse is not the default."""
 CLOSE_ANY = {"gunicorn23-gthread-max-requests", "uvicorn-max-requests"}
 """As a worker ends, these also close connections that it has only just accepted, which no proxy can make up for."""
-
-
-@pytest.fixture
-async def rig(tmp_path):
-    async with running(tmp_path) as made:
-        yield made
 
 
 @pytest.fixture(scope="module")

@@ -16,7 +16,7 @@ import pytest
 
 from pyswarm.objects import ProxyChallenge, ProxyTarget
 from pyswarm.specs import ProxySettings, Route
-from tests.integration.proxy_rig import PORTS, REFUSING, certificate, curl, plain, running, service, stopping
+from tests.integration.proxy_rig import PORTS, REFUSING, certificate, curl, plain, service, stopping
 from tests.unit.timing import until
 
 CDN, BALANCER, STRANGER, VISITOR = "127.0.0.1", "127.0.0.2", "127.0.0.3", "198.51.100.7"
@@ -39,12 +39,6 @@ CHAINS = {
     ("192.0.2.1x",): CDN,
     ("",): CDN,
 }
-
-
-@pytest.fixture
-async def rig(tmp_path):
-    async with running(tmp_path) as made:
-        yield made
 
 
 def forwarded(visitor, scheme="https"):

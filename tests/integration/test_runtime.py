@@ -8,6 +8,7 @@ import os
 import resource
 import signal
 from collections.abc import Sequence
+from contextlib import closing
 from dataclasses import replace
 from pathlib import Path
 
@@ -188,8 +189,7 @@ async def test_next_agent_adopts(runtime: Conmon, make: Make, paths: Paths) -> N
     await ended(runtime, quick.task.id)
     runtime.close()
 
-    after = Conmon(paths)
-    try:
+    with closing(Conmon(paths)) as after:
         assert await after.known() == tuple(sorted(x.task.id for x in (long, quick, late, made)))
         assert (await ended(after, quick.task.id)).code == 33
         assert await after.running(long.task.id)
@@ -202,8 +202,6 @@ async def test_next_agent_adopts(runtime: Conmon, make: Make, paths: Paths) -> N
         await after.kill(long.task.id, "KILL")
         assert (await ended(after, long.task.id)).code == 137
         (await ended(after, late.task.id))
-    finally:
-        after.close()
 
 
 async def test_exit_while_the_agent_was_down(runtime: Conmon, make: Make, paths: Paths) -> None:
@@ -215,12 +213,9 @@ async def test_exit_while_the_agent_was_down(runtime: Conmon, make: Make, paths:
     (make.rootfs / "tmp/f").write_text("go\n")
     async with asyncio.timeout(DEADLINE):
         await wait_for_process_exit(pid)
-    after = Conmon(paths)
-    try:
+    with closing(Conmon(paths)) as after:
         assert not await after.running(launch.task.id)
         assert (await ended(after, launch.task.id)).code == 21
-    finally:
-        after.close()
 
 
 @pytest.mark.parametrize("init_too", [False, True])
@@ -238,16 +233,13 @@ async def test_adoption_after_the_monitor_was_killed(
     if init_too:
         os.kill(pid, signal.SIGKILL)
         await wait_for_process_exit(pid)
-    after = Conmon(paths)
-    try:
+    with closing(Conmon(paths)) as after:
         assert await after.running(task_id) != init_too
         if not init_too:
             await after.kill(task_id, "KILL")
         assert (await ended(after, task_id)).code == 137
         await after.delete(task_id)
         assert await after.known() == ()
-    finally:
-        after.close()
 
 
 async def test_interrupted_start_runs_the_command_once(runtime: Conmon, make: Make, paths: Paths) -> None:

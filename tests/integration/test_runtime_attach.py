@@ -12,6 +12,7 @@ from node_agent.runtime import conmon
 from node_agent.runtime.oci import Conmon
 from pyswarm.errors import NotFound
 from tests.integration.containers import Make, ended
+from tests.servicers import streamed
 from tests.unit.timing import DEADLINE
 
 pytestmark = pytest.mark.root
@@ -37,22 +38,17 @@ async def attached(
     return streams["exit"], streams["stdout"], streams["stderr"]
 
 
-async def given(*inputs: ExecInput) -> AsyncIterator[ExecInput]:
-    for item in inputs:
-        yield item
-
-
 async def test_nothing_is_missed_of_a_short_command(runtime: Conmon, make: Make) -> None:
     launch = make("/bin/sh", "-c", "printf out; printf err >&2; exit 3")
     await runtime.create(launch)
-    assert await attached(runtime, launch.task.id, given()) == (b"3", b"out", b"err")
+    assert await attached(runtime, launch.task.id, streamed()) == (b"3", b"out", b"err")
 
 
 async def test_input_reaches_the_process_and_ends(runtime: Conmon, make: Make) -> None:
     launch = make("/bin/sh", "-c", "wc -c; echo end", open_stdin=True, stdin_once=True)
     await runtime.create(launch)
     code, out, _ = await attached(
-        runtime, launch.task.id, given(("stdin", b"x" * 300_000), ("stdin", b"y"), ("eof", b""))
+        runtime, launch.task.id, streamed(("stdin", b"x" * 300_000), ("stdin", b"y"), ("eof", b""))
     )
     assert (code, out.split()) == (b"0", [b"300001", b"end"])
 
@@ -94,16 +90,16 @@ async def test_detaching_leaves_the_process_running(runtime: Conmon, make: Make)
     launch = make("/bin/sh", "-c", "read x; exit 5", open_stdin=True)
     task_id = launch.task.id
     await runtime.create(launch)
-    assert await attached(runtime, task_id, given(("detach", b""))) == (b"0", b"", b"")
+    assert await attached(runtime, task_id, streamed(("detach", b""))) == (b"0", b"", b"")
     assert await runtime.running(task_id)
-    assert await attached(runtime, task_id, given(("stdin", b"go\n"))) == (b"5", b"", b"")
+    assert await attached(runtime, task_id, streamed(("stdin", b"go\n"))) == (b"5", b"", b"")
     assert (await ended(runtime, task_id)).code == 5
 
 
 async def _visited(runtime: Conmon, task_id: str, *inputs: ExecInput, stdin: bool) -> None:
     """Attach, read some of the process's output, and disconnect without sending anything."""
     async with asyncio.timeout(DEADLINE):
-        events = await runtime.attach(task_id, rows=0, cols=0, inputs=given(*inputs), stdin=stdin)
+        events = await runtime.attach(task_id, rows=0, cols=0, inputs=streamed(*inputs), stdin=stdin)
         kind, _ = await anext(events)
         assert kind == "stdout"
         await events.aclose()
@@ -123,7 +119,7 @@ async def test_a_client_that_disconnects_does_not_end_the_process(
     await runtime.start(task_id)
     await _visited(runtime, task_id, *([] if watches else [("eof", b"")]), stdin=not watches)
     await _visited(runtime, task_id, stdin=not watches)
-    events = await runtime.attach(task_id, rows=0, cols=0, inputs=given(("stdin", b"go\n")))
+    events = await runtime.attach(task_id, rows=0, cols=0, inputs=streamed(("stdin", b"go\n")))
     async with asyncio.timeout(DEADLINE):
         assert [data async for kind, data in events if kind == "exit"] == [b"5"]
 
@@ -150,7 +146,7 @@ async def test_a_client_can_attach_while_the_container_is_being_created(
 
     async def client() -> list[bytes]:
         await made.wait()
-        events = await runtime.attach(launch.task.id, rows=0, cols=0, inputs=given())
+        events = await runtime.attach(launch.task.id, rows=0, cols=0, inputs=streamed())
         joined.set()
         return [data async for kind, data in events if kind == "exit"]
 
@@ -169,4 +165,4 @@ async def test_an_exited_container_cannot_be_attached_to(runtime: Conmon, make: 
     await runtime.start(launch.task.id)
     await ended(runtime, launch.task.id)
     with pytest.raises(NotFound, match="is not running"):
-        await runtime.attach(launch.task.id, rows=0, cols=0, inputs=given())
+        await runtime.attach(launch.task.id, rows=0, cols=0, inputs=streamed())

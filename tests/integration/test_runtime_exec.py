@@ -6,6 +6,7 @@ import asyncio
 import hashlib
 import time
 from collections.abc import AsyncIterator, Sequence
+from contextlib import closing
 from pathlib import Path
 
 import pytest
@@ -16,14 +17,10 @@ from node_agent.runtime.oci import Conmon
 from pyswarm.errors import Invalid, NotFound
 from tests.integration import containers
 from tests.integration.containers import Make, ended, run
+from tests.servicers import streamed
 from tests.unit.timing import DEADLINE
 
 pytestmark = pytest.mark.root
-
-
-async def given(*inputs: ExecInput) -> AsyncIterator[ExecInput]:
-    for item in inputs:
-        yield item
 
 
 async def execute(
@@ -32,7 +29,7 @@ async def execute(
     """Run a command in the container, and return (exit code, stdout, stderr)."""
     streams = {"stdout": bytearray(), "stderr": bytearray(), "exit": bytearray()}
     async with asyncio.timeout(DEADLINE):
-        async for kind, data in await runtime.exec(task_id, request, given(*inputs)):
+        async for kind, data in await runtime.exec(task_id, request, streamed(*inputs)):
             streams[kind] += data
     return int(streams["exit"]), bytes(streams["stdout"]), bytes(streams["stderr"])
 
@@ -102,7 +99,7 @@ async def test_environment_user_directory(runtime: Conmon, make: Make) -> None:
     code, out, _ = await execute(runtime, task_id, shell("id -u; id -g", user="12:extra"))
     assert out == b"12\n2000\n"
     with pytest.raises(Invalid, match="unable to find user nobody"):
-        await runtime.exec(task_id, shell("true", user="nobody"), given())
+        await runtime.exec(task_id, shell("true", user="nobody"), streamed())
 
 
 async def test_users_cannot_be_read_outside_of_the_root(
@@ -113,7 +110,7 @@ async def test_users_cannot_be_read_outside_of_the_root(
     (rootfs / "etc/passwd").symlink_to(scratch / "passwd")
     task_id = await run(runtime, make())
     with pytest.raises(Invalid, match="unable to find user evil"):
-        await runtime.exec(task_id, shell("true", user="evil"), given())
+        await runtime.exec(task_id, shell("true", user="evil"), streamed())
 
 
 async def test_privileged(runtime: Conmon, make: Make) -> None:
@@ -222,7 +219,7 @@ async def test_cancelling_kills_all_of_its_processes(runtime: Conmon, make: Make
 
     async def consume(started: asyncio.Event) -> None:
         request = shell("sleep 1000 & sleep 1000 & echo ready; wait", tty=tty)
-        async for event in await runtime.exec(task_id, request, given()):
+        async for event in await runtime.exec(task_id, request, streamed()):
             if b"ready" in event[1]:
                 started.set()
 
@@ -246,7 +243,7 @@ async def test_cancelled_while_it_starts(runtime: Conmon, make: Make, monkeypatc
     task_id = await run(runtime, make())
     before = inside(runtime, make, task_id)
     for step in range(10):
-        events: AsyncIterator[ExecEvent] = await runtime.exec(task_id, shell("sleep 1000"), given())
+        events: AsyncIterator[ExecEvent] = await runtime.exec(task_id, shell("sleep 1000"), streamed())
         reading = asyncio.ensure_future(anext(events))
         await asyncio.sleep(step * 0.004)
         reading.cancel()
@@ -256,7 +253,7 @@ async def test_cancelled_while_it_starts(runtime: Conmon, make: Make, monkeypatc
 
 async def test_container_that_ends_under_an_exec(runtime: Conmon, make: Make) -> None:
     task_id = await run(runtime, make())
-    events = await runtime.exec(task_id, shell("echo ready; sleep 1000"), given())
+    events = await runtime.exec(task_id, shell("echo ready; sleep 1000"), streamed())
     last: ExecEvent = ("stdout", b"")
     async with asyncio.timeout(DEADLINE):
         async for last in events:
@@ -265,7 +262,7 @@ async def test_container_that_ends_under_an_exec(runtime: Conmon, make: Make) ->
     assert last == ("exit", b"137")
     await ended(runtime, task_id)
     with pytest.raises(NotFound):
-        await runtime.exec(task_id, shell("true"), given())
+        await runtime.exec(task_id, shell("true"), streamed())
 
 
 @pytest.mark.parametrize("tty", [False, True])
@@ -317,11 +314,8 @@ async def test_probe_that_takes_too_long(
 async def test_exec_after_adoption(runtime: Conmon, make: Make) -> None:
     task_id = await run(runtime, make())
     runtime.close()
-    after = Conmon(make.paths)
-    try:
+    with closing(Conmon(make.paths)) as after:
         assert (await after.probe(task_id, ("/bin/echo", "hi"), DEADLINE)) == (0, "hi\n")
-    finally:
-        after.close()
 
 
 async def test_execs_of_a_killed_agent_are_terminated(runtime: Conmon, make: Make) -> None:
@@ -343,13 +337,10 @@ async def test_execs_of_a_killed_agent_are_terminated(runtime: Conmon, make: Mak
     (bundle / "exec-1.json").write_text("{}")
     assert len(inside(runtime, make, task_id)) > len(before)
     runtime.close()
-    after = Conmon(make.paths)
-    try:
+    with closing(Conmon(make.paths)) as after:
         assert await after.running(task_id)
         await only_init(after, make, task_id, before)
         assert not list(bundle.glob("exec-*"))
-    finally:
-        after.close()
 
 
 @pytest.mark.parametrize(
@@ -388,7 +379,7 @@ async def test_a_slow_reader_gets_all_output_of_a_command_with_a_background_proc
     )
     streams = {"stdout": b"", "stderr": b"", "exit": b""}
     async with asyncio.timeout(DEADLINE):
-        async for kind, data in await runtime.exec(task_id, request, given()):
+        async for kind, data in await runtime.exec(task_id, request, streamed()):
             if not streams["stdout"]:
                 await asyncio.sleep(1)  # beyond the cut-off
             streams[kind] += data

@@ -17,13 +17,9 @@ from node_agent.runtime.oci import Conmon
 from node_agent.runtime.programs import OciRuntimes
 from pyswarm.errors import Invalid
 from pyswarm.specs import ResourceRequirements, Resources
-from tests.integration.containers import Make, ended, output, run
+from tests.integration.containers import Make, ended, output, run, shell
 
 pytestmark = pytest.mark.root
-
-
-async def shell(runtime: Conmon, make: Make, script: str, **spec) -> str:
-    return await output(runtime, make.paths, make("/bin/sh", "-c", script, **spec))
 
 
 async def test_oom_kill_is_reported_after_the_cgroup_was_removed(

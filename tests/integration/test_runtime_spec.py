@@ -25,16 +25,11 @@ from pyswarm.specs import (
     Resources,
     Ulimit,
 )
-from tests.integration.containers import Make, ended, output, run
+from tests.integration.containers import Make, ended, output, run, shell
 from tests.kernel import soft_limit
 from tests.unit.timing import DEADLINE
 
 pytestmark = pytest.mark.root
-
-
-async def shell(runtime: Conmon, make: Make, script: str, **spec: Any) -> str:
-    """Run a shell script in a container with this spec, and return its output."""
-    return await output(runtime, make.paths, make("/bin/sh", "-c", script, **spec))
 
 
 # ------------------------------------------------------------------------------------------------ process

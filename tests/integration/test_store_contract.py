@@ -21,17 +21,12 @@ from manager.store.etcd_pb import rpc_pb2 as pb
 from pyswarm.errors import Fatal, Unavailable
 from pyswarm.objects import ChunkSummary, Object, StoredBundle, StoredChunk, kind_of
 from pyswarm.transport.pki import KeyPair
-from tests.etcd_rig import Member, new_root
+from tests.etcd_rig import Member
 from tests.memory_store import MemoryStore
 from tests.store_contract import Backing, StoreContract, at, service, take, task, within
 from tests.unit.timing import DEADLINE, NEVER
 
 pytestmark = pytest.mark.root
-
-
-@pytest.fixture(scope="module")
-def root() -> KeyPair:
-    return new_root()
 
 
 @pytest.fixture

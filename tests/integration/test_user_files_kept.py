@@ -67,16 +67,13 @@ def test_a_tmpfs_that_the_system_mounted_stays_mounted(tmp_path: Path) -> None:
 
 
 async def test_forwarding_stays_on_for_a_docker_that_was_installed_later() -> None:
-    lab = network_lab.Lab(1)
-    try:
+    with closing(network_lab.Lab(1)) as lab:
         await lab.open()
         (machine,) = lab.machines
         with closing(machine.inside(netlink.Socket)) as route:
             route.run([link_messages.bridge("docker0", index=50, mac="02:42:00:00:00:01", mtu=1500)])
         await machine.call("stop", remove=True)
         assert machine.inside(Path("/proc/thread-self/root/proc/sys/net/ipv4/ip_forward").read_text) == "1\n"
-    finally:
-        lab.close()
 
 
 @pytest.mark.root

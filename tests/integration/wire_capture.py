@@ -48,11 +48,8 @@ class Wire:
 
 @contextlib.contextmanager
 def tapped(lab: Lab, machine: Machine) -> Generator[Wire]:
-    wire = namespaces.run_in(lab.switch, lambda: Wire(machine.name))
-    try:
+    with contextlib.closing(namespaces.run_in(lab.switch, lambda: Wire(machine.name))) as wire:
         yield wire
-    finally:
-        wire.close()
 
 
 def send_text(address: str, text: bytes, port: int = 80) -> bytes:

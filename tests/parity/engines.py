@@ -64,8 +64,7 @@ def pyswarm(directory: Path) -> Iterator[str]:
 
 def facts(address: str, **options: object) -> dict[str, object]:
     """Run the probe in a container with these docker-py options, and return its facts."""
-    client = docker.DockerClient(base_url=address, timeout=120)
-    try:
+    with contextlib.closing(docker.DockerClient(base_url=address, timeout=120)) as client:
         if not client.images.list(name=IMAGE):
             _make_image(client)
         # The image has no Python, so the machine's is mounted into it, under both engines.
@@ -79,8 +78,6 @@ def facts(address: str, **options: object) -> dict[str, object]:
         found: dict[str, Any] = json.loads(printed)
         found["refused calls"] = {_name(int(n)): why for n, why in found["refused calls"].items()}
         return found
-    finally:
-        client.close()
 
 
 def _name(call: int) -> str:

@@ -153,7 +153,6 @@ def _target(attachment: NetworkAttachmentSpec) -> str:
     return attachment.target
 
 
-amounts = st.builds(Resources, nano_cpus=count, memory=count)
 resources = st.builds(
     ResourceRequirements,
     limits=st.builds(Resources, nano_cpus=count, memory=count, pids=count),

@@ -49,6 +49,7 @@ from pyswarm.transport.rpc import SERVER_OPTIONS, Peer, add_servicer, identify_l
 from tests.memory_store import MemoryServer, MemoryStore
 from tests.servicers import Calls
 from tests.unit.build_events import event, reply_of
+from tests.unit.leader import FACTS
 from tests.unit.timing import DEADLINE
 
 T = TypeVar("T")
@@ -268,24 +269,15 @@ def _same(data: bytes) -> bytes:
 
 
 def _facts(node_id: str) -> ManagerInfo:
-    return ManagerInfo(
+    return replace(
+        FACTS,
         node_id=node_id,
-        node_addr="10.0.0.1",
         version="1.2.3",
         raft_version=lambda: "3.4.23",
-        managers=lambda: ("10.0.0.1:2378",),
-        join_addresses=lambda: ("10.0.0.1:2377",),
         state_dir="/var/lib/pyswarm",
         run_dir="/run/pyswarm",
         tokens=lambda cluster: ("SWMTKN-1-a-worker", "SWMTKN-1-a-manager"),
         rotate=lambda cluster, request: cluster,
         sign_client=lambda cluster, name, csr, lifetime: "-----BEGIN CERTIFICATE-----\n",
         sign_user=lambda cluster, id, csr, lifetime: "-----BEGIN CERTIFICATE-----\n",
-        trust=lambda cluster: cluster.root_ca.cert,
-        begin_rotation=lambda cluster, request: cluster,
-        locked=lambda cluster, rotate: cluster,
-        unlock_key=lambda cluster: "",
-        apply_autolock=lambda cluster: None,
-        send_state=lambda cluster: asyncio.sleep(0),
-        verify_state=lambda cluster: asyncio.sleep(0),
     )

@@ -20,8 +20,8 @@ from pyswarm.host import supervisor
 from pyswarm.logs.retention import DISK_SHARE
 from tests.chaos.soak import growth, project
 from tests.chaos.storm import oracle, stack
-from tests.e2e.cluster import until
-from tests.e2e.lab_cluster import LabCluster, containers_of, fetch
+from tests.e2e.cluster import containers_of, until
+from tests.e2e.lab_cluster import LabCluster, fetch
 
 MIB = 2**20
 DISK_BYTES, MEMORY_BYTES = 2 * 10**9, 2**30

@@ -12,7 +12,7 @@ from collections.abc import Callable, Sequence
 from pathlib import Path
 
 from cli.machine.lab import Machine
-from tests.e2e.lab_cluster import containers_of
+from tests.e2e.cluster import containers_of
 
 PAUSE = 0.2
 """Seconds between two writes to a service."""

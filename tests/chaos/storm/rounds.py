@@ -23,8 +23,8 @@ from pyswarm.host import supervisor
 from pyswarm.objects import NodeState, Volume
 from tests.chaos import disks
 from tests.chaos.storm import oracle, stack
-from tests.e2e.cluster import until
-from tests.e2e.lab_cluster import LabCluster, containers_of
+from tests.e2e.cluster import containers_of, until
+from tests.e2e.lab_cluster import LabCluster
 
 DISK_MIB = 2000
 """The size of each worker's disk."""

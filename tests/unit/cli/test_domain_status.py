@@ -11,6 +11,7 @@ from pyswarm.objects import Certificate, Grant
 from pyswarm.transport import pki
 from tests.unit.certificate_leader import NODE
 from tests.unit.cli_manager import CliManager
+from tests.unit.dns_cluster import flat
 from tests.unit.engine_api.metric_samples import samples, value
 from tests.unit.manager.auth.rbac_cluster import ROOT, SHOP, cluster
 from tests.unit.sample_domains import NOW, OBJECTS, REPORT
@@ -21,10 +22,6 @@ def swarm(tmp_path):
     with CliManager(tmp_path, objects=OBJECTS) as manager:
         manager.report_proxy(NODE, REPORT)
         yield manager
-
-
-def flat(text: str) -> str:
-    return " ".join(text.split())
 
 
 def test_the_list_shows_each_certificate_and_explains_problems(swarm) -> None:

@@ -8,6 +8,7 @@ import json
 import tarfile
 import time
 from collections.abc import Iterator, Mapping, Sequence
+from contextlib import closing
 from dataclasses import replace
 from pathlib import Path
 
@@ -374,8 +375,7 @@ def test_invalid_watch_rules_are_refused(tmp_path: Path, rule: str, text: str) -
 
 
 async def test_watch_reports_files_in_new_directories(tmp_path: Path) -> None:
-    tree = Tree([str(tmp_path)])
-    try:
+    with closing(Tree([str(tmp_path)])) as tree:
         (tmp_path / "a" / "b").mkdir(parents=True)
         (tmp_path / "a" / "b" / "c").write_text("1")
         assert str(tmp_path / "a" / "b" / "c") in await tree.batch()
@@ -383,8 +383,6 @@ async def test_watch_reports_files_in_new_directories(tmp_path: Path) -> None:
         assert await tree.batch() == {str(tmp_path / "a" / "b" / "d")}
         (tmp_path / "a" / "b" / "d").unlink()
         assert await tree.batch() == {str(tmp_path / "a" / "b" / "d")}
-    finally:
-        tree.close()
 
 
 # ------------------------------------------------------------------------------------------- commands

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from dataclasses import dataclass
 
@@ -62,8 +61,3 @@ async def cluster(*objects):
 
 
 SHOP = Grant(role="operator", stack="shop")
-
-
-async def messages(*given) -> AsyncIterator:
-    for each in given:
-        yield each

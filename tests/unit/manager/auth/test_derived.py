@@ -20,8 +20,9 @@ from pyswarm.images.visibility import VISIBLE_TO, is_visible
 from pyswarm.objects import Grant, NodeState, NodeStatus, Service, Volume
 from pyswarm.plumbing.message import own_fields
 from pyswarm.specs import STACK_LABEL, Driver, Mount, PreStartHook, VolumeSpec, with_container
+from tests.servicers import streamed
 from tests.unit.leader import node, task
-from tests.unit.manager.auth.rbac_cluster import ROOT, SHOP, cluster, messages, service
+from tests.unit.manager.auth.rbac_cluster import ROOT, SHOP, cluster, service
 
 pytestmark = pytest.mark.usefixtures("cheap_hashing")
 UPLOADS = Mount(source="shop_uploads", target="/up")
@@ -149,7 +150,7 @@ async def test_another_stack_cannot_read_a_committed_image(snapshot, request_):
     async with cluster(node("n1")) as c:
         ann = await c.user("ann", SHOP)
         with pytest.raises(NotFound, match="snapshot"):
-            await anext(c.api.command(messages(request_.command("n1")), ann))
+            await anext(c.api.command(streamed(request_.command("n1")), ann))
 
 
 async def test_another_stack_cannot_list_a_committed_image():

@@ -63,9 +63,9 @@ from pyswarm.specs import (
 )
 from pyswarm.transport import wire
 from pyswarm.transport.rpc import Peer
-from tests.servicers import snake
+from tests.servicers import snake, streamed
 from tests.unit.leader import node, task
-from tests.unit.manager.auth.rbac_cluster import ROOT, SHOP, cluster, messages, of, service
+from tests.unit.manager.auth.rbac_cluster import ROOT, SHOP, cluster, of, service
 from tests.unit.timing import DEADLINE
 
 pytestmark = pytest.mark.usefixtures("cheap_hashing")
@@ -81,7 +81,7 @@ async def try_call(api, method, peer):
                 await call(request, peer)
                 return None
             async with aclosing(
-                call(messages(request) if method.client_stream else request, peer)
+                call(streamed(request) if method.client_stream else request, peer)
             ) as answers:
                 async for _ in answers:
                     return None
@@ -306,7 +306,7 @@ async def test_an_operator_can_scale_a_privileged_service_but_not_change_it():
         await c.leader.put(replace(one, service_labels=made.spec.labels))
         start = ExecInputMessage(start=ExecStart(task="t1", argv=("sh",)), kind="start")
         with pytest.raises(PermissionDenied, match="may not exec in or attach to"):
-            await anext(c.api.exec(messages(start), ann))
+            await anext(c.api.exec(streamed(start), ann))
         for verb in (
             "task.read",
             "task.write",
@@ -317,7 +317,7 @@ async def test_an_operator_can_scale_a_privileged_service_but_not_change_it():
             "made.up",
         ):
             with pytest.raises(PermissionDenied):
-                await anext(c.api.command(messages(NodeCommand(verb=verb, args='{"task": "t1"}')), ann))
+                await anext(c.api.command(streamed(NodeCommand(verb=verb, args='{"task": "t1"}')), ann))
         # an unprivileged service may not be rolled back to a privileged version
         plain = await c.update(ROOT, made, service())
         with pytest.raises(PermissionDenied):
@@ -336,7 +336,7 @@ async def test_only_operators_forward_ports_and_never_to_a_node(role, network_mo
         await c.leader.put(replace(target, service_labels=made.spec.labels))
         command = NodeCommand(node="n1", verb="task.forward", args='{"task": "t1", "port": 80}')
         with pytest.raises(PyswarmError, match=error):
-            await anext(c.api.command(messages(command), ann))
+            await anext(c.api.command(streamed(command), ann))
 
 
 async def test_a_viewer_of_a_stack_sees_nothing_of_others():

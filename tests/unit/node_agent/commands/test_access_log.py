@@ -9,6 +9,7 @@ from contextlib import aclosing
 from node_agent.commands.proxy import ProxyCommands
 from node_agent.commands.run import Commands
 from pyswarm.api.node_commands import ReadAccessLog
+from tests.servicers import streamed
 from tests.unit.timing import DEADLINE
 
 
@@ -22,12 +23,7 @@ def times(reply):
 
 def read(log, **arguments):
     command = ReadAccessLog(routes=("web@a.test",), **arguments).command()
-    return Commands(ProxyCommands(log).handlers()).run(command, aiter_nothing())
-
-
-async def aiter_nothing():
-    return
-    yield
+    return Commands(ProxyCommands(log).handlers()).run(command, streamed())
 
 
 async def test_history_is_filtered_across_the_rotation(tmp_path):

@@ -12,6 +12,7 @@ from pyswarm.api import BuildStep
 from pyswarm.api.node_commands import BuildImage
 from pyswarm.errors import Invalid
 from pyswarm.remote import node_client
+from tests.servicers import streamed
 from tests.unit.build_events import event
 from tests.unit.node_link import NodeLink
 
@@ -41,11 +42,6 @@ async def received_from(build, received):
     return received
 
 
-async def nothing():
-    return
-    yield
-
-
 def stream_of(data: bytes) -> asyncio.StreamReader:
     stream = asyncio.StreamReader()
     stream.feed_data(data)
@@ -67,7 +63,7 @@ async def test_output_waits_for_a_client_that_does_not_read() -> None:
             written += 1000
             await exchange.drain()
 
-    replies = Commands(on(BuildImage, flood)).run(REQUEST.command(), nothing())
+    replies = Commands(on(BuildImage, flood)).run(REQUEST.command(), streamed())
     first = await anext(replies)
     for _ in range(20):
         await asyncio.sleep(0)

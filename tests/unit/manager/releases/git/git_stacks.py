@@ -5,7 +5,8 @@ from __future__ import annotations
 import json
 
 from pyswarm.objects import GitSource
-from tests.unit.stack_releases import service
+from tests.unit.stack_releases import history, service
+from tests.unit.timing import eventually
 
 
 def compose(version: int, **more) -> dict[str, str]:
@@ -18,3 +19,11 @@ def source(git_manager) -> GitSource:
 
 def connect(git_manager, repository, *more: str, code: int = 0):
     return git_manager("stack", "deploy", "--git", repository.url, "--follow", *more, "shop", code=code)
+
+
+def push_and_wait(git_manager, repository, content: dict[str, str]) -> str:
+    commit = repository.push("Change", content)
+    git_manager.objects(lambda view: git_manager.parts.follower.check_soon("shop"))
+    eventually(lambda: source(git_manager).commit == commit and not git_manager.parts.follower.preparations)
+    eventually(lambda: all(revision.finished_at for revision in history(git_manager)))
+    return commit

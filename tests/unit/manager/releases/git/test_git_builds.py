@@ -15,9 +15,10 @@ from pyswarm.errors import Conflict, Invalid, PermissionDenied
 from pyswarm.objects import GitSettings, GitSource, Grant
 from pyswarm.plumbing.concurrency import run_concurrently
 from tests.archives import tar_of
+from tests.servicers import streamed
 from tests.unit.build_events import event, reply_of
 from tests.unit.leader import node
-from tests.unit.manager.auth.rbac_cluster import ROOT, SHOP, cluster, messages, service
+from tests.unit.manager.auth.rbac_cluster import ROOT, SHOP, cluster, service
 from tests.unit.timing import DEADLINE
 
 BUILD = BuildImage(context="-", tags=("example.test/shop:1",), stack="shop")
@@ -53,7 +54,7 @@ async def building(c, request: BuildImage, peer=ROOT):
 
     async with (
         run_concurrently(agent()),
-        aclosing(c.api.command(messages(request.command()), peer)) as replies,
+        aclosing(c.api.command(streamed(request.command()), peer)) as replies,
     ):
         await asyncio.sleep(0)  # the agent starts to listen
         for _ in OUTPUT:

@@ -10,10 +10,9 @@ import pytest
 
 from pyswarm.objects import Channel, DatabaseFiles
 from tests.unit.leader_parts import part
-from tests.unit.manager.releases.git.git_stacks import connect, source
+from tests.unit.manager.releases.git.git_stacks import connect, push_and_wait
 from tests.unit.service_data import DATA, POSTGRES_16, image, postgres, report_content
 from tests.unit.stack_releases import CRASH, history, service, specs, write
-from tests.unit.timing import eventually
 
 pytestmark = pytest.mark.needs("git")
 
@@ -27,13 +26,6 @@ def swarm(git_manager):
 
 def files(db, volume=None, **others):
     return {"compose.yml": json.dumps({"services": {"db": db, **others}, "volumes": {"data": volume or {}}})}
-
-
-def push(swarm, repository, content) -> None:
-    commit = repository.push("Change", content)
-    swarm.objects(lambda view: swarm.parts.follower.check_soon("shop"))
-    eventually(lambda: source(swarm).commit == commit and not swarm.parts.follower.preparations)
-    eventually(lambda: all(revision.finished_at for revision in history(swarm)))
 
 
 @pytest.mark.parametrize(
@@ -66,7 +58,7 @@ def test_a_commit_waits_for_a_user(swarm, repository, project, monkeypatch, befo
     connect(swarm, repository)
     report_content(swarm, "shop_db", DATA, POSTGRES_16)
     running = specs(swarm)
-    push(swarm, repository, after)
+    push_and_wait(swarm, repository, after)
     assert specs(swarm) == running
     [notice] = swarm.objects(lambda view: view.get(Channel, "ops")).outbox
     assert "is held back" in notice.title
@@ -91,9 +83,9 @@ def test_an_automatic_rollback_keeps_the_version_that_has_converted_the_files(sw
     repository.push("First", files(mysql("8.0"), web=service(1)))
     connect(swarm, repository)
     report_content(swarm, "shop_db", "/db", DatabaseFiles(engine="mysql", version="8.4.1"))
-    push(swarm, repository, files(mysql("8.4"), web=service(2, **CRASH)))
+    push_and_wait(swarm, repository, files(mysql("8.4"), web=service(2, **CRASH)))
     assert specs(swarm)["shop_db"].task.container.image == image("mysql:8.4")
     assert specs(swarm)["shop_web"].task.container.image == service(1)["image"]
     report_content(swarm, "shop_db", "/db", DatabaseFiles(engine="mysql", version="9.7.1"))
-    push(swarm, repository, files(mysql("9.7") | CRASH, web=service(1)))
+    push_and_wait(swarm, repository, files(mysql("9.7") | CRASH, web=service(1)))
     assert "MySQL 8.4 cannot open" in history(swarm)[-1].rollback_refusal.text

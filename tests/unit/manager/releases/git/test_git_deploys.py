@@ -164,38 +164,34 @@ def test_a_database_without_tasks_keeps_its_image_under_a_new_name(swarm, reposi
     assert image(swarm) == pinned(1)
 
 
+def set_mode(swarm, repository, mode: str) -> None:
+    commit = repository.push(mode, compose(1, image="app", environment={"MODE": mode}))
+    announce(swarm)
+    wait_for_commit(swarm, commit)
+
+
 def test_a_digest_that_failed_with_new_settings_is_retried_when_they_change(
     moved_tag, swarm, repository, monkeypatch
 ):
-    def set_mode(mode: str) -> None:
-        commit = repository.push(mode, compose(1, image="app", environment={"MODE": mode}))
-        announce(swarm)
-        wait_for_commit(swarm, commit)
-
     failing = fail_pulls(monkeypatch, pinned(2), outage=False)
-    set_mode("wrong")
+    set_mode(swarm, repository, "wrong")
     failing.clear()
     edit_readme(swarm, repository, "Unrelated")
     assert image(swarm) == pinned(1)
-    set_mode("right")
+    set_mode(swarm, repository, "right")
     assert image(swarm) == pinned(2)
 
 
 def test_a_commit_that_adds_a_variable_tries_the_failed_digest_once_more(
     moved_tag, swarm, repository, monkeypatch
 ):
-    def set_mode(mode: str) -> None:
-        commit = repository.push(mode, compose(1, image="app", environment={"MODE": mode}))
-        announce(swarm)
-        wait_for_commit(swarm, commit)
-
     failing = fail_pulls(monkeypatch, pinned(2), outage=False)
     edit_readme(swarm, repository, "One")
-    set_mode("wrong")
+    set_mode(swarm, repository, "wrong")
     edit_readme(swarm, repository, "Two")
     assert [revision.message for revision in history(swarm) if revision.state == "failed"] == ["One", "wrong"]
     failing.clear()
-    set_mode("right")
+    set_mode(swarm, repository, "right")
     assert image(swarm) == pinned(2)
 
 

@@ -9,9 +9,8 @@ import pytest
 from manager.notifications import deploys
 from pyswarm.objects import Channel, GitSettings, GitSource
 from tests.unit.leader_parts import part
-from tests.unit.manager.releases.git.git_stacks import compose, connect, source
-from tests.unit.stack_releases import history, service, write
-from tests.unit.timing import eventually
+from tests.unit.manager.releases.git.git_stacks import compose, connect, push_and_wait, source
+from tests.unit.stack_releases import service, write
 
 pytestmark = pytest.mark.needs("git")
 
@@ -21,14 +20,6 @@ def swarm(git_manager):
     git_manager._call(lambda tx: tx.put(Channel(id="ops")))
     with part(git_manager, git_manager.parts.follower.run):
         yield git_manager
-
-
-def push(swarm, repository, content: dict[str, str]) -> str:
-    commit = repository.push("Change", content)
-    swarm.objects(lambda view: swarm.parts.follower.check_soon("shop"))
-    eventually(lambda: source(swarm).commit == commit and not swarm.parts.follower.preparations)
-    eventually(lambda: all(revision.finished_at for revision in history(swarm)))
-    return commit
 
 
 def last_outcome(swarm) -> str:
@@ -49,7 +40,7 @@ def test_new_warnings_and_images_are_sent_and_shown(swarm, repository):
     repository.push("First", {"compose.yml": json.dumps({"services": services})})
     connect(swarm, repository)
     swarm("service", "scale", "shop_web=2")
-    push(swarm, repository, compose(2, environment=["KEY=${API_KEY}"]))
+    push_and_wait(swarm, repository, compose(2, environment=["KEY=${API_KEY}"]))
     for text in ("shop_billing", "API_KEY", "undoes that", "Image of shop_web: "):
         assert text in last_outcome(swarm)
         assert text in shown(swarm, "status", "shop")
@@ -58,7 +49,7 @@ def test_new_warnings_and_images_are_sent_and_shown(swarm, repository):
     assert "shop_billing" in shown(swarm, "status")
 
     swarm("service", "scale", "shop_web=2")
-    push(swarm, repository, compose(3, environment=["KEY=${API_KEY}", "CRASH=1"]))
+    push_and_wait(swarm, repository, compose(3, environment=["KEY=${API_KEY}", "CRASH=1"]))
     failure = last_outcome(swarm)
     assert "rolled back" in failure and "undoes that" in failure and "Image of shop_web: " in failure
     assert "shop_billing" not in failure and "API_KEY" not in failure
@@ -69,9 +60,9 @@ def test_a_commit_that_changes_nothing_sends_its_warning_once(swarm, repository)
     repository.push("First", compose(1, environment=["KEY="]))
     connect(swarm, repository)
     text = compose(1, environment=["KEY=${API_KEY}"])["compose.yml"]
-    warned = push(swarm, repository, {"compose.yml": text})
-    broken = push(swarm, repository, {"compose.yml": "["})
-    fixed = push(swarm, repository, {"compose.yml": f"# moves each line\n{text}"})
+    warned = push_and_wait(swarm, repository, {"compose.yml": text})
+    broken = push_and_wait(swarm, repository, {"compose.yml": "["})
+    fixed = push_and_wait(swarm, repository, {"compose.yml": f"# moves each line\n{text}"})
     assert [notice.title for notice in queued(swarm)] == [
         f"shop: commit {warned[:7]} has new warnings",
         f"shop: commit {broken[:7]} cannot be deployed",
@@ -84,7 +75,7 @@ def test_no_message_has_a_stored_value(swarm, repository):
     swarm("stack", "env", "set", "shop", "TOKEN=correct-horse")
     repository.push("First", compose(1, volumes=["./:/cache:${TOKEN}"]))
     connect(swarm, repository)
-    push(swarm, repository, compose(1, init="${TOKEN}"))
+    push_and_wait(swarm, repository, compose(1, init="${TOKEN}"))
     for body in (last_outcome(swarm), queued(swarm)[-1].body):
         assert "(hidden)" in body and "correct-horse" not in body
 
