@@ -198,8 +198,8 @@ def containers_of(machine: Cluster | Machine) -> dict[str, int]:
     return found
 
 
-def busybox_context(directory: Path) -> Path:
-    """A build context for an image with nothing but Debian's static busybox."""
+def busybox_context(directory: Path, instructions: str = "") -> Path:
+    """A build context for an image with Debian's static busybox. `instructions` are appended to its Dockerfile."""
     busybox = shutil.which("busybox")
     assert busybox, "busybox is not installed: apt-get install busybox-static"
     context = directory / "busybox-image"
@@ -211,6 +211,7 @@ def busybox_context(directory: Path) -> Path:
         'RUN ["/bin/busybox", "--install", "-s", "/bin"]\n'
         'RUN ["/bin/mkdir", "-p", "/etc", "/tmp", "/root", "/www"]\n'
         'CMD ["sleep", "1000000"]\n'
+        f"{instructions}"
     )
     return context
 

@@ -50,11 +50,9 @@ class EchoStack:
         self.swarm = swarm
         self.names = list(swarm.internet.sites)
         self.pairs = list(itertools.permutations(self.names, 2))
-        context = busybox_context(swarm.directory)
+        context = busybox_context(swarm.directory, "COPY echo /www/cgi-bin/echo\n")
         (context / "echo").write_text(_SCRIPT)
         (context / "echo").chmod(0o755)
-        with (context / "Dockerfile").open("a") as file:
-            file.write("COPY echo /www/cgi-bin/echo\n")
         (context / "compose.yml").write_text(json.dumps({"services": {"web": _WEB}}))
         swarm.cli("stack", "deploy", "-c", "compose.yml", "echo", cwd=context)
         tasks = swarm.wait_running(SERVICE, len(self.names))

@@ -150,11 +150,9 @@ class LabCluster(Cluster):
 
 def web_context(directory: Path) -> Path:
     """The build context of the image `web`."""
-    context = busybox_context(directory)
+    context = busybox_context(directory, "COPY who /www/cgi-bin/who\n")
     (context / "who").write_text(WHO)
     (context / "who").chmod(0o755)
-    with (context / "Dockerfile").open("a") as file:
-        file.write("COPY who /www/cgi-bin/who\n")
     return context
 
 

@@ -86,9 +86,7 @@ def lost_cluster(directory: Path, megabytes: int) -> Iterator[LostCluster]:
 
 def _deploy(swarm: LabCluster, project: Path, megabytes: int) -> str:
     project.mkdir()
-    context = busybox_context(project)
-    with (context / "Dockerfile").open("a") as file:
-        file.write(f"ENV STACK={project.name}\n")
+    busybox_context(project, f"ENV STACK={project.name}\n")
     (project / "compose.yml").write_text(COMPOSE)
     swarm.cli("stack", "deploy", "-p", project.name, str(project / "compose.yml"))
     fill = f"seq 10000 > /data/rows; dd if=/dev/urandom of=/data/pages bs=1000000 count={megabytes}"

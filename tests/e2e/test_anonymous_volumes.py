@@ -32,9 +32,7 @@ def swarm():
         versions.install(cluster.lab.machines, versions.previous_wheel(cluster.directory / "wheels"))
         cluster.init()
         cluster.lab.join_all()
-        context = busybox_context(cluster.directory)
-        with (context / "Dockerfile").open("a") as file:
-            file.write("VOLUME /data /wal\n")
+        context = busybox_context(cluster.directory, "VOLUME /data /wal\n")
         cluster.build("store", context)
         yield cluster
 

@@ -35,10 +35,10 @@ def everything(cluster: Cluster) -> dict[str, list[str]]:
     return found
 
 
-def refuse(cluster: Cluster, *arguments: str, code: int = 1, input: str = "") -> str:
+def refuse(cluster: Cluster, *arguments: str, code: int = 1) -> str:
     """Run a command that must fail and change nothing, and return its error text."""
     before = everything(cluster)
-    result = cluster.run_cli(*arguments, input=input)
+    result = cluster.run_cli(*arguments)
     text = result.stderr
     assert result.returncode == code, f"{result.returncode}\n{result.stdout}{text}"
     assert "Traceback" not in text and "a bug in pyswarm" not in text, text

@@ -31,9 +31,7 @@ CMD ["trap 'echo got USR1; exit 0' USR1; touch /tmp/ok; while :; do sleep 0.1; d
 @pytest.fixture(scope="module")
 def stack(shared: Cluster, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
     directory: Path = tmp_path_factory.mktemp("fields")
-    context = busybox_context(directory)
-    with (context / "Dockerfile").open("a") as file:
-        file.write(DOCKERFILE)
+    context = busybox_context(directory, DOCKERFILE)
     shared.build("fields", context)
     (directory / "compose.yml").write_text(STACK)
     (directory / "more.env").write_text("FROM_FILE=yes\n")

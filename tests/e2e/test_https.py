@@ -48,11 +48,9 @@ def swarm(tmp_path_factory: pytest.TempPathFactory) -> Iterator[LabCluster]:
             patch.setenv("no_proxy", "*")  # the managers inherit it, and must reach pebble directly
             cluster.init()
             cluster.lab.join_all()
-        context = busybox_context(tmp_path_factory.mktemp("site"))
+        context = busybox_context(tmp_path_factory.mktemp("site"), "COPY page /www/cgi-bin/page\n")
         (context / "page").write_text(PAGE)
         (context / "page").chmod(0o755)
-        with (context / "Dockerfile").open("a") as file:
-            file.write("COPY page /www/cgi-bin/page\n")
         cluster.build("site", context)
         yield cluster
     assert cluster.traces() == []

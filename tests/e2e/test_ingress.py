@@ -68,9 +68,7 @@ def lab(tmp_path_factory: pytest.TempPathFactory) -> Iterator[LabCluster]:
     with LabCluster("f", 1, 2) as cluster:
         cluster.init()
         cluster.lab.join_all()
-        context = busybox_context(tmp_path_factory.mktemp("app"))
-        with (context / "Dockerfile").open("a") as file:
-            file.write("EXPOSE 8000\n")
+        context = busybox_context(tmp_path_factory.mktemp("app"), "EXPOSE 8000\n")
         cluster.build("app", context)
         yield cluster
     assert cluster.traces() == []

@@ -22,9 +22,7 @@ def swarm():
     with LabCluster("l", 1, 1) as cluster:
         cluster.init()
         cluster.lab.join_all()
-        context = busybox_context(cluster.directory)
-        with (context / "Dockerfile").open("a") as file:
-            file.write("VOLUME /data\n")
+        context = busybox_context(cluster.directory, "VOLUME /data\n")
         cluster.build("store", context)
         yield cluster
 

@@ -34,9 +34,9 @@ def previous_wheel(directory: Path, version: str = PREVIOUS_RELEASE) -> Path:
     return build_wheel(directory, version, files | {"pyswarm/__init__.py": first})
 
 
-def current_wheel(directory: Path, version: str = "", needs: str = "", **changed: str) -> Path:
-    """Build a wheel of this checkout. `needs` adds a requirement. `changed` replaces the text of files, which are named
-    with `__` for `/` and without `.py`."""
+def current_wheel(directory: Path, version: str = "", **changed: str) -> Path:
+    """Build a wheel of this checkout. `changed` replaces the text of files, which are named with `__` for `/` and
+    without `.py`."""
     version = version or f"{__version__}.1"
     paths = (path for package in PACKAGES for path in (ROOT / package).rglob("*"))
     kept = (path for path in paths if path.is_file() and "__pycache__" not in path.parts)
@@ -44,7 +44,7 @@ def current_wheel(directory: Path, version: str = "", needs: str = "", **changed
     first = files["pyswarm/__init__.py"].replace(f'"{__version__}"'.encode(), f'"{version}"'.encode())
     files["pyswarm/__init__.py"] = first
     files |= {f"{name.replace('__', '/')}.py": text.encode() for name, text in changed.items()}
-    return build_wheel(directory, version, files, needs=needs)
+    return build_wheel(directory, version, files)
 
 
 def library_wheel(directory: Path, name: str) -> Path:

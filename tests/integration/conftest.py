@@ -17,7 +17,7 @@ from node_agent.runtime.oci import Conmon
 from node_agent.storage import mounts
 from pyswarm.host import tmpfs
 from pyswarm.transport.pki import KeyPair
-from tests.etcd_rig import new_root
+from tests.etcd_rig import Group, new_root
 from tests.integration import proxy_rig
 from tests.integration.containers import APPLETS, Make
 from tests.integration.image_lab import BUSYBOX, DOCKERFILE, Lab, open_images
@@ -118,3 +118,12 @@ async def rig(tmp_path: Path) -> AsyncIterator[proxy_rig.Rig]:
 @pytest.fixture(scope="module")
 def root() -> KeyPair:
     return new_root()
+
+
+@pytest.fixture
+async def group(tmp_path: Path, root: KeyPair) -> AsyncGenerator[Group, None]:
+    group = Group(tmp_path, root)
+    try:
+        yield group
+    finally:
+        await group.close()

@@ -432,3 +432,8 @@ def echo(machine: Machine, task_id: str, port: int = 80) -> Generator[Echo]:
 def resolve(name: str) -> list[str]:
     answer = dnslib.DNSRecord.question(name).send("127.0.0.11", 53, timeout=DEADLINE)
     return sorted(str(rr.rdata) for rr in dnslib.DNSRecord.parse(answer).rr)
+
+
+def link_names() -> set[str]:
+    with contextlib.closing(netlink.Socket()) as route:
+        return {link.name for link in route.links()}

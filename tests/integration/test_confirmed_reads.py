@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 from collections.abc import AsyncGenerator
 from contextlib import asynccontextmanager, suppress
-from pathlib import Path
 from unittest.mock import AsyncMock
 
 import pytest
@@ -20,7 +19,7 @@ from pyswarm.errors import Conflict, NotFound
 from pyswarm.objects import ManagerStatus, Node, Task
 from pyswarm.plumbing.clock import SeededIds, SystemClock
 from pyswarm.specs import NodeSpec
-from tests.etcd_rig import Group, new_root
+from tests.etcd_rig import Group
 from tests.store_contract import task, within
 from tests.unit.timing import DEADLINE, NEVER
 
@@ -28,12 +27,8 @@ pytestmark = pytest.mark.root
 
 
 @pytest.fixture
-async def store(tmp_path: Path) -> AsyncGenerator[EtcdStore, None]:
-    group = Group(tmp_path, new_root())
-    try:
-        yield group.store(await group.first())
-    finally:
-        await group.close()
+async def store(group: Group) -> EtcdStore:
+    return group.store(await group.first())
 
 
 @asynccontextmanager

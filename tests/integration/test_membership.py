@@ -7,7 +7,7 @@ import contextlib
 import os
 import signal
 import time
-from collections.abc import AsyncGenerator, Callable, Coroutine
+from collections.abc import Callable, Coroutine
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
@@ -23,7 +23,6 @@ from manager.store.etcd_pb import rpc_pb2 as pb
 from manager.store.layout import in_parts
 from pyswarm.errors import Conflict, NotFound, Unavailable
 from pyswarm.plumbing.concurrency import run_concurrently
-from pyswarm.transport.pki import KeyPair
 from pyswarm.transport.wire import with_version
 from tests import store_contract
 from tests.etcd_rig import Group, manager_tls, three_members, when_ready
@@ -31,15 +30,6 @@ from tests.store_contract import lead_once, service, take, task, within
 from tests.unit.timing import DEADLINE, NEVER
 
 pytestmark = pytest.mark.root
-
-
-@pytest.fixture
-async def group(tmp_path: Path, root: KeyPair) -> AsyncGenerator[Group, None]:
-    group = Group(tmp_path, root)
-    try:
-        yield group
-    finally:
-        await group.close()
 
 
 async def eventually(call: Callable[[], Coroutine[Any, Any, int]]) -> int:

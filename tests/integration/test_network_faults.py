@@ -27,6 +27,7 @@ from tests.integration.network_lab import (
     echo,
     ingress_port,
     lab_fixture,
+    link_names,
     tables,
     task,
     tcp,
@@ -319,9 +320,9 @@ async def test_a_network_is_removed_with_its_last_task(lab: Lab) -> None:
         assert machine.in_task("a", lambda: tcp("10.0.1.11")) == "b 10.0.1.10"
     fabric = machine.paths.run / "network" / "fabric"
     await machine.call("detach", "a")
-    assert "br4097" in namespaces.run_in(fabric, _names)
+    assert "br4097" in namespaces.run_in(fabric, link_names)
     await machine.call("detach", "b")
-    eventually(lambda: namespaces.run_in(fabric, _names) == {"lo", "up", "local"})
+    eventually(lambda: namespaces.run_in(fabric, link_names) == {"lo", "up", "local"})
 
 
 async def test_two_agents_of_one_machine(lab: Lab) -> None:
@@ -344,7 +345,7 @@ async def test_two_agents_of_one_machine(lab: Lab) -> None:
         await first.call("stop", remove=True)
         assert lab.in_outside(lambda: tcp(first.addr, 8002)).split()[0] == "other"
         assert other.name == "other"
-    assert first.inside(_names) == {"lo", "eth0", "psu-up"}
+    assert first.inside(link_names) == {"lo", "eth0", "psu-up"}
     forwarding = Path("/proc/thread-self/root/proc/sys/net/ipv4/ip_forward")
     assert first.inside(forwarding.read_text) == "1\n"
     await _leave(second)
@@ -406,17 +407,12 @@ def _has_resolver() -> bool:
 
 async def _leave(machine: Machine) -> None:
     await machine.call("stop", remove=True)
-    await asyncio.to_thread(eventually, lambda: machine.inside(_names) == {"lo", "eth0"})
+    await asyncio.to_thread(eventually, lambda: machine.inside(link_names) == {"lo", "eth0"})
     assert not [
         line
         for line in Path("/proc/self/mountinfo").read_text().splitlines()
         if str(machine.paths.run) in line
     ]
-
-
-def _names() -> set[str]:
-    with contextlib.closing(netlink.Socket()) as route:
-        return {link.name for link in route.links()}
 
 
 def test_the_first_of_several_netlink_errors_is_reported(tmp_path: Path) -> None:

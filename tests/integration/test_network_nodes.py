@@ -26,6 +26,7 @@ from tests.integration.network_lab import (
     echo,
     ingress_port,
     lab_fixture,
+    link_names,
     tables,
     task,
     tcp,
@@ -35,11 +36,6 @@ from tests.unit.timing import DEADLINE, eventually
 
 pytestmark = pytest.mark.root
 lab = lab_fixture(machines=2)
-
-
-def _links() -> set[str]:
-    with contextlib.closing(netlink.Socket()) as route:
-        return {link.name for link in route.links()}
 
 
 def _host_tables() -> str:
@@ -453,7 +449,7 @@ async def test_network_modes_host_and_none(lab: Lab) -> None:
     assert f"nameserver {OUTSIDE}" in Path(mounts[2].source).read_text()
     await machine.call("attach", none)
     assert await machine.call("known") == ["none1"]
-    assert machine.in_task("none1", _links) == {"lo"}
+    assert machine.in_task("none1", link_names) == {"lo"}
     await machine.call("detach", "host1")
     await machine.call("detach", "none1")
     assert await machine.call("known") == []
@@ -497,7 +493,7 @@ async def test_removal_leaves_nothing(lab: Lab) -> None:
     net = Net("n1", 4097, "10.0.1.0/24")
     net.member("web1", "web", machine, 11)
     web = task("web1", net)
-    before = machine.inside(_links)
+    before = machine.inside(link_names)
     assert "pst-up" in before
     await machine.call("apply", tables(net), [ingress_port(net, 80, ["web1"])], by_id(web))
     await machine.call("attach", web)
@@ -506,7 +502,7 @@ async def test_removal_leaves_nothing(lab: Lab) -> None:
         line for line in Path("/proc/self/mountinfo").read_text().splitlines() if str(lab.directory) in line
     ]
     await machine.call("stop", remove=True)
-    eventually(lambda: machine.inside(_links) == {"lo", "eth0"})
+    eventually(lambda: machine.inside(link_names) == {"lo", "eth0"})
     assert machine.inside(_host_tables) == ""
     left = [
         line
@@ -530,7 +526,7 @@ async def test_removal_without_a_start(lab: Lab) -> None:
     machine.kill()
     await machine.start(ready=False)
     await machine.call("stop", remove=True)
-    eventually(lambda: machine.inside(_links) == {"lo", "eth0"})
+    eventually(lambda: machine.inside(link_names) == {"lo", "eth0"})
     left = [
         line
         for line in Path("/proc/self/mountinfo").read_text().splitlines()
@@ -543,4 +539,4 @@ async def _again(machine: Machine, net: Net) -> None:
     """A removed network can be started again."""
     await machine.call("start")
     await machine.call("apply", tables(net), [], {})
-    assert "pst-up" in machine.inside(_links)
+    assert "pst-up" in machine.inside(link_names)

@@ -9,9 +9,7 @@ import os
 import random
 import signal
 import time
-from collections.abc import AsyncGenerator
 from dataclasses import dataclass, field, replace
-from pathlib import Path
 
 import pytest
 
@@ -19,7 +17,7 @@ from manager.store import Batch, Deposed, Put, StaleWrite
 from manager.store.etcd import EtcdStore
 from pyswarm.errors import Unavailable
 from pyswarm.objects import Task
-from tests.etcd_rig import Group, Member, new_root, three_members
+from tests.etcd_rig import Group, Member, three_members
 from tests.store_contract import task
 from tests.suites import parameters
 from tests.unit.timing import DEADLINE, until
@@ -27,15 +25,6 @@ from tests.unit.timing import DEADLINE, until
 pytestmark = pytest.mark.root
 
 FAULTS = 8
-
-
-@pytest.fixture
-async def group(tmp_path: Path) -> AsyncGenerator[Group, None]:
-    group = Group(tmp_path, new_root())
-    try:
-        yield group
-    finally:
-        await group.close()
 
 
 @dataclass

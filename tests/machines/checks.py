@@ -26,7 +26,7 @@ def check_confinement(node: Guest) -> None:
     assert node.run(f"grep '^Seccomp:' /proc/{pid}/status").split() == ["Seccomp:", "2"]
 
 
-def check_builds_ignore_host_profiles(cluster: Cluster, *, sandboxed: bool = True) -> None:
+def check_builds_ignore_host_profiles(cluster: Cluster) -> None:
     """A host profile for a program's path does not attach in an administrator's build, nor in an operator's."""
     node = cluster.manager
     dockerfile = f"""\
@@ -39,14 +39,13 @@ RUN mkdir /probe && cp /bin/busybox /probe/tee && echo written | /probe/tee /fil
     node.run("apparmor_parser --skip-cache --replace probe/profile")
     cluster.pyswarm("build -t probe-admin probe")
     cluster.pyswarm("image rm probe-admin")
-    if sandboxed:
-        cluster.pyswarm("user create prober --role operator=probe")
-        cluster.pyswarm("context export prober prober.pyswarmcontext --user prober")
-        as_operator = "PYSWARM_CONFIG=/root/prober pyswarm"
-        node.run(f"{as_operator} context import prober prober.pyswarmcontext")
-        node.run(f"{as_operator} --context prober build -t probe-operator probe")
-        cluster.pyswarm("image rm probe-operator")
-        cluster.pyswarm("user rm prober")
+    cluster.pyswarm("user create prober --role operator=probe")
+    cluster.pyswarm("context export prober prober.pyswarmcontext --user prober")
+    as_operator = "PYSWARM_CONFIG=/root/prober pyswarm"
+    node.run(f"{as_operator} context import prober prober.pyswarmcontext")
+    node.run(f"{as_operator} --context prober build -t probe-operator probe")
+    cluster.pyswarm("image rm probe-operator")
+    cluster.pyswarm("user rm prober")
     node.run("apparmor_parser --remove probe/profile && rm -rf probe prober prober.*")
 
 

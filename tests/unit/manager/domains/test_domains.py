@@ -15,7 +15,6 @@ from compose.load import load_project
 from compose.plan import StackState, plan_stack, render_text
 from engine_api.metrics import Scrape, exposition
 from manager.secrets.collector import in_use
-from node_agent.network.plan.addresses import Node
 from node_agent.network.plan.proxy_ports import assign, with_proxy_ports
 from node_agent.network.plan.published_ports import PortPlan
 from pyswarm.api import Empty, InfoResponse, NodeCommand, RemoveRequest, RevisionContent
@@ -39,6 +38,7 @@ from tests.unit.engine_api.metric_samples import samples, value
 from tests.unit.manager.auth.rbac_cluster import ROOT, SHOP, cluster, of, service
 from tests.unit.manager.dispatcher.tracked_cluster import TrackedCluster
 from tests.unit.manager.domains.routed_specs import routed
+from tests.unit.node_agent.network.sample_tables import NODE
 
 USERS = "secrets: {users: {content: 'ann:$$6$$salt$$hash'}, md5: {content: 'ann:$$apr1$$salt$$hash'}}\n"
 
@@ -341,17 +341,9 @@ def test_private_ports_are_stable_and_are_not_reused_soon():
 
 
 def test_the_private_port_of_a_lost_task_is_unmapped():
-    node = Node(
-        id="n",
-        addr="192.0.2.1",
-        local_addr="192.0.2.1",
-        underlay_mtu=1500,
-        host_address="169.254.1.1",
-        fabric_address="169.254.1.2",
-    )
     ports = {("10.0.0.5", 80): 1024, ("10.0.0.6", 80): 1025}
-    plan = with_proxy_ports(PortPlan(), ports, node, {"10.0.0.5": "10.0.1.5"}, reachable={"10.0.0.5"})
-    assert plan.fabric.elements["proxied"] == {"169.254.1.254 . 1024": "10.0.1.5 . 80"}
+    plan = with_proxy_ports(PortPlan(), ports, NODE, {"10.0.0.5": "10.0.1.5"}, reachable={"10.0.0.5"})
+    assert plan.fabric.elements["proxied"] == {"169.254.9.254 . 1024": "10.0.1.5 . 80"}
 
 
 async def test_each_nodes_requests_become_metrics():

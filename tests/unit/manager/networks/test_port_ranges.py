@@ -9,12 +9,12 @@ from dataclasses import replace
 
 from manager.services.desired import create_service
 from node_agent.network import port_claims
-from node_agent.network.plan.addresses import Node
 from node_agent.network.plan.published_ports import plan_ports
 from pyswarm.objects import Endpoint, IngressPort, IngressTarget, Network
 from pyswarm.specs import ContainerSpec, EndpointSpec, NetworkSpec, PortConfig, ServiceSpec, TaskSpec
 from pyswarm.transport import wire
 from tests.golden.stage import Stage
+from tests.unit.node_agent.network.sample_tables import NODE
 
 COUNT = 500
 
@@ -66,17 +66,9 @@ def test_a_long_list_of_ports_is_decoded_once_and_never_confused():
 
 def test_a_range_shares_one_chain():
     first, *more = _ports(COUNT)
-    target = IngressTarget(address="10.0.0.5", node_addr="192.0.2.1", node_id="n")
-    node = Node(
-        id="n",
-        addr="192.0.2.1",
-        local_addr="192.0.2.1",
-        underlay_mtu=1500,
-        host_address="169.254.1.1",
-        fabric_address="169.254.1.2",
-    )
+    target = IngressTarget(address="10.0.0.5", node_addr=NODE.addr, node_id=NODE.id)
     plan = plan_ports(
-        [IngressPort(service_id="s", port=first, more_ports=tuple(more), targets=(target,))], [], node
+        [IngressPort(service_id="s", port=first, more_ports=tuple(more), targets=(target,))], [], NODE
     )
     assert list(plan.fabric.chains.values()) == [("meta l4proto udp dnat to 10.0.0.5",)]
     assert len(plan.fabric.elements["frontends"]) == COUNT

@@ -61,6 +61,13 @@ async def _demands_after_space_check(broker: LogBroker, node: str) -> AsyncItera
             yield demand
 
 
+def _assemble(kind):
+    """Return a volume worker of this class, with its controller and its broker."""
+    ids, clock = RandomIds(), SystemClock()
+    controller, broker = Controller(MemoryStore(), State(ids), (), clock), LogBroker(ids)
+    return kind(controller, broker, clock, ids, Locks(), bytes), controller, broker
+
+
 async def _agent(broker: LogBroker, node: str, reply: NodeReply, after: float) -> None:
     """Return an agent that answers each stream request with these replies, after a delay."""
     async for demand in _demands_after_space_check(broker, node):
@@ -90,9 +97,7 @@ async def test_a_failed_pass_reports_the_error_of_the_side_that_knows_the_cause(
 
 
 async def test_an_abandoned_move_stops_copying() -> None:
-    ids, clock = RandomIds(), SystemClock()
-    controller, broker = Controller(MemoryStore(), State(ids), (), clock), LogBroker(ids)
-    mover = VolumeMover(controller, broker, clock, ids, Locks(), bytes)
+    mover, controller, broker = _assemble(VolumeMover)
     begun, over = asyncio.Semaphore(0), asyncio.Semaphore(0)
     spec = VolumeSpec(name="data")
     volume = Volume(id="v", spec=spec, node_id="source", move=VolumeMove(to="target", group="v", since=1.0))
@@ -124,9 +129,7 @@ async def test_an_abandoned_move_stops_copying() -> None:
 
 
 async def test_cleanup_is_cancelled_when_leadership_is_lost(monkeypatch: pytest.MonkeyPatch) -> None:
-    ids, clock = RandomIds(), SystemClock()
-    controller = Controller(MemoryStore(), State(ids), (), clock)
-    mover = VolumeMover(controller, LogBroker(ids), clock, ids, Locks(), bytes)
+    mover, controller, _ = _assemble(VolumeMover)
     volume = Volume(id="v", spec=VolumeSpec(name="data"), node_id="a", move=VolumeMove(to="b", group="v"))
     begun, ended = asyncio.Event(), asyncio.Event()
 
@@ -148,9 +151,7 @@ async def test_cleanup_is_cancelled_when_leadership_is_lost(monkeypatch: pytest.
 async def test_passes_that_get_no_shorter_are_not_repeated(monkeypatch: pytest.MonkeyPatch) -> None:
     """Scanning a million files takes longer than the threshold for a short pass."""
     monkeypatch.setattr("manager.volumes.mover.SHORT_PASS", 0.0)
-    ids, clock = RandomIds(), SystemClock()
-    controller, broker = Controller(MemoryStore(), State(ids), (), clock), LogBroker(ids)
-    mover = VolumeMover(controller, broker, clock, ids, Locks(), bytes)
+    mover, controller, broker = _assemble(VolumeMover)
     passes: list[str] = []
     copied = asyncio.Event()
 
@@ -181,9 +182,7 @@ async def test_passes_that_get_no_shorter_are_not_repeated(monkeypatch: pytest.M
 
 async def test_backups_to_the_same_place_take_turns() -> None:
     """Two backups that create the repository at the same time would corrupt it."""
-    ids, clock = RandomIds(), SystemClock()
-    controller, broker = Controller(MemoryStore(), State(ids), (), clock), LogBroker(ids)
-    keeper = BackupScheduler(controller, broker, clock, ids, Locks(), bytes)
+    keeper, controller, broker = _assemble(BackupScheduler)
     active: list[str] = []
     most, made = 0, asyncio.Semaphore(0)
 
@@ -276,9 +275,7 @@ async def test_a_restore_waits_for_no_backup_once_its_services_are_stopped(monke
 
 
 async def test_backups_continue_after_a_move_interrupted_one(monkeypatch: pytest.MonkeyPatch) -> None:
-    ids, clock = RandomIds(), SystemClock()
-    controller = Controller(MemoryStore(), State(ids), (), clock)
-    keeper = BackupScheduler(controller, LogBroker(ids), clock, ids, Locks(), bytes)
+    keeper, controller, _ = _assemble(BackupScheduler)
     begun = asyncio.Semaphore(0)
 
     async def endless(*_: object) -> None:
@@ -302,9 +299,7 @@ async def test_backups_continue_after_a_move_interrupted_one(monkeypatch: pytest
 
 
 async def test_a_replica_without_a_node_is_reported_until_it_has_one() -> None:
-    ids, clock = RandomIds(), SystemClock()
-    controller = Controller(MemoryStore(), State(ids), (), clock)
-    keeper = VolumeReplicator(controller, LogBroker(ids), clock, ids, Locks(), bytes)
+    keeper, controller, _ = _assemble(VolumeReplicator)
     replies = asyncio.Queue[str]()
     controller.observe(
         lambda _, changes: [replies.put_nowait(c.obj.copy_trouble) for c in changes if c.obj.id == "v"]
@@ -364,9 +359,7 @@ async def test_a_hanging_backup_holds_up_no_replica_and_no_other_backup(
 async def test_the_next_move_waits_for_the_cleanup_of_an_abandoned_one(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    ids, clock = RandomIds(), SystemClock()
-    controller = Controller(MemoryStore(), State(ids), (), clock)
-    mover = VolumeMover(controller, LogBroker(ids), clock, ids, Locks(), bytes)
+    mover, controller, _ = _assemble(VolumeMover)
     move = VolumeMove(to="b", group="v", phase="copied")
     volume = Volume(id="v", spec=VolumeSpec(name="data"), node_id="a", move=move)
     steps: asyncio.Queue[str] = asyncio.Queue()
@@ -407,9 +400,7 @@ async def test_a_pass_that_starts_over_has_its_own_number(monkeypatch: pytest.Mo
 @pytest.mark.parametrize("home", [NodeState.DOWN, NodeState.READY])
 async def test_a_restore_makes_a_node_keep_a_replica_without_a_generation(home, monkeypatch):
     expected = [("older", "volume.keep-replica"), ("older", "volume.settle")]
-    ids, clock = RandomIds(), SystemClock()
-    controller = Controller(MemoryStore(), State(ids), (), clock)
-    mover = VolumeMover(controller, LogBroker(ids), clock, ids, Locks(), bytes)
+    mover, controller, _ = _assemble(VolumeMover)
     asked: asyncio.Queue[tuple[str, str]] = asyncio.Queue()
 
     async def ask_node(broker: LogBroker, node: str, request: NodeRequest) -> dict | list:
@@ -450,9 +441,7 @@ async def test_a_restore_makes_a_node_keep_a_replica_without_a_generation(home, 
 async def test_a_restore_reads_other_stacks_backups_only_if_that_was_authorized(
     any_stack, stack, monkeypatch
 ):
-    ids, clock = RandomIds(), SystemClock()
-    controller = Controller(MemoryStore(), State(ids), (), clock)
-    mover = VolumeMover(controller, LogBroker(ids), clock, ids, Locks(), bytes)
+    mover, controller, _ = _assemble(VolumeMover)
     asked: asyncio.Queue[NodeRequest] = asyncio.Queue()
 
     async def ask_node(broker: LogBroker, node: str, request: NodeRequest) -> dict | list:
@@ -484,9 +473,7 @@ async def test_a_restore_reads_other_stacks_backups_only_if_that_was_authorized(
 
 async def _run_mover(objects: Sequence[Object], target_reply: NodeReply, after: float) -> VolumeMove:
     """Run the mover on these objects, and return the move of the volume `data`. The nodes `slow-N` take a day."""
-    ids, clock = RandomIds(), SystemClock()
-    controller, broker = Controller(MemoryStore(), State(ids), (), clock), LogBroker(ids)
-    mover = VolumeMover(controller, broker, clock, ids, Locks(), bytes)
+    mover, controller, broker = _assemble(VolumeMover)
     agents = (
         _agent(broker, "source", DONE, 0.1),
         _agent(broker, "target", target_reply, after),
@@ -528,9 +515,7 @@ async def test_a_move_fails_without_its_running_tasks_image(
 
 @pytest.mark.parametrize("has_room", [True, False])
 async def test_a_copy_replaces_all_of_its_volumes_or_none(has_room: bool) -> None:
-    ids, clock = RandomIds(), SystemClock()
-    controller, broker = Controller(MemoryStore(), State(ids), (), clock), LogBroker(ids)
-    mover = VolumeMover(controller, broker, clock, ids, Locks(), bytes)
+    mover, controller, broker = _assemble(VolumeMover)
     move = VolumeMove(to="n1", group="data", phase="finishing", since=1.0)
     volumes = [
         Volume(id=name, spec=VolumeSpec(name=name), node_id="n1", move=replace(move, source=f"{name}.old"))

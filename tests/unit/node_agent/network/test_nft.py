@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from node_agent.network import nft
-from node_agent.network.plan.addresses import Node
 from node_agent.network.plan.rules import Ruleset
+from tests.unit.node_agent.network.sample_tables import NODE
 
 A = Ruleset(
     chains={"one": ("dnat to 10.0.0.1",), "two": ("dnat to 10.0.0.2",)},
@@ -65,16 +65,7 @@ def test_replacing_a_table_is_one_transaction() -> None:
 @pytest.mark.parametrize(
     "text",
     [
-        nft.fabric_base(
-            Node(
-                id="n",
-                addr="192.0.2.1",
-                local_addr="192.0.2.1",
-                underlay_mtu=1500,
-                host_address="169.254.1.1",
-                fabric_address="169.254.1.2",
-            )
-        ),
+        nft.fabric_base(NODE),
         nft.host_base("pyswarm_x", "x-up", "169.254.1.1"),
     ],
 )
