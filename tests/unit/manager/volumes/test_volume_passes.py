@@ -415,7 +415,7 @@ async def test_a_restore_makes_a_node_keep_a_replica_without_a_generation(home, 
             asked.put_nowait((node, request.verb))
         return {"series": "", "kept": ""}
 
-    for module in ("copy", "mover", "stored_data"):
+    for module in ("transfer", "mover", "stored_data"):
         monkeypatch.setattr(f"manager.volumes.{module}.ask_node", ask_node)
     states = {"home": home, "older": NodeState.READY, "newer": NodeState.READY}
     volume = Volume(
@@ -449,7 +449,7 @@ async def test_a_restore_reads_other_stacks_backups_only_if_that_was_authorized(
         backup = {"id": "1", "time": 1, "series": "s", "provisional": False}
         return [backup] if request.verb == "volume.backups" else {"series": "", "kept": ""}
 
-    for module in ("copy", "mover", "stored_data"):
+    for module in ("transfer", "mover", "stored_data"):
         monkeypatch.setattr(f"manager.volumes.{module}.ask_node", ask_node)
     settings = ClusterSpec(backup=BackupSpec(to="/b", secret="key"), data_backup=DataBackupSpec(every=60))
     move = VolumeMove(to="n", group="v", snapshot="shop_db:latest", any_stack=any_stack)
