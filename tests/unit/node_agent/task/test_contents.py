@@ -5,10 +5,10 @@ import asyncio
 import pytest
 
 from node_agent.interfaces import Finding, ImageConfig
-from pyswarm.objects import DatabaseFiles, MountContent, TaskState
+from pyswarm.objects import DatabaseFiles, MountContent
 from pyswarm.specs import Mount
 from tests.agent_fakes import FakeStorage
-from tests.unit.node_agent.task.worker_bench import Bench, full, task
+from tests.unit.node_agent.task.worker_bench import Bench, task
 
 pytestmark = pytest.mark.virtual_time
 
@@ -42,9 +42,7 @@ async def test_every_writable_mount_is_reported(bench, disk):
         Mount(type="tmpfs", target="/memory"),
     )
     disk.update({mount.target: Finding(True, POSTGRES) for mount in mounts})
-    async with bench.agent() as worker:
-        await worker.apply(full(task(mounts=mounts)))
-        await bench.reaches("t1", TaskState.RUNNING)
+    async with bench.agent_running(task(mounts=mounts)):
         await bench.until(lambda: bool(bench.last("t1").contents))
         assert bench.last("t1").contents == tuple(
             MountContent(target=target, source=source, has_content=True, database=POSTGRES)
@@ -53,9 +51,7 @@ async def test_every_writable_mount_is_reported(bench, disk):
 
 
 async def test_late_content_is_noticed_soon_and_an_unreadable_mount_is_not_empty(bench, disk):
-    async with bench.agent() as worker:
-        await worker.apply(full(task(mounts=(Mount(target="/data"),))))
-        await bench.reaches("t1", TaskState.RUNNING)
+    async with bench.agent_running(task(mounts=(Mount(target="/data"),))):
         await asyncio.sleep(3000)
         assert bench.last("t1").contents == (MountContent(target="/data"),)
         disk["/data"] = Finding(True)
@@ -70,8 +66,6 @@ async def test_postgresql_is_reported_with_the_c_library_of_its_image(bench, dis
     env = ("PG_MAJOR=16", "PG_VERSION=16.9")
     bench.machine.images["db"] = ImageConfig(id="db", digest="sha256:db", env=env)
     disk["/data"] = Finding(True, POSTGRES)
-    async with bench.agent() as worker:
-        await worker.apply(full(task(image="db", mounts=(Mount(target="/data"),))))
-        await bench.reaches("t1", TaskState.RUNNING)
+    async with bench.agent_running(task(image="db", mounts=(Mount(target="/data"),))):
         await bench.until(lambda: bool(bench.last("t1").contents))
         assert bench.last("t1").contents[0].database.c_library == "musl"

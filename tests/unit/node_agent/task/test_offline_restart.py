@@ -10,7 +10,7 @@ from node_agent.task import offline_restart
 from node_agent.task.offline_restart import ManagerLink, restart_delay
 from pyswarm.objects import TaskState, TaskStatus
 from pyswarm.specs import RestartPolicy
-from tests.unit.node_agent.task.worker_bench import Bench, full, task
+from tests.unit.node_agent.task.worker_bench import Bench, task
 
 pytestmark = pytest.mark.virtual_time
 
@@ -41,9 +41,7 @@ def with_policy(**policy):
 
 
 async def test_crashes_are_restarted_in_place_up_to_max_attempts(bench):
-    async with bench.agent() as worker:
-        await worker.apply(full(with_policy(max_attempts=2)))
-        await bench.reaches("t1", S.RUNNING)
+    async with bench.agent_running(with_policy(max_attempts=2)):
         for count in (1, 2):
             bench.machine.exit("t1", 3)
             await bench.until(lambda count=count: bench.last("t1").offline_restarts == count)
@@ -54,8 +52,7 @@ async def test_crashes_are_restarted_in_place_up_to_max_attempts(bench):
 
 
 async def test_a_new_agent_restarts_a_container_of_the_previous_one(bench):
-    async with bench.agent() as worker:
-        await worker.apply(full(with_policy()))
+    async with bench.agent_with(with_policy()):
         await bench.reaches("t1", S.RUNNING)
     bench.machine.exit("t1", 1)
     async with bench.agent():
@@ -66,17 +63,13 @@ async def test_a_new_agent_restarts_a_container_of_the_previous_one(bench):
 @pytest.mark.parametrize("why", ["reachable", "fenced"])
 async def test_a_connected_or_fenced_node_does_not_restart_in_place(bench, why):
     setattr(bench, why, True)
-    async with bench.agent() as worker:
-        await worker.apply(full(with_policy()))
-        await bench.reaches("t1", S.RUNNING)
+    async with bench.agent_running(with_policy()):
         bench.machine.exit("t1", 137)
         assert (await bench.reaches("t1", S.FAILED)).offline_restarts == 0
 
 
 async def test_a_manager_that_returns_during_the_delay_takes_over(bench):
-    async with bench.agent() as worker:
-        await worker.apply(full(with_policy(delay=3600.0)))
-        await bench.reaches("t1", S.RUNNING)
+    async with bench.agent_running(with_policy(delay=3600.0)):
         bench.machine.exit("t1", 1)
         await bench.until(lambda: bench.heartbeats == 1)
         bench.managers.record_contact()
@@ -94,8 +87,6 @@ def test_the_delay_follows_the_restart_policy():
 
 
 async def test_a_service_that_has_never_worked_is_not_restarted_after_its_error(bench):
-    async with bench.agent() as worker:
-        await worker.apply(full(replace(with_policy(condition="on-failure"), unproven=True)))
-        await bench.reaches("t1", S.RUNNING)
+    async with bench.agent_running(replace(with_policy(condition="on-failure"), unproven=True)):
         bench.machine.exit("t1", 1)
         assert (await bench.reaches("t1", S.FAILED)).offline_restarts == 0

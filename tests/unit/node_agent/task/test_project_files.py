@@ -16,7 +16,7 @@ from pyswarm.objects import Task, TaskState
 from pyswarm.specs import Mount
 from pyswarm.status.codes import Code
 from tests.agent_fakes import FakeStorage
-from tests.unit.node_agent.task.worker_bench import Bench, delta, full, task
+from tests.unit.node_agent.task.worker_bench import Bench, delta, task
 
 pytestmark = pytest.mark.virtual_time
 
@@ -40,9 +40,7 @@ def successor() -> Task:
 
 
 async def test_a_conflict_fails_an_update_while_the_old_task_runs(bench: Bench) -> None:
-    async with bench.agent() as worker:
-        await worker.apply(full(task()))
-        await bench.reaches("t1", TaskState.RUNNING)
+    async with bench.agent_running(task()) as worker:
         await worker.apply(delta(replace(task(), preflight_for="t2"), successors=(successor(),)))
         await bench.until(lambda: bench.last("t1").preflight is not None)
         assert bench.last("t1").preflight.error.code == Code.PROJECT_FILE_CONFLICT
@@ -55,12 +53,10 @@ async def test_a_conflict_fails_an_update_while_the_old_task_runs(bench: Bench) 
 async def test_without_an_old_task_the_files_are_mounted_at_the_start_despite_a_conflict(
     bench: Bench,
 ) -> None:
-    async with bench.agent() as worker:
-        await worker.apply(full(replace(successor(), desired_state=TaskState.READY)))
+    async with bench.agent_with(replace(successor(), desired_state=TaskState.READY)):
         await bench.reaches("t2", TaskState.READY)
         assert not bench.happened("mount project files t2")
-        await worker.apply(delta(successor()))
-        await bench.reaches("t2", TaskState.RUNNING)
+        await bench.start(successor())
         journal = bench.machine.journal
         assert journal.index("mount project files t2") < journal.index("create t2")
 
@@ -70,8 +66,5 @@ async def test_a_changed_file_is_reported_with_the_end_of_a_stacks_task(bench, m
     monkeypatch.setattr(FakeStorage, "has_changed_file", AsyncMock(return_value=True))
     mount = Mount(source="conf", target="/a.conf", project_path="./a.conf", volume_subpath="content")
     writer = replace(task(mounts=(mount,)), service_labels=labels)
-    async with bench.agent() as worker:
-        await worker.apply(full(writer))
-        await bench.reaches("t1", TaskState.RUNNING)
-        await worker.apply(delta(replace(writer, desired_state=TaskState.SHUTDOWN)))
-        assert (await bench.reaches("t1", TaskState.SHUTDOWN)).changed_files == changed
+    async with bench.agent_running(writer):
+        assert (await bench.stop(writer)).changed_files == changed

@@ -12,6 +12,8 @@ from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
 from tests.unit.node_agent.task.worker_bench import Bench, S, delta, full, task
 
+pytestmark = pytest.mark.virtual_time
+
 NETWORKS = (NetworkAttachment(network_id="n"),)
 TABLES = (NetworkTable(network=Network(id="n")),)
 PUBLISHED = EndpointSpec(
@@ -58,22 +60,18 @@ def test_the_ports_that_a_first_task_may_open(new, exposed, ports):
     assert readiness.guess_ports(replace(new, status=TaskStatus(image_ports=exposed)))[0] == ports
 
 
-@pytest.mark.virtual_time
 async def test_a_first_task_waits_only_briefly(bench):
     bench.machine.listening["t1"] = frozenset()
-    async with bench.agent() as worker:
-        await worker.apply(full(server(endpoint=PUBLISHED), networks=TABLES))
+    async with bench.agent_with(server(endpoint=PUBLISHED), networks=TABLES):
         await asyncio.sleep(readiness.PUBLISHED_TIMEOUT - 1)
         assert bench.last("t1").state == S.STARTING
         assert (await bench.reaches("t1", S.RUNNING)).missed_ports == ()
 
 
-@pytest.mark.virtual_time
 @pytest.mark.parametrize(("busy", "waits"), [(20, 25), (100, 60)])
 async def test_a_first_task_waits_longer_while_it_loads(bench, busy, waits):
     bench.machine.listening["t1"] = frozenset()
-    async with bench.agent() as worker:
-        await worker.apply(full(server(endpoint=PUBLISHED), networks=TABLES))
+    async with bench.agent_with(server(endpoint=PUBLISHED), networks=TABLES):
         for second in range(waits + 6):
             assert second > waits - 6 or bench.last("t1").state < S.RUNNING
             bench.machine.cpu_nanos["t1"] = min(second, busy) * 10**9
@@ -81,11 +79,9 @@ async def test_a_first_task_waits_longer_while_it_loads(bench, busy, waits):
         assert bench.last("t1").state == S.RUNNING
 
 
-@pytest.mark.virtual_time
 async def test_a_replacement_runs_once_it_listens_on_every_awaited_port(bench):
     bench.machine.listening["t1"] = frozenset({9100})
-    async with bench.agent() as worker:
-        await worker.apply(full(server(awaited_ports=(3000, 9100), patience=60.0), networks=TABLES))
+    async with bench.agent_with(server(awaited_ports=(3000, 9100), patience=60.0), networks=TABLES):
         await asyncio.sleep(50)
         status = bench.last("t1")
         assert (status.state, status.message) == (
@@ -98,43 +94,34 @@ async def test_a_replacement_runs_once_it_listens_on_every_awaited_port(bench):
         assert bench.last("t1").listening_ports == (3000, 9100)
 
 
-@pytest.mark.virtual_time
 async def test_the_wait_ends_on_time_also_if_the_agent_restarts(bench):
     replacement = server(awaited_ports=(3000,), patience=60.0)
-    async with bench.agent() as worker:
-        await worker.apply(full(replacement, networks=TABLES))
+    async with bench.agent_with(replacement, networks=TABLES):
         await asyncio.sleep(40)
-    async with bench.agent() as worker:
-        await worker.apply(full(replacement, networks=TABLES))
+    async with bench.agent_with(replacement, networks=TABLES):
         await asyncio.sleep(18)
         assert bench.last("t1").state == S.STARTING
         assert (await bench.reaches("t1", S.RUNNING)).missed_ports == (3000,)
 
 
-@pytest.mark.virtual_time
 async def test_a_health_check_replaces_the_wait_for_ports(bench):
     checked = task(healthcheck=Healthcheck(test=("CMD", "true"), start_interval=0.01))
-    async with bench.agent() as worker:
-        await worker.apply(full(replace(checked, awaited_ports=(3000,), patience=60.0)))
+    async with bench.agent_with(replace(checked, awaited_ports=(3000,), patience=60.0)):
         await bench.reaches("t1", S.RUNNING)
 
 
-@pytest.mark.virtual_time
 async def test_a_worker_reports_that_it_has_no_port_only_after_a_minute(bench):
-    async with bench.agent() as worker:
-        await worker.apply(full(server(), networks=TABLES))
+    async with bench.agent_with(server(), networks=TABLES):
         await asyncio.sleep(50)
         assert bench.last("t1").listening_ports is None
         await asyncio.sleep(20)
         assert bench.last("t1").listening_ports == ()
 
 
-@pytest.mark.virtual_time
 @pytest.mark.parametrize("end", ["answers", "excused", "rejected"])
 async def test_a_task_on_trial_gets_no_visitor_while_it_fails_its_check(bench, end):
     bench.machine.http_statuses["t1"] = 500
-    async with bench.agent() as worker:
-        await worker.apply(full(on_trial(), networks=TABLES))
+    async with bench.agent_with(on_trial(), networks=TABLES) as worker:
         await asyncio.sleep(30)
         status = bench.last("t1")
         assert (status.state, status.err) == (S.STARTING, "GET / for shop.test gets status 500")
@@ -148,11 +135,9 @@ async def test_a_task_on_trial_gets_no_visitor_while_it_fails_its_check(bench, e
         assert status.err.endswith("which the previous version answers") == (end == "rejected")
 
 
-@pytest.mark.virtual_time
 async def test_a_running_task_is_checked_only_while_the_managers_ask(bench):
     quiet = replace(on_trial(), trial=None, asked_at=0.0)
-    async with bench.agent() as worker:
-        await worker.apply(full(quiet, networks=TABLES))
+    async with bench.agent_with(quiet, networks=TABLES) as worker:
         await asyncio.sleep(60)
         assert not bench.happened("check t1 shop.test")
         await worker.apply(delta(replace(quiet, asked_at=7.0)))
@@ -165,22 +150,17 @@ async def test_a_running_task_is_checked_only_while_the_managers_ask(bench):
         assert not bench.happened("check t1 shop.test")
 
 
-@pytest.mark.virtual_time
 async def test_a_task_that_is_asked_and_stopped_at_once_still_answers(bench):
     quiet = replace(on_trial(), trial=None, asked_at=0.0)
-    async with bench.agent() as worker:
-        await worker.apply(full(quiet, networks=TABLES))
-        await bench.reaches("t1", S.RUNNING)
+    async with bench.agent_running(quiet, networks=TABLES) as worker:
         await worker.apply(delta(replace(quiet, asked_at=7.0, desired_state=S.SHUTDOWN), released=("t1",)))
         await asyncio.sleep(20)
         status = await bench.reaches("t1", S.SHUTDOWN)
         assert (status.answers_for, status.answers[0].status) == (7.0, 200)
 
 
-@pytest.mark.virtual_time
 async def test_memory_kills_in_a_running_container_are_reported(bench):
-    async with bench.agent() as worker:
-        await worker.apply(full(task()))
+    async with bench.agent_with(task()):
         running = await bench.reaches("t1", S.RUNNING)
         for count in (1, 5):
             bench.machine.memory_kills["t1"] = count
@@ -190,12 +170,10 @@ async def test_memory_kills_in_a_running_container_are_reported(bench):
         assert (status.memory_kills, len(status.memory_killed_at), status.oom_killed) == (5, 3, True)
 
 
-@pytest.mark.virtual_time
 async def test_an_open_port_counts_once_it_accepts_connections(bench):
     bench.machine.listening["t1"] = frozenset({3000})
     loaded = bench.machine.loading["t1"] = asyncio.Event()
-    async with bench.agent() as worker:
-        await worker.apply(full(server(awaited_ports=(3000,), patience=60.0), networks=TABLES))
+    async with bench.agent_with(server(awaited_ports=(3000,), patience=60.0), networks=TABLES):
         await asyncio.sleep(50)
         assert bench.last("t1").state == S.STARTING
         loaded.set()
@@ -203,7 +181,6 @@ async def test_an_open_port_counts_once_it_accepts_connections(bench):
         assert bench.last("t1").state == S.RUNNING
 
 
-@pytest.mark.virtual_time
 @pytest.mark.parametrize(
     ("listening", "state"), [({3000}, S.FAILED), ({40000}, S.RUNNING), (set(), S.RUNNING)]
 )
@@ -219,7 +196,6 @@ async def test_a_release_that_moves_away_from_its_published_port_fails(bench, li
         assert ("but on port 3000" in bench.last("t1").err) == (state == S.FAILED)
 
 
-@pytest.mark.virtual_time
 @pytest.mark.parametrize("fault", ["accepts no connection", "127.0.0.1"])
 async def test_a_release_that_clients_of_its_published_port_cannot_reach_fails(bench, fault):
     awaited = tuple(port.target_port for port in PUBLISHED.ports if port.protocol == "tcp")
@@ -244,11 +220,9 @@ def publishing(*ports):
     )
 
 
-@pytest.mark.virtual_time
 async def test_a_first_task_with_patience_waits_for_one_of_its_published_ports(bench):
     bench.machine.listening["t1"] = frozenset({9229})
-    async with bench.agent() as worker:
-        await worker.apply(full(publishing(80, 443, 9229), networks=TABLES))
+    async with bench.agent_with(publishing(80, 443, 9229), networks=TABLES):
         await asyncio.sleep(50)
         assert bench.last("t1").state == S.STARTING
         bench.machine.listening["t1"] = frozenset({80})
@@ -256,7 +230,6 @@ async def test_a_first_task_with_patience_waits_for_one_of_its_published_ports(b
         assert (bench.last("t1").state, bench.last("t1").missed_ports) == (S.RUNNING, ())
 
 
-@pytest.mark.virtual_time
 @pytest.mark.parametrize(
     ("published", "listening", "seconds", "missed"),
     [(80, (), 61, (80,)), (80, (8000,), 61, (80,)), (5678, (), 6, ())],
@@ -264,17 +237,14 @@ async def test_a_first_task_with_patience_waits_for_one_of_its_published_ports(b
 )
 async def test_a_first_task_goes_on_without_its_published_port(bench, published, listening, seconds, missed):
     bench.machine.listening["t1"] = frozenset(listening)
-    async with bench.agent() as worker:
-        await worker.apply(full(publishing(published), networks=TABLES))
+    async with bench.agent_with(publishing(published), networks=TABLES):
         await asyncio.sleep(seconds)
         assert (bench.last("t1").state, bench.last("t1").missed_ports) == (S.RUNNING, missed)
 
 
-@pytest.mark.virtual_time
 async def test_a_first_task_with_another_port_gets_its_whole_time_and_then_names_that_port(bench):
     bench.machine.listening["t1"] = frozenset({9100})
-    async with bench.agent() as worker:
-        await worker.apply(full(publishing(80), networks=TABLES))
+    async with bench.agent_with(publishing(80), networks=TABLES):
         await asyncio.sleep(58)
         assert bench.last("t1").state == S.STARTING
         assert (await bench.reaches("t1", S.RUNNING)).listening_ports == (9100,)
@@ -283,7 +253,6 @@ async def test_a_first_task_with_another_port_gets_its_whole_time_and_then_names
 OTHER_PORT = reason(Code.LISTENS_ON_OTHER_PORT, ports=8000, port=80, http_port=8000)
 
 
-@pytest.mark.virtual_time
 @pytest.mark.parametrize(
     ("closed", "listening", "awaited", "verdicts"),
     [
@@ -307,8 +276,7 @@ async def test_a_closed_port_of_a_domain_is_told_from_a_slow_start(
     bench, closed, listening, awaited, verdicts
 ):
     bench.machine.listening["t1"], bench.machine.closed_ports["t1"] = frozenset(listening), closed
-    async with bench.agent() as worker:
-        await worker.apply(full(replace(on_trial(), awaited_ports=awaited), networks=TABLES))
+    async with bench.agent_with(replace(on_trial(), awaited_ports=awaited), networks=TABLES):
         for seconds, verdict in zip((20, 70), verdicts, strict=True):
             await asyncio.sleep(seconds)
             assert (bench.last("t1").state, bench.last("t1").reason.argument("mistake")) == (

@@ -83,8 +83,7 @@ def bench(tmp_path: Path) -> Iterator[Bench]:
 
 
 async def test_a_task_walks_all_states_up_to_running(bench: Bench) -> None:
-    async with bench.agent() as worker:
-        await worker.apply(full(task()))
+    async with bench.agent_with(task()) as worker:
         status = await bench.reaches("t1", S.RUNNING)
         assert bench.states("t1") == [S.ACCEPTED, S.PREPARING, S.READY, S.STARTING, S.RUNNING]
         assert status.pid > 0
@@ -97,10 +96,7 @@ async def test_a_task_walks_all_states_up_to_running(bench: Bench) -> None:
 
 
 async def test_a_read_only_container_cannot_write_its_hosts(bench: Bench) -> None:
-    async with bench.agent() as worker:
-        await worker.apply(full(task(read_only=True), task("t2")))
-        await bench.reaches("t1", S.RUNNING)
-        await bench.reaches("t2", S.RUNNING)
+    async with bench.agent_running(task(read_only=True), task("t2")):
         hosts = {id: bench.machine.containers[id].launch.mounts[-1] for id in ("t1", "t2")}
         assert {id: (m.target, "ro" in m.options) for id, m in hosts.items()} == {
             "t1": ("/etc/hosts", True),
@@ -109,8 +105,7 @@ async def test_a_read_only_container_cannot_write_its_hosts(bench: Bench) -> Non
 
 
 async def test_a_container_that_awaits_a_client_starts_when_the_client_attaches(bench: Bench) -> None:
-    async with bench.agent() as worker:
-        await worker.apply(full(task(attach_first=True)))
+    async with bench.agent_with(task(attach_first=True)):
         await bench.until(lambda: "t1" in bench.machine.containers)
         assert bench.last("t1").state == S.STARTING and not bench.happened("start t1")
         bench.machine.containers["t1"].attached.set()
@@ -124,8 +119,7 @@ def awaiting_client(restart: RestartPolicy) -> Task:
 
 async def test_a_container_with_a_restart_policy_starts_without_its_client(bench: Bench) -> None:
     bench.options = replace(bench.options, attach_timeout=0.02)
-    async with bench.agent() as worker:
-        await worker.apply(full(awaiting_client(RestartPolicy(condition="any"))))
+    async with bench.agent_with(awaiting_client(RestartPolicy(condition="any"))):
         await bench.reaches("t1", S.RUNNING)
 
 
@@ -137,16 +131,14 @@ async def test_a_restart_awaits_no_client(bench: Bench) -> None:
 
 async def test_a_container_whose_client_never_attaches_fails(bench: Bench) -> None:
     bench.options = replace(bench.options, attach_timeout=0.02)
-    async with bench.agent() as worker:
-        await worker.apply(full(awaiting_client(RestartPolicy(condition="none"))))
+    async with bench.agent_with(awaiting_client(RestartPolicy(condition="none"))):
         status = await bench.reaches("t1", S.FAILED)
         assert "no client attached to it" in status.err
         assert not bench.happened("start t1")
 
 
 async def test_a_job_completes(bench: Bench) -> None:
-    async with bench.agent() as worker:
-        await worker.apply(full(task(image="job")))
+    async with bench.agent_with(task(image="job")):
         status = await bench.reaches("t1", S.COMPLETE)
         assert (status.exit_code, status.err) == (0, "")
         await bench.until(lambda: bench.happened("release t1"))
@@ -174,26 +166,21 @@ async def test_an_agent_that_runs_out_of_resources_fails_no_task(
     for name in wants:
         wanting(name)
     check = Healthcheck(test=("CMD", "true"), interval=0.001, start_interval=0.001, retries=1)
-    async with bench.agent() as worker:
-        await worker.apply(full(task(healthcheck=check)))
+    async with bench.agent_with(task(healthcheck=check)):
         await bench.until(lambda: max(wants["wait"], wants["probe"]) < 0, "asked")
         assert (await bench.reaches("t1", S.RUNNING)).health == "healthy"
-        await worker.apply(delta(task(desired=S.SHUTDOWN)))
-        await bench.reaches("t1", S.SHUTDOWN)
+        await bench.stop(task())
         assert bench.machine.containers == {}
 
 
 async def test_a_crash_fails_with_its_code(bench: Bench) -> None:
-    async with bench.agent() as worker:
-        await worker.apply(full(task(image="crash")))
+    async with bench.agent_with(task(image="crash")):
         status = await bench.reaches("t1", S.FAILED)
         assert (status.exit_code, status.err) == (1, "task: non-zero exit (1)")
 
 
 async def test_an_oom_kill_is_reported_as_such(bench: Bench) -> None:
-    async with bench.agent() as worker:
-        await worker.apply(full(task()))
-        await bench.reaches("t1", S.RUNNING)
+    async with bench.agent_running(task()):
         bench.machine.exit("t1", 137, oom=True)
         status = await bench.reaches("t1", S.FAILED)
         assert status.oom_killed
@@ -215,8 +202,7 @@ async def test_an_oom_kill_is_reported_as_such(bench: Bench) -> None:
 async def test_preparation_and_start_errors_are_reported(
     bench: Bench, changes: dict[str, Any], state: TaskState, reason: str
 ) -> None:
-    async with bench.agent() as worker:
-        await worker.apply(full(task(**changes)))
+    async with bench.agent_with(task(**changes)):
         assert reason in (await bench.reaches("t1", state)).err
         await bench.until(lambda: bench.happened("release t1"))
         assert not bench.machine.namespaces
@@ -236,8 +222,7 @@ async def test_an_interrupted_assignment_is_completed_by_the_next(bench: Bench) 
 
 @pytest.mark.parametrize("image", ["busybox", "nocommand"])
 async def test_a_held_task_creates_its_container_and_waits(bench: Bench, image: str) -> None:
-    async with bench.agent() as worker:
-        await worker.apply(full(task(desired=S.READY, image=image)))
+    async with bench.agent_with(task(desired=S.READY, image=image)) as worker:
         await bench.reaches("t1", S.READY)
         await bench.until(lambda: bench.happened("create t1"))
         await asyncio.sleep(0.01)
@@ -248,39 +233,29 @@ async def test_a_held_task_creates_its_container_and_waits(bench: Bench, image: 
 
 
 async def test_a_held_task_that_is_not_wanted_any_more_leaves_nothing(bench: Bench) -> None:
-    async with bench.agent() as worker:
-        await worker.apply(full(task(desired=S.READY)))
+    async with bench.agent_with(task(desired=S.READY)):
         await bench.until(lambda: "t1" in bench.machine.containers)
-        await worker.apply(delta(task(desired=S.SHUTDOWN)))
-        await bench.reaches("t1", S.SHUTDOWN)
+        await bench.stop(task())
         assert not bench.machine.containers
         assert not bench.happened("start t1")
 
 
 async def test_a_stop_sends_the_signal_and_cleans_up_before_it_is_reported(bench: Bench) -> None:
-    async with bench.agent() as worker:
-        await worker.apply(full(task(stop_signal="SIGQUIT")))
-        await bench.reaches("t1", S.RUNNING)
-        await worker.apply(delta(task(stop_signal="SIGQUIT", desired=S.SHUTDOWN)))
-        status = await bench.reaches("t1", S.SHUTDOWN)
+    async with bench.agent_running(task(stop_signal="SIGQUIT")):
+        status = await bench.stop(task(stop_signal="SIGQUIT"))
         assert status.exit_code == 143
         assert bench.happened("kill t1 SIGQUIT")
         assert bench.left_at_end["t1"] == (False, False)
 
 
 async def test_the_pull_policy_reaches_the_image_store(bench: Bench) -> None:
-    async with bench.agent() as worker:
-        await worker.apply(full(task(image="web", pull_policy="never")))
-        await bench.reaches("t1", S.RUNNING)
+    async with bench.agent_running(task(image="web", pull_policy="never")):
         assert bench.happened("ensure web never")
 
 
 async def test_sigkill_comes_after_the_grace_period(bench: Bench) -> None:
-    async with bench.agent() as worker:
-        await worker.apply(full(task(image="deaf", stop_grace_period=0.05)))
-        await bench.reaches("t1", S.RUNNING)
-        await worker.apply(delta(task(stop_grace_period=0.05, desired=S.SHUTDOWN)))
-        status = await bench.reaches("t1", S.SHUTDOWN)
+    async with bench.agent_running(task(image="deaf", stop_grace_period=0.05)):
+        status = await bench.stop(task(stop_grace_period=0.05))
         assert (status.exit_code, status.killed_after) == (137, 0.05)
         journal = bench.machine.journal
         assert journal.index("kill t1 SIGTERM") < journal.index("kill t1 SIGKILL")
@@ -288,12 +263,9 @@ async def test_sigkill_comes_after_the_grace_period(bench: Bench) -> None:
 
 @pytest.mark.parametrize(("image", "killed_after"), [("deaf", 0.1), ("obedient", 0.0)])
 async def test_a_stop_uses_the_raised_grace_period(bench: Bench, image: str, killed_after: float) -> None:
-    async with bench.agent() as worker:
-        await worker.apply(full(task(image=image, stop_grace_period=0.05)))
-        await bench.reaches("t1", S.RUNNING)
-        stopped = task(image=image, stop_grace_period=0.05, desired=S.SHUTDOWN)
-        await worker.apply(delta(replace(stopped, raised_grace_period=0.1)))
-        assert (await bench.reaches("t1", S.SHUTDOWN)).killed_after == killed_after
+    async with bench.agent_running(task(image=image, stop_grace_period=0.05)):
+        raised = replace(task(image=image, stop_grace_period=0.05), raised_grace_period=0.1)
+        assert (await bench.stop(raised)).killed_after == killed_after
 
 
 def app_and_database(*needed_by_database: str) -> tuple[Task, Task]:
@@ -304,10 +276,7 @@ def app_and_database(*needed_by_database: str) -> tuple[Task, Task]:
 @pytest.mark.parametrize("manager_stops_all", [False, True])
 async def test_a_shutdown_stops_an_app_before_its_database(bench: Bench, manager_stops_all: bool) -> None:
     app, database = app_and_database()
-    async with bench.agent() as worker:
-        await worker.apply(full(replace(app, dependencies=()), database))
-        await bench.reaches("app", S.RUNNING)
-        await bench.reaches("db", S.RUNNING)
+    async with bench.agent_running(replace(app, dependencies=()), database) as worker:
         await worker.apply(delta(app))
     async with bench.agent() as worker:  # it knows the order only from its records
         worker.begin_shutdown()
@@ -319,26 +288,20 @@ async def test_a_shutdown_stops_an_app_before_its_database(bench: Bench, manager
 
 
 async def test_a_dependency_cycle_does_not_hold_up_a_shutdown(bench: Bench) -> None:
-    async with bench.agent() as worker:
-        await worker.apply(full(*app_and_database("app")))
-        await bench.reaches("app", S.RUNNING)
-        await bench.reaches("db", S.RUNNING)
+    async with bench.agent_running(*app_and_database("app")) as worker:
         await asyncio.wait_for(worker.shut_down(), DEADLINE)
     assert bench.last("app").state == bench.last("db").state == S.SHUTDOWN
 
 
 async def test_a_stop_cancels_a_pull(bench: Bench) -> None:
-    async with bench.agent() as worker:
-        await worker.apply(full(task(image="slow")))
+    async with bench.agent_with(task(image="slow")):
         await bench.reaches("t1", S.PREPARING)
-        await worker.apply(delta(task(desired=S.SHUTDOWN)))
-        await bench.reaches("t1", S.SHUTDOWN)
+        await bench.stop(task())
         assert "t1" not in bench.machine.started_in_all
 
 
 async def test_a_preflight_pulls_the_successors_image_while_the_task_runs(bench: Bench) -> None:
-    async with bench.agent() as worker:
-        await worker.apply(full(task()))
+    async with bench.agent_with(task()) as worker:
         before = await bench.reaches("t1", S.RUNNING)
         await worker.apply(delta(replace(task(), preflight_for="t2"), successors=(task("t2", "slow"),)))
         await bench.until(lambda: bench.happened("ensure slow "))
@@ -366,9 +329,7 @@ async def test_a_newer_preflight_replaces_an_unfinished_one_and_reports_its_erro
 @pytest.mark.parametrize(("image", "policy"), [("site:1@sha256:a", "build"), ("nginx:1@sha256:a", "")])
 async def test_an_image_that_a_deploy_built_is_not_pulled(bench: Bench, image: str, policy: str) -> None:
     plain = task(image=image)
-    async with bench.agent() as worker:
-        await worker.apply(full(replace(plain, spec=replace(plain.spec, built_image="site:1"))))
-        await bench.reaches("t1", S.RUNNING)
+    async with bench.agent_running(replace(plain, spec=replace(plain.spec, built_image="site:1"))):
         assert bench.happened(f"ensure {image} {policy}")
 
 
@@ -383,8 +344,7 @@ async def test_an_arriving_image_is_reported_until_it_is_there(
 
     monkeypatch.setattr("node_agent.task.assigned.TransferMeter", start_meter)
     monkeypatch.setattr("tests.agent_fakes.FakeImages.count_arriving_bytes", lambda _: 5_000_000)
-    async with bench.agent() as worker:
-        await worker.apply(full(task() if preflight else task(image="slow")))
+    async with bench.agent_with(task() if preflight else task(image="slow")) as worker:
         await bench.reaches("t1", S.RUNNING if preflight else S.PREPARING)
         if preflight:
             await worker.apply(delta(replace(task(), preflight_for="t2"), successors=(task("t2", "slow"),)))
@@ -394,18 +354,14 @@ async def test_an_arriving_image_is_reported_until_it_is_there(
 
 
 async def test_a_slow_pull_is_shown(bench: Bench) -> None:
-    async with bench.agent() as worker:
-        await worker.apply(full(task(image="slow")))
+    async with bench.agent_with(task(image="slow")):
         await bench.until(lambda: any(s.message == "pulling image slow" for s in bench.reports.get("t1", ())))
         bench.machine.pull_gate.set()
         assert (await bench.reaches("t1", S.RUNNING)).message == "started"
 
 
 async def test_an_unassigned_task_is_stopped_and_forgotten(bench: Bench) -> None:
-    async with bench.agent() as worker:
-        await worker.apply(full(task("t1"), task("t2")))
-        await bench.reaches("t1", S.RUNNING)
-        await bench.reaches("t2", S.RUNNING)
+    async with bench.agent_running(task("t1"), task("t2")) as worker:
         await worker.apply(delta(removed_tasks=("t1",)))
         await bench.until(lambda: "t1" not in worker.tasks(), "t1 forgotten")
         await worker.apply(full())
@@ -416,8 +372,7 @@ async def test_an_unassigned_task_is_stopped_and_forgotten(bench: Bench) -> None
 
 
 async def test_an_ended_task_is_forgotten_when_it_is_unassigned(bench: Bench) -> None:
-    async with bench.agent() as worker:
-        await worker.apply(full(task(image="job")))
+    async with bench.agent_with(task(image="job")) as worker:
         await bench.reaches("t1", S.COMPLETE)
         await bench.until(lambda: bench.happened("release t1"))
         assert worker.tasks(), "the log is kept while the task is assigned"
@@ -426,8 +381,7 @@ async def test_an_ended_task_is_forgotten_when_it_is_unassigned(bench: Bench) ->
 
 
 async def test_waiting_for_a_removed_task_returns_when_it_is_cleaned_up(bench: Bench) -> None:
-    async with bench.agent() as worker:
-        await worker.apply(full(task(), task("t2")))
+    async with bench.agent_with(task(), task("t2")) as worker:
         await bench.reaches("t1", S.RUNNING)
         waiting = asyncio.create_task(worker.removal(["t1", "t0"]))
         await asyncio.sleep(0)
@@ -440,8 +394,7 @@ async def test_waiting_for_a_removed_task_returns_when_it_is_cleaned_up(bench: B
 async def test_a_slow_cleanup_delays_commands_but_not_the_report(bench, monkeypatch):
     released = asyncio.Event()
     monkeypatch.setattr(FakeStorage, "release", lambda *_, **__: released.wait())
-    async with bench.agent() as worker:
-        await worker.apply(full(task(image="job"), task("t2")))
+    async with bench.agent_with(task(image="job"), task("t2")) as worker:
         await bench.reaches("t1", S.COMPLETE)
         await bench.reaches("t2", S.RUNNING)
         waiting = asyncio.create_task(worker.wait_for_cleanup())
@@ -455,8 +408,7 @@ async def test_a_slow_cleanup_delays_commands_but_not_the_report(bench, monkeypa
 async def test_a_hung_cleanup_stops_delaying_commands(bench, monkeypatch):
     released = asyncio.Event()
     monkeypatch.setattr(FakeStorage, "release", lambda *_, **__: released.wait())
-    async with bench.agent() as worker:
-        await worker.apply(full(task(image="job")))
+    async with bench.agent_with(task(image="job")) as worker:
         await bench.reaches("t1", S.COMPLETE)
         later = SystemClock().now() + CLEANUP_TIMEOUT
         monkeypatch.setattr(SystemClock, "now", lambda _: later)
@@ -467,8 +419,7 @@ async def test_a_hung_cleanup_stops_delaying_commands(bench, monkeypatch):
 
 
 async def test_unknown_containers_are_removed(bench: Bench) -> None:
-    async with bench.agent() as worker:
-        await worker.apply(full(task("stray")))
+    async with bench.agent_with(task("stray")):
         await bench.reaches("stray", S.RUNNING)
     for path in (bench.paths.run / "agent").glob("stray*"):
         path.unlink()
@@ -481,11 +432,12 @@ async def test_unknown_containers_are_removed(bench: Bench) -> None:
 
 # ------------------------------------------------------------------------------------ health and hooks
 
+QUICK_CHECK = Healthcheck(test=("CMD", "x"), interval=0.01, retries=2)
+
 
 async def test_starting_until_healthy(bench: Bench) -> None:
     bench.machine.probes["t1"] = [(1, "not yet"), (0, "ok")]
-    async with bench.agent() as worker:
-        await worker.apply(full(task(image="checked")))
+    async with bench.agent_with(task(image="checked")):
         status = await bench.reaches("t1", S.RUNNING)
         assert status.health == "healthy"
         waiting = [s for s in bench.reports["t1"] if s.state == S.STARTING and "not yet" in s.message]
@@ -496,8 +448,7 @@ async def test_starting_until_healthy(bench: Bench) -> None:
 async def test_failed_checks_count_only_after_a_disk_stall(bench: Bench) -> None:
     bench.disk_stalled = True
     bench.machine.probes["t1"] = [(0, "ok"), (124, "timeout")]
-    async with bench.agent() as worker:
-        await worker.apply(full(task(healthcheck=Healthcheck(test=("CMD", "x"), interval=0.01, retries=2))))
+    async with bench.agent_with(task(healthcheck=QUICK_CHECK)) as worker:
         await bench.until(lambda: worker.controls.outcomes("t1")[1] > 4)
         assert bench.last("t1").health == "healthy"
         bench.disk_stalled = False
@@ -506,9 +457,7 @@ async def test_failed_checks_count_only_after_a_disk_stall(bench: Bench) -> None
 
 async def test_an_unhealthy_container_is_stopped(bench: Bench) -> None:
     bench.machine.probes["t1"] = [(0, "ok"), (1, "disk full")]
-    check = Healthcheck(test=("CMD", "x"), interval=0.01, retries=2)
-    async with bench.agent() as worker:
-        await worker.apply(full(task(healthcheck=check)))
+    async with bench.agent_with(task(healthcheck=QUICK_CHECK)):
         status = await bench.reaches("t1", S.FAILED)
         assert status.err == "task: unhealthy container (probe exited 1): disk full"
         assert status.health == "unhealthy"
@@ -521,9 +470,7 @@ async def test_a_first_start_may_fail_its_checks_until_the_deadline(
     bench: Bench, deadline: float, ran: bool
 ) -> None:
     bench.machine.probes["t1"] = [(1, "migrating")] * 8 + [(0, "ok"), (1, "down")]
-    check = Healthcheck(test=("CMD", "x"), interval=0.01, retries=2)
-    async with bench.agent() as worker:
-        await worker.apply(full(replace(task(healthcheck=check), first_start_deadline=deadline)))
+    async with bench.agent_with(replace(task(healthcheck=QUICK_CHECK), first_start_deadline=deadline)):
         status = await bench.reaches("t1", S.FAILED)
         assert (status.health, bool(status.running_since)) == ("unhealthy", ran)
 
@@ -533,9 +480,8 @@ async def test_a_first_start_may_fail_its_checks_until_the_deadline(
 )
 async def test_a_task_with_data_is_stopped_only_after_it_has_been_healthy(bench, mounts, ran):
     bench.machine.probes["t1"] = [(1, "migrating")] * 8 + [(0, "ok"), (1, "down")]
-    database = task(healthcheck=Healthcheck(test=("CMD", "x"), interval=0.01, retries=2), mounts=mounts)
-    async with bench.agent() as worker:
-        await worker.apply(full(replace(database, service_labels={DEFAULTS_LABEL: "compose"})))
+    database = task(healthcheck=QUICK_CHECK, mounts=mounts)
+    async with bench.agent_with(replace(database, service_labels={DEFAULTS_LABEL: "compose"})):
         status = await bench.reaches("t1", S.FAILED)
         assert (status.health, bool(status.running_since)) == ("unhealthy", ran)
 
@@ -557,11 +503,10 @@ async def test_a_check_stops_neither_a_step_nor_a_last_attempt(
     bench, policy, label, fields, may_start, is_left
 ):
     bench.machine.probes["t1"] = [(1, "no")] * 8 + [(0, "ok"), (1, "down"), (1, "down"), (0, "ok")]
-    plain = task(healthcheck=Healthcheck(test=("CMD", "x"), interval=0.01, retries=2))
+    plain = task(healthcheck=QUICK_CHECK)
     labels = {DEFAULTS_LABEL: "compose"} | ({IMPLICIT_LABEL: label} if label else {})
     checked = replace(plain, spec=replace(plain.spec, restart=policy), service_labels=labels, **fields)
-    async with bench.agent() as worker:
-        await worker.apply(full(checked))
+    async with bench.agent_with(checked):
         if not is_left:
             assert bool((await bench.reaches("t1", S.FAILED)).running_since) == may_start
             return
@@ -576,7 +521,7 @@ DATA = (Mount(type="bind", source="/srv", target="/data"),)
 
 
 def broker(mounts=DATA, **fields):
-    checked = task(healthcheck=Healthcheck(test=("CMD", "x"), interval=0.01, retries=2), mounts=mounts)
+    checked = task(healthcheck=QUICK_CHECK, mounts=mounts)
     return replace(checked, **{"service_labels": {DEFAULTS_LABEL: "compose"}, "only_replica": True, **fields})
 
 
@@ -589,8 +534,7 @@ async def test_timeouts_do_not_stop_the_only_task_with_data(bench):
             status = bench.last("t1")
             assert (status.health, status.reason.code) == ("unhealthy", Code.HEALTH_CHECK_TIMES_OUT)
     bench.machine.probes["t1"] = [PASS]
-    async with bench.agent() as worker:
-        await worker.apply(full(broker()))
+    async with bench.agent_with(broker()):
         await bench.until(lambda: bench.last("t1").health == "healthy")
         assert (bench.last("t1").state, bench.last("t1").err) == (S.RUNNING, "")
         assert not bench.happened("kill t1 SIGTERM")
@@ -607,8 +551,7 @@ async def test_timeouts_do_not_stop_the_only_task_with_data(bench):
 )
 async def test_other_failures_and_other_tasks_are_not_spared(bench, fields, last_probe):
     bench.machine.probes["t1"] = [PASS, TIMEOUT, TIMEOUT, last_probe]
-    async with bench.agent() as worker:
-        await worker.apply(full(broker(**fields)))
+    async with bench.agent_with(broker(**fields)):
         error = (await bench.reaches("t1", S.FAILED)).reason
         assert error.code == Code.UNHEALTHY
         assert ("`timeout` or `retries`" in advice(error)) == (last_probe == TIMEOUT)
@@ -618,17 +561,14 @@ async def test_a_missing_check_program_is_reported_until_it_appears(bench, monke
     monkeypatch.setattr(lifecycle, "MAX_INSTALL_TIME", 0.0)
     bench.machine.probes["t1"] = [(127, "/bin/sh: curl: not found\n"), (0, "ok")]
     web = task(healthcheck=Healthcheck(test=("CMD-SHELL", "curl localhost"), interval=0.01))
-    async with bench.agent() as worker:
-        await worker.apply(full(replace(web, service_labels={DEFAULTS_LABEL: "compose"})))
+    async with bench.agent_with(replace(web, service_labels={DEFAULTS_LABEL: "compose"})):
         assert not (await bench.reaches("t1", S.RUNNING)).err
         assert {s.reason.code for s in bench.reports["t1"] if s.reason} == {Code.HEALTH_CHECK_NOT_FOUND}
 
 
 async def test_an_unhealthy_standalone_container_keeps_running_and_can_recover(bench: Bench) -> None:
     bench.machine.probes["t1"] = [(1, "not yet")] * 4 + [(0, "ok")]
-    check = Healthcheck(test=("CMD", "x"), interval=0.01, retries=2)
-    async with bench.agent() as worker:
-        await worker.apply(full(replace(task(healthcheck=check), layer="c1")))
+    async with bench.agent_with(replace(task(healthcheck=QUICK_CHECK), layer="c1")):
         assert (await bench.reaches("t1", S.RUNNING)).health == "healthy"
         assert "unhealthy" in [status.health for status in bench.reports["t1"]]
         assert not bench.happened("kill t1 SIGTERM")
@@ -636,8 +576,7 @@ async def test_an_unhealthy_standalone_container_keeps_running_and_can_recover(b
 
 async def test_an_exit_while_starting_is_reported_with_its_exit_code(bench: Bench) -> None:
     bench.machine.probes["t1"] = [(1, "no")]
-    async with bench.agent() as worker:
-        await worker.apply(full(task(image="checked")))
+    async with bench.agent_with(task(image="checked")):
         await bench.reaches("t1", S.STARTING)
         await bench.until(lambda: "t1" in bench.machine.started_in_all)
         bench.machine.exit("t1", 2)
@@ -651,8 +590,7 @@ async def test_pre_start_hooks_run_until_one_fails(bench: Bench, chosen, state, 
         PreStartHook(image="crash"),
         PreStartHook(image="job"),
     )
-    async with bench.agent() as worker:
-        await worker.apply(full(replace(task("t1", pre_start=pre_start), runs_pre_start=chosen)))
+    async with bench.agent_with(replace(task("t1", pre_start=pre_start), runs_pre_start=chosen)):
         status = await bench.reaches("t1", state)
         assert [result.exit_code for result in status.hooks] == hooks
         assert bool(status.started_at) == (state == S.RUNNING)
@@ -660,8 +598,7 @@ async def test_pre_start_hooks_run_until_one_fails(bench: Bench, chosen, state, 
 
 async def test_a_restarted_agent_continues_the_running_pre_start_hook(bench: Bench) -> None:
     pre_start = (PreStartHook(image="job"), PreStartHook(command=("migrate",)))
-    async with bench.agent() as worker:
-        await worker.apply(full(replace(task("t1", pre_start=pre_start), runs_pre_start=True)))
+    async with bench.agent_with(replace(task("t1", pre_start=pre_start), runs_pre_start=True)) as worker:
         await bench.until(lambda: bench.machine.started_in_all.get("t1") == 2)
         with pytest.raises(Unavailable, match="pre_start"):  # a snapshot would overlap its writes
             await worker.controls.freeze("t1", True)
@@ -672,8 +609,7 @@ async def test_a_restarted_agent_continues_the_running_pre_start_hook(bench: Ben
 
 
 async def test_a_restarted_agent_without_a_peer_table_trusts_no_peer(bench: Bench) -> None:
-    async with bench.agent() as worker:
-        await worker.apply(full(task("t1")))
+    async with bench.agent_with(task("t1")):
         await bench.reaches("t1", S.RUNNING)
     async with bench.agent():
         await bench.until(lambda: bench.happened("network apply"))
@@ -682,8 +618,7 @@ async def test_a_restarted_agent_without_a_peer_table_trusts_no_peer(bench: Benc
 
 @pytest.mark.parametrize("pre_start", [(), (PreStartHook(command=("migrate",), per_replica=True),)])
 async def test_the_resolver_of_a_started_container_outlives_the_agent(bench: Bench, pre_start) -> None:
-    async with bench.agent() as worker:
-        await worker.apply(full(task("t1", pre_start=pre_start)))
+    async with bench.agent_with(task("t1", pre_start=pre_start)):
         await bench.until(lambda: "t1" in bench.machine.started_in_all)
         assert bench.machine.persistent_resolvers == {"t1"}
 
@@ -696,8 +631,7 @@ async def test_hooks_run_and_a_failed_post_start_fails_the_task(bench: Bench) ->
         await bench.reaches("t1", S.RUNNING)
         status = await bench.reaches("t2", S.FAILED)
         assert status.err == "task: post_start[0] exited with code 3: it does not work"
-        await worker.apply(delta(replace(good, desired_state=S.SHUTDOWN)))
-        await bench.reaches("t1", S.SHUTDOWN)
+        await bench.stop(good)
         journal = bench.machine.journal
         assert (
             journal.index("exec t1 setup") < journal.index("exec t1 bye") < journal.index("kill t1 SIGTERM")
@@ -708,19 +642,16 @@ async def test_hooks_run_and_a_failed_post_start_fails_the_task(bench: Bench) ->
 
 
 async def test_host_ports_are_free_before_the_end_is_reported(bench: Bench) -> None:
-    def with_port(task_id: str, desired: TaskState = S.RUNNING) -> Task:
+    def with_port(task_id: str) -> Task:
         port = PortConfig(target_port=80, published_port=8080, publish_mode="host")
-        return replace(task(task_id, desired=desired), endpoint=EndpointSpec(ports=(port,)))
+        return replace(task(task_id), endpoint=EndpointSpec(ports=(port,)))
 
-    async with bench.agent() as worker:
-        await worker.apply(full(with_port("t1")))
+    async with bench.agent_with(with_port("t1")) as worker:
         assert (await bench.reaches("t1", S.RUNNING)).ports[0].published_port == 8080
         await worker.apply(delta(with_port("t2")))
         assert "in use" in (await bench.reaches("t2", S.FAILED)).err
-        await worker.apply(delta(with_port("t1", S.SHUTDOWN)))
-        await bench.reaches("t1", S.SHUTDOWN)
-        await worker.apply(delta(with_port("t3")))
-        await bench.reaches("t3", S.RUNNING)
+        await bench.stop(with_port("t1"))
+        await bench.start(with_port("t3"))
 
 
 @pytest.mark.parametrize(
@@ -733,30 +664,22 @@ async def test_the_advice_for_a_taken_port_spares_the_nodes_resolver(
         raise PortInUse(f"port 53/udp of this node is in use by {program} (pid 7)", program)
 
     monkeypatch.setattr("tests.agent_fakes.FakeNetwork.publish", refuse)
-    async with bench.agent() as worker:
-        await worker.apply(full(task("t1")))
+    async with bench.agent_with(task("t1")):
         assert advice in wording.advice((await bench.reaches("t1", S.FAILED)).reason)
 
 
 async def test_another_tasks_network_is_shared(bench: Bench) -> None:
-    async with bench.agent() as worker:
-        await worker.apply(full(task("t1")))
-        await bench.reaches("t1", S.RUNNING)
-        await worker.apply(delta(task("t2", network_mode="service:t1")))
-        await bench.reaches("t2", S.RUNNING)
+    async with bench.agent_running(task("t1")):
+        await bench.start(task("t2", network_mode="service:t1"))
         assert bench.machine.containers["t2"].launch.netns == bench.paths.netns("t1")
-        await worker.apply(delta(task("t3", network_mode="host")))
-        await bench.reaches("t3", S.RUNNING)
+        await bench.start(task("t3", network_mode="host"))
         launch = bench.machine.containers["t3"].launch
         assert (launch.netns, launch.hostname) == (None, "host1")
 
 
 async def test_a_container_stops_with_the_container_whose_network_it_shares(bench: Bench) -> None:
-    async with bench.agent() as worker:
-        await worker.apply(full(task("t1")))
-        await bench.reaches("t1", S.RUNNING)
-        await worker.apply(delta(task("t2", network_mode="service:t1")))
-        await bench.reaches("t2", S.RUNNING)
+    async with bench.agent_running(task("t1")) as worker:
+        await bench.start(task("t2", network_mode="service:t1"))
         await worker.apply(delta(task("t1", desired=S.SHUTDOWN)))
         status = await bench.reaches("t2", S.FAILED)
         assert "whose network it shares, has stopped" in status.err
@@ -781,9 +704,7 @@ def _tables(node_of_other: str) -> NetworkTable:
 @pytest.mark.parametrize(("other", "waits"), [("node1", False), ("node2", True)])
 async def test_drains_only_when_other_nodes_send_to_it(bench: Bench, other: str, waits: bool) -> None:
     attached = replace(task(), networks=(NetworkAttachment(network_id="net"),))
-    async with bench.agent() as worker:
-        await worker.apply(full(attached, networks=(_tables(other),)))
-        await bench.reaches("t1", S.RUNNING)
+    async with bench.agent_running(attached, networks=(_tables(other),)) as worker:
         await worker.apply(delta(replace(attached, desired_state=S.SHUTDOWN)))
         for _ in range(30):
             await asyncio.sleep(0)
@@ -811,9 +732,7 @@ async def test_a_published_task_drains_wherever_the_other_tasks_run(
 async def test_a_task_stops_once_it_is_released_and_has_no_clients(bench: Bench) -> None:
     bench.options = WorkerOptions(drain_delay=DEADLINE, lookup_time=0.01)
     attached = replace(task(), networks=(NetworkAttachment(network_id="net"),))
-    async with bench.agent() as worker:
-        await worker.apply(full(attached, networks=(_tables("node2"),)))
-        await bench.reaches("t1", S.RUNNING)
+    async with bench.agent_running(attached, networks=(_tables("node2"),)) as worker:
         bench.machine.busy.add("t1")
         await worker.apply(delta(replace(attached, desired_state=S.SHUTDOWN)))
         applied = bench.machine.journal.count("network apply")
@@ -838,8 +757,7 @@ def test_generic_resources_as_variables() -> None:
 
 
 async def test_remove_all_leaves_nothing(bench: Bench) -> None:
-    async with bench.agent() as worker:
-        await worker.apply(full(task("t1"), task("t2", image="job"), task("t3", image="slow")))
+    async with bench.agent_with(task("t1"), task("t2", image="job"), task("t3", image="slow")) as worker:
         await bench.reaches("t1", S.RUNNING)
         await worker.remove_all()
         machine = bench.machine
@@ -852,8 +770,7 @@ async def test_remove_all_leaves_nothing(bench: Bench) -> None:
 
 async def test_a_new_agent_adopts_running_containers_and_reaps_exited_ones(bench: Bench) -> None:
     secret = Secret(id="x", spec=SecretSpec(name="pw", data=b"geheim"))
-    async with bench.agent() as worker:
-        await worker.apply(full(task("t1"), task("t2"), task("t3", desired=S.READY), secrets=(secret,)))
+    async with bench.agent_with(task("t1"), task("t2"), task("t3", desired=S.READY), secrets=(secret,)):
         for task_id, state in (("t1", S.RUNNING), ("t2", S.RUNNING), ("t3", S.READY)):
             await bench.reaches(task_id, state)
         await bench.until(lambda: (bench.paths.run / "agent" / "assignment").exists())
@@ -873,17 +790,14 @@ async def test_a_new_agent_adopts_running_containers_and_reaps_exited_ones(bench
 
 async def test_no_secret_is_written_to_the_state_directory(bench: Bench) -> None:
     secret = Secret(id="x", spec=SecretSpec(name="pw", data=b"geheim"))
-    async with bench.agent() as worker:
-        await worker.apply(full(task(env=("PASSWORD=geheim",)), secrets=(secret,)))
-        await bench.reaches("t1", S.RUNNING)
+    async with bench.agent_running(task(env=("PASSWORD=geheim",)), secrets=(secret,)):
         await bench.until(lambda: (bench.paths.run / "agent" / "assignment").exists())
     for path in bench.paths.state.rglob("*"):
         assert not path.is_file() or b"geheim" not in path.read_bytes()
 
 
 async def test_after_a_reboot_running_tasks_are_failed_and_not_run_again(bench: Bench) -> None:
-    async with bench.agent() as worker:
-        await worker.apply(full(task("t1"), task("t2", image="job"), task("t3", desired=S.READY)))
+    async with bench.agent_with(task("t1"), task("t2", image="job"), task("t3", desired=S.READY)):
         for task_id, state in (("t1", S.RUNNING), ("t2", S.COMPLETE), ("t3", S.READY)):
             await bench.reaches(task_id, state)
     bench.machine.reboot()
@@ -906,8 +820,7 @@ async def test_after_a_reboot_running_tasks_are_failed_and_not_run_again(bench: 
 
 
 async def test_a_task_recorded_as_running_without_a_container_has_failed(bench: Bench) -> None:
-    async with bench.agent() as worker:
-        await worker.apply(full(replace(task(), status=TaskStatus(state=S.RUNNING))))
+    async with bench.agent_with(replace(task(), status=TaskStatus(state=S.RUNNING))):
         await bench.reaches("t1", S.FAILED)
     assert not bench.machine.started_in_all
 
@@ -915,8 +828,7 @@ async def test_a_task_recorded_as_running_without_a_container_has_failed(bench: 
 async def test_unused_images_are_unmounted_and_the_network_is_repaired(bench: Bench) -> None:
     bench.machine.mounted.add("of-a-former-agent")
     bench.options = replace(bench.options, resync_interval=0.02)
-    async with bench.agent() as worker:
-        await worker.apply(full(task("t1"), task("t2", image="job")))
+    async with bench.agent_with(task("t1"), task("t2", image="job")):
         await bench.reaches("t1", S.RUNNING)
         await bench.reaches("t2", S.COMPLETE)
         await bench.until(lambda: bench.machine.mounted == {"web"})
@@ -934,14 +846,12 @@ async def test_an_image_used_only_between_two_checks_is_unmounted(bench: Bench) 
 
 
 async def test_damaged_records_are_survived(bench: Bench) -> None:
-    async with bench.agent() as worker:
-        await worker.apply(full(task("t1"), task("t2")))
+    async with bench.agent_with(task("t1"), task("t2")):
         await bench.reaches("t1", S.RUNNING)
         running = await bench.reaches("t2", S.RUNNING)
     (bench.paths.run / "agent" / "t1.task").write_bytes(b"\xff\xff\xff")
     (bench.paths.run / "agent" / "assignment").write_bytes(b"\xff")
-    async with bench.agent() as worker:
-        await worker.apply(full(replace(task("t1"), status=running), task("t2")))
+    async with bench.agent_with(replace(task("t1"), status=running), task("t2")) as worker:
         bench.machine.exit("t1", 0)
         await bench.reaches("t1", S.COMPLETE)
         assert worker.tasks()["t2"].status.state == S.RUNNING
@@ -966,8 +876,7 @@ async def test_killed_at_any_moment_nothing_runs_twice(bench: Bench, steps: int)
 
 
 async def test_a_restart_in_place_keeps_the_task(bench: Bench) -> None:
-    async with bench.agent() as worker:
-        await worker.apply(full(task()))
+    async with bench.agent_with(task()) as worker:
         first = await bench.reaches("t1", S.RUNNING)
         bench.machine.journal.clear()
         await asyncio.sleep(1)
@@ -984,9 +893,7 @@ async def test_a_restart_in_place_keeps_the_task(bench: Bench) -> None:
 
 
 async def test_a_new_agent_restarts_an_adopted_container_in_place(bench: Bench) -> None:
-    async with bench.agent() as worker:
-        await worker.apply(full(task()))
-        await bench.reaches("t1", S.RUNNING)
+    async with bench.agent_running(task()):
         await bench.until(lambda: (bench.paths.run / "agent" / "assignment").exists())
     async with bench.agent() as worker:
         await worker.controls.restart("t1", StopOverrides(grace=0.01))
@@ -1004,8 +911,7 @@ async def test_no_log_line_is_older_than_the_containers_start_time(bench: Bench,
         await asyncio.sleep(1)
 
     monkeypatch.setattr(FakeRuntime, "start", slowly)
-    async with bench.agent() as worker:
-        await worker.apply(full(task()))
+    async with bench.agent_with(task()) as worker:
         first = await bench.reaches("t1", S.RUNNING)
         await worker.controls.restart("t1", StopOverrides(grace=0.01))
         assert first.started_at <= first_words[0] < bench.last("t1").started_at <= first_words[1]
@@ -1014,9 +920,7 @@ async def test_no_log_line_is_older_than_the_containers_start_time(bench: Bench,
 async def test_a_standalone_container_can_change_its_networks(bench: Bench) -> None:
     one, two = (NetworkAttachment(network_id=each) for each in ("one", "two"))
     made = replace(task(), layer="c1", networks=(one,))
-    async with bench.agent() as worker:
-        await worker.apply(full(made))
-        await bench.reaches("t1", S.RUNNING)
+    async with bench.agent_running(made) as worker:
         assert worker.controls.run_of("c1") == "t1" and worker.controls.started("t1").task.layer == "c1"
         await worker.network_sync.connected("c1", ["one"])
         waiting = asyncio.create_task(worker.network_sync.connected("c1", ["one", "two"]))
@@ -1029,9 +933,7 @@ async def test_a_standalone_container_can_change_its_networks(bench: Bench) -> N
 
 
 async def test_a_stop_during_a_restart_waits_for_the_restart(bench: Bench) -> None:
-    async with bench.agent() as worker:
-        await worker.apply(full(task(image="deaf", stop_grace_period=0.05)))
-        await bench.reaches("t1", S.RUNNING)
+    async with bench.agent_running(task(image="deaf", stop_grace_period=0.05)) as worker:
         restarting = asyncio.create_task(worker.controls.restart("t1", StopOverrides(grace=0.2)))
         await bench.until(lambda: bench.happened("kill t1 SIGTERM"))
         await worker.apply(
@@ -1043,9 +945,7 @@ async def test_a_stop_during_a_restart_waits_for_the_restart(bench: Bench) -> No
 
 
 async def test_a_restart_that_races_with_an_exit_is_refused_or_completed(bench: Bench) -> None:
-    async with bench.agent() as worker:
-        await worker.apply(full(task()))
-        await bench.reaches("t1", S.RUNNING)
+    async with bench.agent_running(task()) as worker:
         restarting = asyncio.create_task(worker.controls.restart("t1", StopOverrides(grace=0.2)))
         bench.machine.exit("t1", 1)
         with pytest.raises(NotFound, match="has ended"):
@@ -1063,9 +963,7 @@ async def test_a_pause_completes_even_if_its_caller_is_cancelled(
         frozen.set()
         await go_on.wait()
 
-    async with bench.agent() as worker:
-        await worker.apply(full(task()))
-        await bench.reaches("t1", S.RUNNING)
+    async with bench.agent_running(task()) as worker:
         monkeypatch.setattr(FakeRuntime, "pause", slow)
         pausing = asyncio.create_task(worker.controls.pause("t1", True))
         await frozen.wait()
@@ -1081,8 +979,7 @@ async def test_a_paused_container_is_not_probed_and_is_resumed_before_it_is_stop
     bench: Bench,
 ) -> None:
     check = Healthcheck(test=("CMD", "x"), interval=0.01, retries=1)
-    async with bench.agent() as worker:
-        await worker.apply(full(task(healthcheck=check)))
+    async with bench.agent_with(task(healthcheck=check)) as worker:
         since = (await bench.reaches("t1", S.RUNNING)).timestamp
         await worker.controls.pause("t1", True)
         assert bench.last("t1").paused and bench.last("t1").timestamp == since
@@ -1091,16 +988,13 @@ async def test_a_paused_container_is_not_probed_and_is_resumed_before_it_is_stop
         bench.machine.probes["t1"] = [(1, "frozen")]
         await asyncio.sleep(0.1)
         assert bench.last("t1").health == "healthy"
-        await worker.apply(delta(replace(task(healthcheck=check), desired_state=S.SHUTDOWN)))
-        assert not (await bench.reaches("t1", S.SHUTDOWN)).paused
+        assert not (await bench.stop(task(healthcheck=check))).paused
         journal = bench.machine.journal
         assert journal.index("resume t1") < journal.index("kill t1 SIGTERM")
 
 
 async def test_a_freeze_is_not_reported_and_a_users_pause_waits_for_it(bench: Bench, tmp_path: Path) -> None:
-    async with bench.agent() as worker:
-        await worker.apply(full(task()))
-        await bench.reaches("t1", S.RUNNING)
+    async with bench.agent_running(task()) as worker:
         async with VolumeFreezer(tmp_path, lambda name: ["t1"], worker.controls).hold(
             {"data": FreezeHooks()}
         ):
@@ -1122,8 +1016,7 @@ async def test_a_snapshot_fails_if_a_container_of_its_volume_runs_meanwhile(
         await worker.apply(full(task()))
         await bench.reaches("t1", S.RUNNING)
         async with freezer.hold({"data": FreezeHooks()}):
-            await worker.apply(delta(task("unrelated")))
-            await bench.reaches("unrelated", S.RUNNING)
+            await bench.start(task("unrelated"))
 
         if change == "unpause":
             await worker.controls.pause("t1", True)
@@ -1135,10 +1028,8 @@ async def test_a_snapshot_fails_if_a_container_of_its_volume_runs_meanwhile(
                     stopped = "t1" if change == "stop" else "t2"
                     if stopped == "t2":
                         users.append("t2")
-                        await worker.apply(delta(task("t2")))
-                        await bench.reaches("t2", S.RUNNING)
-                    await worker.apply(delta(replace(task(stopped), desired_state=S.SHUTDOWN)))
-                    await bench.reaches(stopped, S.SHUTDOWN)
+                        await bench.start(task("t2"))
+                    await bench.stop(task(stopped))
                     users.remove(stopped)
 
 
@@ -1148,8 +1039,7 @@ async def test_a_task_runs_only_once_its_route_ports_are_open(
 ) -> None:
     bench.options = WorkerOptions(closed_port_delay=0)
     bench.machine.closed_ports["t1"] = reason(Code.NOT_LISTENING, port=80)
-    async with bench.agent() as worker:
-        await worker.apply(full(replace(task(healthcheck=check), route_ports=(80,))))
+    async with bench.agent_with(replace(task(healthcheck=check), route_ports=(80,))) as worker:
         supervisor = worker._supervisors["t1"]
         await bench.until(lambda: supervisor.status.err == "nothing listens on port 80")
         assert supervisor.status.state == S.STARTING
@@ -1160,8 +1050,7 @@ async def test_a_task_runs_only_once_its_route_ports_are_open(
 
 async def test_exit_code_0_before_serving_a_domain_is_a_failure(bench: Bench) -> None:
     bench.machine.closed_ports["t1"] = reason(Code.NOT_LISTENING, port=80)
-    async with bench.agent() as worker:
-        await worker.apply(full(replace(task(), route_ports=(80,))))
+    async with bench.agent_with(replace(task(), route_ports=(80,))):
         await bench.until(lambda: "t1" in bench.machine.started_in_all)
         bench.machine.exit("t1", 0)
         assert (await bench.reaches("t1", S.FAILED)).reason.code == Code.EXITED_BEFORE_SERVING
@@ -1172,9 +1061,7 @@ async def test_open_requests_delay_the_stop_signal(bench: Bench, end: str) -> No
     bench.options = WorkerOptions(proxy_drain_delay=0.01)
     proxied = replace(task(stop_grace_period=0.05 if end == "limit" else 3600), proxied=True)
     bench.machine.requests.add("t1")
-    async with bench.agent() as worker:
-        await worker.apply(full(proxied))
-        await bench.reaches("t1", S.RUNNING)
+    async with bench.agent_running(proxied) as worker:
         await worker.apply(delta(replace(proxied, desired_state=S.SHUTDOWN)))
         if end != "limit":
             await bench.until(lambda: bench.machine.journal.count("count requests t1") > 2)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import AsyncGenerator, Callable
 from contextlib import asynccontextmanager
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -83,6 +84,31 @@ class Bench:
         """Run a new agent on the same machine. Leaving the block is like kill -9: nothing is cleaned up."""
         async with self.make() as worker:
             yield worker
+
+    @asynccontextmanager
+    async def agent_with(self, *tasks: Task, **rest: Any) -> AsyncGenerator[Worker]:
+        """Run a new agent whose first, full assignment has these tasks."""
+        async with self.agent() as worker:
+            await worker.apply(full(*tasks, **rest))
+            yield worker
+
+    @asynccontextmanager
+    async def agent_running(self, *tasks: Task, **rest: Any) -> AsyncGenerator[Worker]:
+        """Like `agent_with`, but wait until all the tasks run."""
+        async with self.agent_with(*tasks, **rest) as worker:
+            for assigned in tasks:
+                await self.reaches(assigned.id, S.RUNNING)
+            yield worker
+
+    async def start(self, new: Task) -> None:
+        """Assign one more task, and wait until it runs."""
+        await self.worker.apply(delta(new))
+        await self.reaches(new.id, S.RUNNING)
+
+    async def stop(self, assigned: Task) -> TaskStatus:
+        """Ask for the task's shutdown, and return the status that reports it."""
+        await self.worker.apply(delta(replace(assigned, desired_state=S.SHUTDOWN)))
+        return await self.reaches(assigned.id, S.SHUTDOWN)
 
     def _report(self, update: TaskStatusUpdate) -> None:
         self.reports.setdefault(update.task_id, []).append(update.status)
