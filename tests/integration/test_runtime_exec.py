@@ -23,6 +23,12 @@ from tests.unit.timing import DEADLINE
 pytestmark = pytest.mark.root
 
 
+@pytest.fixture
+async def task_id(runtime: Conmon, make: Make) -> str:
+    """The task of a running container with default settings."""
+    return await run(runtime, make())
+
+
 async def execute(
     runtime: Conmon, task_id: str, request: ExecRequest, *inputs: ExecInput
 ) -> tuple[int, bytes, bytes]:
@@ -39,9 +45,10 @@ def shell(script: str, **fields: object) -> ExecRequest:
 
 
 @pytest.mark.parametrize("head_start", [0.0, 0.002, 0.005, 0.01, 0.02])
-async def test_commands_wait_for_the_end_of_a_freeze(runtime: Conmon, make: Make, head_start: float) -> None:
+async def test_commands_wait_for_the_end_of_a_freeze(
+    runtime: Conmon, task_id: str, head_start: float
+) -> None:
     """The commands begin shortly before the freeze, and during it."""
-    task_id = await run(runtime, make())
 
     async def commands() -> list[object]:
         probe = runtime.probe(task_id, ["/bin/echo", "healthy"], DEADLINE)
@@ -58,9 +65,8 @@ async def test_commands_wait_for_the_end_of_a_freeze(runtime: Conmon, make: Make
 
 
 async def test_a_waiting_command_fails_when_the_frozen_container_is_deleted(
-    runtime: Conmon, make: Make
+    runtime: Conmon, task_id: str
 ) -> None:
-    task_id = await run(runtime, make())
     await runtime.freeze(task_id, True)
     waiting = asyncio.create_task(execute(runtime, task_id, shell("true")))
     await asyncio.sleep(0.01)
@@ -69,15 +75,13 @@ async def test_a_waiting_command_fails_when_the_frozen_container_is_deleted(
         await waiting
 
 
-async def test_streams_and_code(runtime: Conmon, make: Make) -> None:
-    task_id = await run(runtime, make())
+async def test_streams_and_code(runtime: Conmon, task_id: str) -> None:
     assert await execute(runtime, task_id, shell("echo out; echo err >&2; exit 3")) == (3, b"out\n", b"err\n")
     assert await execute(runtime, task_id, shell("kill -TERM $$")) == (143, b"", b"")
     assert await execute(runtime, task_id, shell("cat")) == (0, b"", b"")
 
 
-async def test_command_not_found(runtime: Conmon, make: Make) -> None:
-    task_id = await run(runtime, make())
+async def test_command_not_found(runtime: Conmon, task_id: str) -> None:
     code, _, errors = await execute(runtime, task_id, ExecRequest(argv=("nosuch",)))
     assert code == 127
     assert b"executable file not found" in errors
@@ -113,8 +117,7 @@ async def test_users_cannot_be_read_outside_of_the_root(
         await runtime.exec(task_id, shell("true", user="evil"), streamed())
 
 
-async def test_privileged(runtime: Conmon, make: Make) -> None:
-    task_id = await run(runtime, make())
+async def test_privileged(runtime: Conmon, task_id: str) -> None:
     status = "grep CapEff /proc/self/status"
     _, out, _ = await execute(runtime, task_id, shell(status))
     assert out.split()[1] == b"00000000a80425fb"
@@ -122,8 +125,7 @@ async def test_privileged(runtime: Conmon, make: Make) -> None:
     assert int(out.split()[1], 16) > 0xA80425FB
 
 
-async def test_large_input_and_output(runtime: Conmon, make: Make) -> None:
-    task_id = await run(runtime, make())
+async def test_large_input_and_output(runtime: Conmon, task_id: str) -> None:
     block = bytes(range(256)) * 4096
     inputs: list[ExecInput] = [("stdin", block)] * 24
     code, out, _ = await execute(
@@ -134,15 +136,13 @@ async def test_large_input_and_output(runtime: Conmon, make: Make) -> None:
     assert hashlib.sha256(out).digest() == hashlib.sha256(block * 24).digest()
 
 
-async def test_input_that_nobody_reads(runtime: Conmon, make: Make) -> None:
-    task_id = await run(runtime, make())
+async def test_input_that_nobody_reads(runtime: Conmon, task_id: str) -> None:
     inputs: list[ExecInput] = [("stdin", b"x" * 1_000_000)] * 4
     code, out, _ = await execute(runtime, task_id, shell("head -c 3; exit 4", stdin=True), *inputs)
     assert (code, out) == (4, b"xxx")
 
 
-async def test_terminal(runtime: Conmon, make: Make) -> None:
-    task_id = await run(runtime, make())
+async def test_terminal(runtime: Conmon, task_id: str) -> None:
     request = shell("stty size; test -t 0 && echo tty; echo $TERM; read x; echo got $x")
     request = ExecRequest(argv=request.argv, tty=True, stdin=True, rows=33, cols=111)
     ready = asyncio.Event()
@@ -164,8 +164,7 @@ async def test_terminal(runtime: Conmon, make: Make) -> None:
 
 
 @pytest.mark.parametrize("lines", [1, 50_000])
-async def test_a_terminal_loses_no_output(runtime: Conmon, make: Make, lines: int) -> None:
-    task_id = await run(runtime, make())
+async def test_a_terminal_loses_no_output(runtime: Conmon, task_id: str, lines: int) -> None:
     request = ExecRequest(argv=("/bin/seq", str(lines)), tty=True, stdin=True)
     for _ in range(10):
         code, out, _ = await execute(runtime, task_id, request)
@@ -173,8 +172,7 @@ async def test_a_terminal_loses_no_output(runtime: Conmon, make: Make, lines: in
         assert out == b"".join(b"%d\r\n" % number for number in range(1, lines + 1))
 
 
-async def test_resize(runtime: Conmon, make: Make) -> None:
-    task_id = await run(runtime, make())
+async def test_resize(runtime: Conmon, task_id: str) -> None:
     script = 'trap "stty size; exit 5" WINCH; echo ready; while :; do sleep 0.05; done'
     ready = asyncio.Event()
 
@@ -193,8 +191,7 @@ async def test_resize(runtime: Conmon, make: Make) -> None:
     assert b"44 122" in seen
 
 
-async def test_end_of_input_on_a_terminal(runtime: Conmon, make: Make) -> None:
-    task_id = await run(runtime, make())
+async def test_end_of_input_on_a_terminal(runtime: Conmon, task_id: str) -> None:
     request = ExecRequest(argv=("/bin/cat",), tty=True, stdin=True)
     code, out, _ = await execute(runtime, task_id, request, ("stdin", b"line\n"), ("eof", b""))
     assert code == 0
@@ -213,8 +210,9 @@ async def only_init(runtime: Conmon, make: Make, task_id: str, before: Sequence[
 
 
 @pytest.mark.parametrize("tty", [False, True])
-async def test_cancelling_kills_all_of_its_processes(runtime: Conmon, make: Make, tty: bool) -> None:
-    task_id = await run(runtime, make())
+async def test_cancelling_kills_all_of_its_processes(
+    runtime: Conmon, task_id: str, make: Make, tty: bool
+) -> None:
     before = inside(runtime, make, task_id)
 
     async def consume(started: asyncio.Event) -> None:
@@ -251,8 +249,7 @@ async def test_cancelled_while_it_starts(runtime: Conmon, make: Make, monkeypatc
     await only_init(runtime, make, task_id, before)
 
 
-async def test_container_that_ends_under_an_exec(runtime: Conmon, make: Make) -> None:
-    task_id = await run(runtime, make())
+async def test_container_that_ends_under_an_exec(runtime: Conmon, task_id: str) -> None:
     events = await runtime.exec(task_id, shell("echo ready; sleep 1000"), streamed())
     last: ExecEvent = ("stdout", b"")
     async with asyncio.timeout(DEADLINE):
@@ -266,9 +263,8 @@ async def test_container_that_ends_under_an_exec(runtime: Conmon, make: Make) ->
 
 
 @pytest.mark.parametrize("tty", [False, True])
-async def test_detached_keeps_running(runtime: Conmon, make: Make, tty: bool) -> None:
+async def test_detached_keeps_running(runtime: Conmon, task_id: str, tty: bool) -> None:
     """The command writes more than a pipe can hold, and must not block although its output is never read."""
-    task_id = await run(runtime, make())
     script = "echo first; seq 100000; while [ ! -e /tmp/go ]; do sleep 0.05; done; touch /tmp/done"
     code, _, _ = await execute(runtime, task_id, shell(script, tty=tty), ("detach", b""))
     assert code == 0
@@ -278,8 +274,7 @@ async def test_detached_keeps_running(runtime: Conmon, make: Make, tty: bool) ->
     assert code == 127
 
 
-async def test_probe(runtime: Conmon, make: Make) -> None:
-    task_id = await run(runtime, make())
+async def test_probe(runtime: Conmon, task_id: str) -> None:
     assert await runtime.probe(task_id, ("/bin/sh", "-c", "echo fine; exit 0"), DEADLINE) == (0, "fine\n")
     code, text = await runtime.probe(task_id, ("/bin/sh", "-c", "echo bad >&2; exit 1"), DEADLINE)
     assert (code, text) == (1, "bad\n")
@@ -292,10 +287,9 @@ async def test_probe(runtime: Conmon, make: Make) -> None:
 
 
 async def test_probe_that_takes_too_long(
-    runtime: Conmon, make: Make, monkeypatch: pytest.MonkeyPatch
+    runtime: Conmon, task_id: str, make: Make, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Its time begins once its output has arrived."""
-    task_id = await run(runtime, make())
     before = inside(runtime, make, task_id)
     wait_for_start = execs.Exec._wait_for_start
 
@@ -311,15 +305,13 @@ async def test_probe_that_takes_too_long(
     await only_init(runtime, make, task_id, before)
 
 
-async def test_exec_after_adoption(runtime: Conmon, make: Make) -> None:
-    task_id = await run(runtime, make())
+async def test_exec_after_adoption(runtime: Conmon, task_id: str, make: Make) -> None:
     runtime.close()
     with closing(Conmon(make.paths)) as after:
         assert (await after.probe(task_id, ("/bin/echo", "hi"), DEADLINE)) == (0, "hi\n")
 
 
-async def test_execs_of_a_killed_agent_are_terminated(runtime: Conmon, make: Make) -> None:
-    task_id = await run(runtime, make())
+async def test_execs_of_a_killed_agent_are_terminated(runtime: Conmon, task_id: str, make: Make) -> None:
     before = inside(runtime, make, task_id)
     bundle = make.paths.task_run(task_id) / "bundle"
     orphan = (
@@ -346,8 +338,9 @@ async def test_execs_of_a_killed_agent_are_terminated(runtime: Conmon, make: Mak
 @pytest.mark.parametrize(
     "script", ["sleep 99 | cat || exit 1", "sleep 99 & wait", "while :; do sleep 99; done"]
 )
-async def test_a_probe_that_times_out_leaves_no_zombies(runtime: Conmon, make: Make, script: str) -> None:
-    task_id = await run(runtime, make())
+async def test_a_probe_that_times_out_leaves_no_zombies(
+    runtime: Conmon, task_id: str, make: Make, script: str
+) -> None:
     (init,) = runtime.processes(task_id)
     assert (await runtime.probe(task_id, ("/bin/sh", "-c", script), 1))[0] == 124
     await only_init(runtime, make, task_id, [init])
@@ -355,15 +348,15 @@ async def test_a_probe_that_times_out_leaves_no_zombies(runtime: Conmon, make: M
 
 
 @pytest.mark.parametrize("tty", [False, True])
-async def test_a_background_process_does_not_hold_up_the_exit(runtime: Conmon, make: Make, tty: bool) -> None:
-    task_id = await run(runtime, make())
+async def test_a_background_process_does_not_hold_up_the_exit(
+    runtime: Conmon, task_id: str, tty: bool
+) -> None:
     script = "trap '' HUP; sleep 1000 & echo $! >/tmp/child; printf begun; exit 7"
     assert await execute(runtime, task_id, shell(script, tty=tty)) == (7, b"begun", b"")
     assert await execute(runtime, task_id, shell("kill $(cat /tmp/child)")) == (0, b"", b"")
 
 
-async def test_a_background_process_does_not_hold_up_a_health_check(runtime: Conmon, make: Make) -> None:
-    task_id = await run(runtime, make())
+async def test_a_background_process_does_not_hold_up_a_health_check(runtime: Conmon, task_id: str) -> None:
     assert await runtime.probe(task_id, ["/bin/sh", "-c", "sleep 1000 & echo ok"], DEADLINE) == (0, "ok\n")
 
 

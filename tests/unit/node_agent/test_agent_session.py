@@ -6,6 +6,7 @@ import asyncio
 from collections.abc import AsyncGenerator, AsyncIterator, Callable, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
+from functools import partial
 from pathlib import Path
 from typing import Any
 from unittest.mock import Mock
@@ -145,6 +146,10 @@ class Manager:
         yield
 
 
+def _update(task_id: str, state: TaskState) -> TaskStatusUpdate:
+    return TaskStatusUpdate(task_id=task_id, status=TaskStatus(state=state))
+
+
 class Worker:
     def __init__(self) -> None:
         self.applied: asyncio.Queue[Assignments] = asyncio.Queue()
@@ -154,7 +159,7 @@ class Worker:
         return assignments.removed_networks != ("stuck",)
 
     def statuses(self) -> Sequence[TaskStatusUpdate]:
-        return (TaskStatusUpdate(task_id="held", status=TaskStatus(state=TaskState.RUNNING)),)
+        return (_update("held", TaskState.RUNNING),)
 
 
 class Answerer:
@@ -197,10 +202,10 @@ class Rig:
 
 
 @asynccontextmanager
-async def agent(
-    manager: Manager,
+async def running_agent(
     path: Path,
     monkeypatch: pytest.MonkeyPatch,
+    manager: Manager,
     own: str = "",
     answers: str = "",
     describe: Callable[[], NodeDescription] = NodeDescription,
@@ -248,8 +253,14 @@ async def agent(
         await server.stop(None)
 
 
+@pytest.fixture
+def agent(tmp_path: Path, monkeypatch: pytest.MonkeyPatch):
+    """`async with agent(manager) as rig` runs a session with that manager."""
+    return partial(running_agent, tmp_path, monkeypatch)
+
+
 async def test_the_session_can_be_cancelled_while_its_manager_stops(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+    agent, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """This happens when the machine shuts down."""
 
@@ -263,17 +274,15 @@ async def test_the_session_can_be_cancelled_while_its_manager_stops(
                 raise errors.pop()
 
     monkeypatch.setattr(ManagerConnection, "fail_on_reconnect", ends_badly)
-    async with agent(Manager(), tmp_path, monkeypatch) as rig:
+    async with agent(Manager()) as rig:
         await rig.worker.applied.get()
         rig.run.cancel()
         await asyncio.wait({rig.run})
         assert rig.run.cancelled()
 
 
-async def test_the_agent_registers_reports_its_tasks_and_applies_its_assignments(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    async with agent(Manager(), tmp_path, monkeypatch) as rig:
+async def test_the_agent_registers_reports_its_tasks_and_applies_its_assignments(agent) -> None:
+    async with agent(Manager()) as rig:
         assert (await rig.worker.applied.get()).complete
         await rig.manager.until(lambda: bool(rig.manager.reports))
         assert [u.task_id for u in rig.manager.reports] == ["held"]
@@ -281,59 +290,47 @@ async def test_the_agent_registers_reports_its_tasks_and_applies_its_assignments
 
 
 async def test_after_a_lost_session_the_other_managers_are_tried_first(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+    agent, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Connecting to a dead machine takes seconds to time out, and the next leader would mark this node down
     meanwhile."""
     monkeypatch.setattr(lifecycle, "MIN_STABLE_SESSION", 0.0)
-    async with agent(
-        Manager(managers=("m1", "m2"), refuse=1, refusal=NotFound), tmp_path, monkeypatch
-    ) as rig:
+    async with agent(Manager(managers=("m1", "m2"), refuse=1, refusal=NotFound)) as rig:
         await rig.manager.until(lambda: bool(rig.manager.reports))
         assert rig.registered == ["m1", "", "m2"]
 
 
 async def test_sessions_that_fail_immediately_are_retried_with_a_delay(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+    agent, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(lifecycle, "MIN_STABLE_SESSION", 60.0)
-    async with agent(
-        Manager(managers=("m1", "m2"), refuse=2, refusal=NotFound), tmp_path, monkeypatch, own="own:1"
-    ) as rig:
+    async with agent(Manager(managers=("m1", "m2"), refuse=2, refusal=NotFound), own="own:1") as rig:
         await rig.manager.until(lambda: bool(rig.manager.reports))
         assert list(filter(None, rig.registered)) == ["m1", "own:1", "127.0.0.1:1"]
 
 
-async def test_an_agent_reaches_its_own_manager_on_loopback_if_the_advertised_address_is_gone(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    async with agent(Manager(), tmp_path, monkeypatch, own="10.0.0.2:2378", answers="127.0.0.1:2378") as rig:
+async def test_an_agent_reaches_its_own_manager_on_loopback_if_the_advertised_address_is_gone(agent) -> None:
+    async with agent(Manager(), own="10.0.0.2:2378", answers="127.0.0.1:2378") as rig:
         await rig.worker.applied.get()
         assert rig.registered[-1] == "127.0.0.1:2378"
 
 
-async def test_a_machine_that_shuts_down_notifies_the_manager_and_does_not_reconnect(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    async with agent(Manager(), tmp_path, monkeypatch) as rig:
+async def test_a_machine_that_shuts_down_notifies_the_manager_and_does_not_reconnect(agent) -> None:
+    async with agent(Manager()) as rig:
         await rig.worker.applied.get()
         await rig.session.announce_shutdown()
         assert (rig.manager.sessions, rig.manager.shutdown_notices) == (2, ["going down"])
-        rig.outbox.put(TaskStatusUpdate(task_id="t1", status=TaskStatus(state=TaskState.SHUTDOWN)))
+        rig.outbox.put(_update("t1", TaskState.SHUTDOWN))
         await rig.session.leave()
         assert "t1" in [u.task_id for u in rig.manager.reports]
         await rig.run
         assert (rig.manager.sessions, rig.manager.shutdown_notices) == (2, ["going down", "left"])
 
 
-async def test_a_description_that_changes_during_registration_is_reported_afterwards(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
+async def test_a_description_that_changes_during_registration_is_reported_afterwards(agent) -> None:
     """For example, the certificate is renewed meanwhile. No later event would report that change."""
     manager, issuer = Manager(), ["old"]
-    async with agent(
-        manager, tmp_path, monkeypatch, describe=lambda: NodeDescription(certificate_issuer=issuer[0])
-    ) as rig:
+    async with agent(manager, describe=lambda: NodeDescription(certificate_issuer=issuer[0])) as rig:
 
         def renewed() -> None:
             if issuer == ["old"]:
@@ -347,11 +344,9 @@ async def test_a_description_that_changes_during_registration_is_reported_afterw
         assert rig.descriptions.reported == NodeDescription(certificate_issuer="new")
 
 
-async def test_a_changed_description_keeps_the_session(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
+async def test_a_changed_description_keeps_the_session(agent) -> None:
     manager, facts = Manager(), [NodeDescription()]
-    async with agent(manager, tmp_path, monkeypatch, describe=lambda: facts[-1]) as rig:
+    async with agent(manager, describe=lambda: facts[-1]) as rig:
         await rig.worker.applied.get()
         facts.append(NodeDescription(subnets=("10.8.0.0/24",)))
         rig.descriptions.update()
@@ -359,9 +354,7 @@ async def test_a_changed_description_keeps_the_session(
         assert manager.sessions == 1
 
 
-async def test_each_session_starts_a_report_stream_and_closes_it(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
+async def test_each_session_starts_a_report_stream_and_closes_it(agent) -> None:
     manager, events = Manager(refuse=2), asyncio.Queue()
 
     async def stream(session: SessionMessage):
@@ -372,7 +365,7 @@ async def test_each_session_starts_a_report_stream_and_closes_it(
         finally:
             events.put_nowait("closed")
 
-    async with agent(manager, tmp_path, monkeypatch, reports=[stream]) as rig:
+    async with agent(manager, reports=[stream]) as rig:
         assert await events.get() == "stored [1]"
         rig.connection.reconnect()
         assert [await events.get(), await events.get()] == ["closed", "stored [1, 2]"]
@@ -385,19 +378,15 @@ def test_a_new_subnet_is_reported_unless_it_belongs_to_a_lab() -> None:
     assert not subnets_differ(lan, (*lan, "198.18.97.0/24"))
 
 
-async def test_a_gap_in_the_assignments_begins_a_new_session(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
+async def test_a_gap_in_the_assignments_begins_a_new_session(agent) -> None:
     lost = (Assignments(), Assignments(complete=False, sequence=2))
-    async with agent(Manager(assignments=lost), tmp_path, monkeypatch) as rig:
+    async with agent(Manager(assignments=lost)) as rig:
         await rig.manager.until(lambda: rig.manager.sessions == 2)
         applied = [await rig.worker.applied.get() for _ in range(2)]
         assert all(a.complete for a in applied), "assignments after the gap were not applied"
 
 
-async def test_tables_are_acknowledged_on_request_once_they_are_applied(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
+async def test_tables_are_acknowledged_on_request_once_they_are_applied(agent) -> None:
     messages = (
         Assignments(),
         Assignments(complete=False, sequence=1, acknowledge=1),
@@ -405,32 +394,26 @@ async def test_tables_are_acknowledged_on_request_once_they_are_applied(
         Assignments(complete=False, sequence=3),
         Assignments(complete=False, sequence=4, acknowledge=4),
     )
-    async with agent(Manager(assignments=messages), tmp_path, monkeypatch) as rig:
+    async with agent(Manager(assignments=messages)) as rig:
         await rig.manager.until(lambda: 4 in rig.manager.applied)
         assert rig.manager.applied == [1, 4]
 
 
-async def test_a_status_report_is_resent_until_a_manager_receives_it(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    async with agent(Manager(managers=("m1", "m2"), refuse=2), tmp_path, monkeypatch) as rig:
-        rig.outbox.put(TaskStatusUpdate(task_id="t1", status=TaskStatus(state=TaskState.FAILED)))
+async def test_a_status_report_is_resent_until_a_manager_receives_it(agent) -> None:
+    async with agent(Manager(managers=("m1", "m2"), refuse=2)) as rig:
+        rig.outbox.put(_update("t1", TaskState.FAILED))
         await rig.manager.until(lambda: any(u.task_id == "t1" for u in rig.manager.reports))
         assert rig.manager.sessions == 1, "a new session would end running builds"
 
 
-async def test_a_session_that_fails_during_registration_is_retried(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    async with agent(Manager(empty=2), tmp_path, monkeypatch) as rig:
+async def test_a_session_that_fails_during_registration_is_retried(agent) -> None:
+    async with agent(Manager(empty=2)) as rig:
         await rig.manager.until(lambda: rig.manager.sessions == 1)
         assert not rig.run.done()
 
 
-async def test_a_failed_stream_request_does_not_end_the_session(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    async with agent(Manager(), tmp_path, monkeypatch) as rig:
+async def test_a_failed_stream_request_does_not_end_the_session(agent) -> None:
+    async with agent(Manager()) as rig:
         manager = rig.manager
         await manager.until(lambda: manager.sessions == 1)
         for verb in ("fail", "works"):
@@ -443,10 +426,8 @@ async def test_a_failed_stream_request_does_not_end_the_session(
         assert manager.sessions == 1
 
 
-async def test_unread_input_does_not_keep_a_response_open(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    async with agent(Manager(inputs=500), tmp_path, monkeypatch) as rig:
+async def test_unread_input_does_not_keep_a_response_open(agent) -> None:
+    async with agent(Manager(inputs=500)) as rig:
         await rig.manager.until(lambda: rig.manager.sessions == 1)
         rig.manager.demands.put_nowait(Demand(id="x", command=NodeCommand(verb="works")))
         while await rig.manager.answers.get() is not None:
@@ -480,25 +461,17 @@ async def test_closing_the_inputs_unblocks_a_waiting_writer() -> None:
 @pytest.mark.virtual_time
 async def test_the_outbox_keeps_the_last_status_and_what_changed_meanwhile() -> None:
     outbox = Outbox()
-
-    def status(state: TaskState) -> TaskStatusUpdate:
-        return TaskStatusUpdate(task_id="t", status=TaskStatus(state=state))
-
-    outbox.put(status(TaskState.PREPARING))
-    outbox.put(status(TaskState.STARTING))
+    outbox.put(_update("t", TaskState.PREPARING))
+    outbox.put(_update("t", TaskState.STARTING))
     batch = await outbox.batch()
     assert [u.status.state for u in batch] == [TaskState.STARTING]
-    outbox.put(status(TaskState.RUNNING))
+    outbox.put(_update("t", TaskState.RUNNING))
     outbox.confirm(batch)
     assert [u.status.state for u in await outbox.batch()] == [TaskState.RUNNING]
     outbox.confirm(await outbox.batch())
     with pytest.raises(TimeoutError):
         async with asyncio.timeout(0.02):
             await outbox.batch()
-
-
-def _update(task_id: str, state: TaskState) -> TaskStatusUpdate:
-    return TaskStatusUpdate(task_id=task_id, status=TaskStatus(state=state))
 
 
 @pytest.mark.parametrize("state", [TaskState.READY, TaskState.FAILED, TaskState.SHUTDOWN])
@@ -538,17 +511,15 @@ async def test_a_task_that_is_slow_to_start_holds_others_back_only_briefly() -> 
 
 
 @pytest.mark.virtual_time
-async def test_a_status_that_is_not_urgent_is_sent_with_the_next_urgent_one(
-    monkeypatch: pytest.MonkeyPatch,
-) -> None:
+async def test_a_status_that_is_not_urgent_is_sent_with_the_next_urgent_one(monkeypatch) -> None:
     monkeypatch.setattr(tasks, "INTERMEDIATE_BATCH", 3600.0)
     outbox = Outbox()
-    outbox.put(TaskStatusUpdate(task_id="t1", status=TaskStatus(state=TaskState.PREPARING)))
+    outbox.put(_update("t1", TaskState.PREPARING))
     batch = asyncio.ensure_future(outbox.batch())
     for state in (TaskState.STARTING, TaskState.RUNNING):
         await asyncio.sleep(0.02)
         assert not batch.done()
-        outbox.put(TaskStatusUpdate(task_id="t2", status=TaskStatus(state=state)))
+        outbox.put(_update("t2", state))
     assert [(u.task_id, u.status.state) for u in await batch] == [
         ("t1", TaskState.PREPARING),
         ("t2", TaskState.RUNNING),
@@ -559,11 +530,11 @@ async def test_a_status_that_is_not_urgent_is_sent_with_the_next_urgent_one(
     )
 
 
-async def test_bulk_data_has_its_own_connection(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_bulk_data_has_its_own_connection(agent, tmp_path: Path) -> None:
     def count_sockets() -> int:
         return Path("/proc/net/unix").read_text().count(f"{tmp_path}/manager")
 
-    async with agent(Manager(), tmp_path, monkeypatch) as rig:
+    async with agent(Manager()) as rig:
         await rig.worker.applied.get()
         before = count_sockets()
         rig.manager.demands.put_nowait(Demand(id="copy"))
