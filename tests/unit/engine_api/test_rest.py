@@ -9,8 +9,7 @@ import pytest
 from engine_api.http import versions
 from engine_api.http.request import read_filters
 from pyswarm.errors import Invalid
-from tests.unit.docker_engine import world
-from tests.unit.rest_client import rest_over
+from tests.unit.rest_client import Rest, rest_over
 
 
 async def test_a_client_agrees_on_a_version(tmp_path: Path) -> None:
@@ -39,11 +38,10 @@ async def test_errors_are_json_that_docker_reads(tmp_path: Path) -> None:
         assert (await rest("DELETE", "/info", status=404))["message"].startswith("page not found")
 
 
-async def test_services_are_found_by_both_forms_of_filters(tmp_path: Path) -> None:
-    async with rest_over(tmp_path, *world(0.0)) as rest:
-        for filters in ('{"name":["web1"]}', '{"name":{"web1":true}}'):
-            async with rest.http.get("/services", params={"filters": filters}) as response:
-                assert [each["Spec"]["Name"] for each in await response.json()] == ["web10"]
+async def test_services_are_found_by_both_forms_of_filters(rest: Rest) -> None:
+    for filters in ('{"name":["web1"]}', '{"name":{"web1":true}}'):
+        async with rest.http.get("/services", params={"filters": filters}) as response:
+            assert [each["Spec"]["Name"] for each in await response.json()] == ["web10"]
 
 
 @pytest.mark.parametrize("text", ["x", "[]", '{"name": "web"}', '{"name": 1}', "[" * 100_000])

@@ -36,17 +36,16 @@ async def test_a_bridge_shows_only_the_addresses_that_were_asked_for(tmp_path):
         assert shown["IPAM"]["Config"] == [{"Subnet": "10.0.9.0/24", "Gateway": "10.0.9.1"}]
 
 
-async def test_an_inherited_volume_wins_over_an_anonymous_one(tmp_path):
-    async with rest_over(tmp_path, *world(0.0)) as rest:
-        rest.manager.played.answers["image.inspect"] = {"Id": "sha256:abc", "Config": {}}
-        body = {"Image": "web", "Cmd": ["true"], "Volumes": {"/test": {}}}
-        await rest("POST", "/containers/create?name=first", body, status=201)
-        inheriting = {**body, "HostConfig": {"VolumesFrom": ["first"]}}
-        await rest("POST", "/containers/create?name=second", inheriting, status=201)
-        first, second = [
-            (await rest("GET", f"/containers/{name}/json"))["Mounts"] for name in ("first", "second")
-        ]
-        assert [each["Name"] for each in second] == [first[0]["Name"]]
+async def test_an_inherited_volume_wins_over_an_anonymous_one(rest):
+    rest.manager.played.answers["image.inspect"] = {"Id": "sha256:abc", "Config": {}}
+    body = {"Image": "web", "Cmd": ["true"], "Volumes": {"/test": {}}}
+    await rest("POST", "/containers/create?name=first", body, status=201)
+    inheriting = {**body, "HostConfig": {"VolumesFrom": ["first"]}}
+    await rest("POST", "/containers/create?name=second", inheriting, status=201)
+    first, second = [
+        (await rest("GET", f"/containers/{name}/json"))["Mounts"] for name in ("first", "second")
+    ]
+    assert [each["Name"] for each in second] == [first[0]["Name"]]
 
 
 @pytest.mark.parametrize("since", [{"since": "0"}, {}])

@@ -19,13 +19,12 @@ async def test_a_volume_on_another_node_stays(tmp_path):
         assert "does not answer" in (await rest("DELETE", "/volumes/precious", status=409))["message"]
 
 
-async def test_an_image_stays_when_another_platforms_is_removed(tmp_path):
-    async with rest_over(tmp_path, *world(0.0)) as rest:
-        image = {"Id": "sha256:" + "a" * 64, "Os": "linux", "Architecture": "amd64"}
-        rest.manager.played.answers |= {"image.inspect": image, "image.rm": []}
-        for architecture, status in (("arm64", 404), ("amd64", 200)):
-            platform = json.dumps({"os": "linux", "architecture": architecture})
-            await rest("DELETE", f"/images/web?force=1&platforms={platform}", status=status)
+async def test_an_image_stays_when_another_platforms_is_removed(rest):
+    image = {"Id": "sha256:" + "a" * 64, "Os": "linux", "Architecture": "amd64"}
+    rest.manager.played.answers |= {"image.inspect": image, "image.rm": []}
+    for architecture, status in (("arm64", 404), ("amd64", 200)):
+        platform = json.dumps({"os": "linux", "architecture": architecture})
+        await rest("DELETE", f"/images/web?force=1&platforms={platform}", status=status)
 
 
 def test_a_login_in_docker_pys_credential_helper_format_is_accepted():

@@ -6,7 +6,6 @@ import pytest
 from engine_api.buildkit.routes import KEY
 from engine_api.http.request import Call
 from pyswarm.errors import PermissionDenied
-from tests.unit.docker_engine import world
 from tests.unit.rest_client import rest_over
 
 
@@ -31,7 +30,6 @@ async def test_buildx_may_connect_but_its_calls_are_refused(tmp_path):
         await rest("POST", "/session", status=403)
 
 
-async def test_kill_checks_the_role_itself(tmp_path):
+async def test_kill_checks_the_role_itself(rest):
     """It publishes its event before a manager sees the request."""
-    async with rest_over(tmp_path, *world(0.0)) as rest:
-        await rest("POST", f"/containers/01{'t' * 23}/kill?signal=HUP", status=403)
+    await rest("POST", f"/containers/01{'t' * 23}/kill?signal=HUP", status=403)

@@ -32,7 +32,7 @@ from pyswarm.specs import ContainerSpec, NetworkSpec, NodeSpec, ServiceMode, Ser
 from pyswarm.transport import pki
 from tests.unit.cli_manager import NODE
 from tests.unit.docker_engine import world
-from tests.unit.rest_client import rest_over
+from tests.unit.rest_client import Rest, rest_over
 
 WEB: dict[str, Any] = {"Name": "web", "TaskTemplate": {"ContainerSpec": {"Image": "nginx"}}}
 
@@ -81,12 +81,11 @@ async def test_a_service_without_a_name_gets_one(tmp_path: Path) -> None:
     ],
 )
 async def test_a_wrong_body_is_refused_by_the_name_of_its_field(
-    tmp_path: Path, path: str, body: object, named: str
+    rest: Rest, path: str, body: object, named: str
 ) -> None:
-    async with rest_over(tmp_path, *world(0.0)) as rest:
-        found = await rest("POST", path, body, 400)
-        with pytest.raises(AssertionError, match=named):
-            raise AssertionError(found["message"])
+    found = await rest("POST", path, body, 400)
+    with pytest.raises(AssertionError, match=named):
+        raise AssertionError(found["message"])
 
 
 async def test_a_body_that_is_not_json_is_refused(tmp_path: Path) -> None:
@@ -116,16 +115,15 @@ async def test_config_data_is_returned_and_secret_data_is_not(tmp_path: Path) ->
             assert await rest("GET", f"/{noun}") == []
 
 
-async def test_predefined_networks_are_listed(tmp_path: Path) -> None:
-    async with rest_over(tmp_path, *world(0.0)) as rest:
-        assert [each["Name"] for each in await rest("GET", "/networks")] == ["front", "host", "none"]
-        assert [each["Name"] for each in await rest("GET", "/networks", driver=["overlay"])] == ["front"]
-        assert [each["Name"] for each in await rest("GET", "/networks", name=["o"], type=["builtin"])] == [
-            "host",
-            "none",
-        ]
-        assert (await rest("GET", "/networks/host?scope=swarm"))["Scope"] == "swarm"
-        assert "pre-defined" in (await rest("DELETE", "/networks/host", status=403))["message"]
+async def test_predefined_networks_are_listed(rest: Rest) -> None:
+    assert [each["Name"] for each in await rest("GET", "/networks")] == ["front", "host", "none"]
+    assert [each["Name"] for each in await rest("GET", "/networks", driver=["overlay"])] == ["front"]
+    assert [each["Name"] for each in await rest("GET", "/networks", name=["o"], type=["builtin"])] == [
+        "host",
+        "none",
+    ]
+    assert (await rest("GET", "/networks/host?scope=swarm"))["Scope"] == "swarm"
+    assert "pre-defined" in (await rest("DELETE", "/networks/host", status=403))["message"]
 
 
 async def test_the_default_network_is_a_bridge_to_dockers_clients(tmp_path: Path) -> None:
@@ -140,13 +138,12 @@ async def test_the_default_network_is_a_bridge_to_dockers_clients(tmp_path: Path
         assert [each["Name"] for each in await rest("GET", "/networks", driver=["overlay"])] == ["front"]
 
 
-async def test_the_up_to_date_filter_selects_tasks_of_the_current_spec(tmp_path: Path) -> None:
-    async with rest_over(tmp_path, *world(0.0)) as rest:
-        everything = await rest("GET", "/tasks", service=["web"])
-        assert everything[0]["NetworksAttachments"][0]["Network"]["Spec"]["Name"] == "front"
-        filters = json.dumps({"service": ["web"], "_up-to-date": ["true"]})
-        current = await rest("GET", f"/tasks?filters={quote(filters)}")
-        assert {each["ID"] for each in current} <= {each["ID"] for each in everything}
+async def test_the_up_to_date_filter_selects_tasks_of_the_current_spec(rest: Rest) -> None:
+    everything = await rest("GET", "/tasks", service=["web"])
+    assert everything[0]["NetworksAttachments"][0]["Network"]["Spec"]["Name"] == "front"
+    filters = json.dumps({"service": ["web"], "_up-to-date": ["true"]})
+    current = await rest("GET", f"/tasks?filters={quote(filters)}")
+    assert {each["ID"] for each in current} <= {each["ID"] for each in everything}
 
 
 async def test_a_manager_says_that_it_is_in_a_swarm(tmp_path: Path) -> None:
@@ -269,13 +266,12 @@ async def test_a_new_swarm_keeps_nothing_of_the_previous_one_unless_it_is_forced
         assert (await rest("GET", "/swarm"))["Spec"]["EncryptionConfig"]["AutoLockManagers"]
 
 
-async def test_a_chunked_list_is_complete(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    async with rest_over(tmp_path, *world(0.0)) as rest:
-        whole = await rest("GET", "/tasks")
-        monkeypatch.setattr("manager.query.PAGE_SIZE", 3)
-        assert len(whole) == 8 and await rest("GET", "/tasks") == whole
-        async with rest.http.get("/tasks") as response:
-            assert response.headers["Transfer-Encoding"] == "chunked", "the list is streamed, not buffered"
+async def test_a_chunked_list_is_complete(rest: Rest, monkeypatch: pytest.MonkeyPatch) -> None:
+    whole = await rest("GET", "/tasks")
+    monkeypatch.setattr("manager.query.PAGE_SIZE", 3)
+    assert len(whole) == 8 and await rest("GET", "/tasks") == whole
+    async with rest.http.get("/tasks") as response:
+        assert response.headers["Transfer-Encoding"] == "chunked", "the list is streamed, not buffered"
 
 
 async def test_the_certificate_issuer_is_reported_as_in_docker(tmp_path: Path) -> None:
