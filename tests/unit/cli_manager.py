@@ -42,13 +42,14 @@ from pyswarm.api import (
 )
 from pyswarm.api.node_commands import BuildImage
 from pyswarm.errors import NotFound, PyswarmError
-from pyswarm.objects import Node, Object, ProxyReport, Task, TaskStatus
+from pyswarm.objects import Cluster, Node, Object, ProxyReport, Task, TaskStatus
 from pyswarm.plumbing.clock import RandomIds, SystemClock
 from pyswarm.transport.compression import unpack
 from pyswarm.transport.rpc import SERVER_OPTIONS, Peer, add_servicer, identify_local
 from tests.memory_store import MemoryServer, MemoryStore
 from tests.servicers import Calls
 from tests.unit.build_events import event, reply_of
+from tests.unit.docker_engine import NODE1, world
 from tests.unit.leader import FACTS
 from tests.unit.timing import DEADLINE
 
@@ -255,6 +256,13 @@ class CliManager:
         if code is not None:
             assert result.exit_code == code, (arguments, result.exit_code, result.stdout, result.stderr)
         return result
+
+
+def live_manager(run_dir: Path, *objects: Object) -> CliManager:
+    """Return a manager that runs its reconcilers on the sample cluster's two nodes and `objects`."""
+    run_dir.mkdir(exist_ok=True)
+    nodes = [node for node in world(0.0) if isinstance(node, Node)]
+    return CliManager(run_dir, live=True, node_id=NODE1, objects=[Cluster(id="c" * 25), *nodes, *objects])
 
 
 class Program(click.Command):

@@ -32,13 +32,13 @@ from pyswarm.errors import Conflict, Invalid, NotFound
 from pyswarm.host import nodeconfig
 from pyswarm.host.nodeconfig import NodeConfig
 from pyswarm.images.registries import HUB
-from pyswarm.objects import Cluster, Node, NodeState, NodeStatus, Service, Task, TaskState, TaskStatus
+from pyswarm.objects import Node, NodeState, NodeStatus, Service, Task, TaskState, TaskStatus
 from pyswarm.remote.detach_keys import Keys
 from pyswarm.specs import NodeSpec, ServiceSpec
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason, with_error
 from tests.unit import docker_engine
-from tests.unit.cli_manager import CliManager
+from tests.unit.cli_manager import CliManager, live_manager
 
 
 @pytest.fixture
@@ -53,11 +53,7 @@ def home(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 
 @pytest.fixture
 def swarm(home: Path) -> Iterator[CliManager]:
-    place = home / "run"
-    place.mkdir()
-    nodes = [each for each in docker_engine.world(0.0) if isinstance(each, Node)]
-    objects = [Cluster(id="c" * 25), *nodes]
-    with CliManager(place, live=True, node_id=docker_engine.NODE1, objects=objects) as manager:
+    with live_manager(home / "run") as manager:
         yield manager
 
 

@@ -12,9 +12,8 @@ from click.shell_completion import ShellComplete
 
 from cli import app
 from cli.main import cli, run
-from pyswarm.objects import Cluster, Node, Task, TaskState, TaskStatus
-from tests.unit import docker_engine
-from tests.unit.cli_manager import CliManager
+from pyswarm.objects import Task, TaskState, TaskStatus
+from tests.unit.cli_manager import live_manager
 from tests.unit.timing import DEADLINE
 
 FILES = {
@@ -31,11 +30,9 @@ NAME = ("--format", "{{.Spec.Name}}")
 def manager(tmp_path_factory):
     """A manager with the stacks shop and blog, and a service `cache` that belongs to no stack."""
     root = tmp_path_factory.mktemp("projects")
-    nodes = [each for each in docker_engine.world(0.0) if isinstance(each, Node)]
-    objects = [Cluster(id="c" * 25), *nodes]
     with (
         pytest.MonkeyPatch.context() as patch,
-        CliManager(root, live=True, node_id=docker_engine.NODE1, objects=objects) as manager,
+        live_manager(root) as manager,
     ):
         patch.setenv("DOCKER_CONFIG", str(root / "docker"))
         patch.setenv("PYSWARM_CONFIG", str(root / "pyswarm"))

@@ -5,10 +5,8 @@ from pathlib import Path
 
 import pytest
 
-from pyswarm.objects import Cluster, Node
-from tests.unit import docker_engine
 from tests.unit.cli.compose.shop_project import COMPOSE, act_as_agent
-from tests.unit.cli_manager import CliManager
+from tests.unit.cli_manager import live_manager
 
 
 @pytest.fixture
@@ -17,8 +15,7 @@ def shop(tmp_path, monkeypatch):
     monkeypatch.setenv("DOCKER_CONFIG", str(tmp_path))
     Path("compose.yml").write_text(COMPOSE)
     Path("key").write_text("old")
-    objects = [Cluster(id="c" * 25), *(node for node in docker_engine.world(0.0) if isinstance(node, Node))]
-    with CliManager(tmp_path, live=True, node_id=docker_engine.NODE1, objects=objects) as manager:
+    with live_manager(tmp_path) as manager:
         manager.played.answers |= {
             "image.inspect": {"Id": "sha256:a", "Config": {}},
             "task.stopping": {},

@@ -30,12 +30,11 @@ from deployer.projects.anonymous_volumes import with_names
 from pyswarm.api import LogMessage
 from pyswarm.client import Client
 from pyswarm.errors import Invalid, NotFound
-from pyswarm.objects import Cluster, Meta, Node, Service, Task, TaskState, TaskStatus
+from pyswarm.objects import Meta, Service, Task, TaskState, TaskStatus
 from pyswarm.plumbing.concurrency import run_concurrently
 from pyswarm.specs import Mount
-from tests.unit import docker_engine
 from tests.unit.cli.compose.shop_project import scope_of
-from tests.unit.cli_manager import CliManager
+from tests.unit.cli_manager import CliManager, live_manager
 from tests.unit.timing import DEADLINE
 
 COMPOSE = """
@@ -394,13 +393,9 @@ def swarm(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[CliManage
     monkeypatch.setenv("PYSWARM_CONFIG", str(tmp_path / "pyswarm"))
     for name in ("PYSWARM_CONTEXT", "PYSWARM_HOST", "COMPOSE_FILE", "COMPOSE_PROJECT_NAME"):
         monkeypatch.delenv(name, raising=False)
-    place = tmp_path / "run"
-    place.mkdir()
     (tmp_path / "compose.yml").write_text(COMPOSE)
     monkeypatch.chdir(tmp_path)
-    nodes = [each for each in docker_engine.world(0.0) if isinstance(each, Node)]
-    objects = [Cluster(id="c" * 25), *nodes]
-    with CliManager(place, live=True, node_id=docker_engine.NODE1, objects=objects) as manager:
+    with live_manager(tmp_path / "run") as manager:
         manager.played.answers["image.inspect"] = {"Id": "sha256:abc", "Config": {}, "Os": "linux"}
         yield manager
 

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from pyswarm.docker.labels import ANONYMOUS, KEPT_OF
-from pyswarm.objects import SLOT_OF_LABEL, Cluster, Node, Service, Task, TaskState, TaskStatus, Volume
+from pyswarm.objects import SLOT_OF_LABEL, Service, Task, TaskState, TaskStatus, Volume
 from pyswarm.rules.volumes.data_loss import anonymous_paths
 from pyswarm.specs import (
     PROJECT_LABEL,
@@ -22,8 +22,7 @@ from pyswarm.specs import (
     TaskSpec,
     VolumeSpec,
 )
-from tests.unit import docker_engine
-from tests.unit.cli_manager import CliManager
+from tests.unit.cli_manager import CliManager, live_manager
 
 OWN = {STACK_LABEL: "shop"}
 COMPOSE = """
@@ -59,13 +58,8 @@ def cluster(run_dir: Path, *, replicas: int = 1, per_slot: bool = False) -> Iter
         volumes_per_slot=per_slot,
         stopped=bool(replicas),
     )
-    objects = [
-        Cluster(id="c" * 25),
-        *(each for each in docker_engine.world(0.0) if isinstance(each, Node)),
-        Service(id="s" * 25, spec=spec),
-        *(Volume(id=name, spec=VolumeSpec(name=name, labels=labels)) for name, labels in VOLUMES.items()),
-    ]
-    with CliManager(run_dir, live=True, node_id=docker_engine.NODE1, objects=objects) as manager:
+    volumes = [Volume(id=name, spec=VolumeSpec(name=name, labels=labels)) for name, labels in VOLUMES.items()]
+    with live_manager(run_dir, Service(id="s" * 25, spec=spec), *volumes) as manager:
         manager.played.answers["volume.ls"] = [{"Name": name, "Labels": {}, "Tasks": []} for name in ON_NODES]
         manager.played.answers["volume.prune"] = {"deleted": [], "reclaimed": 0}
         yield manager

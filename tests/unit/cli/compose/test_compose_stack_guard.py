@@ -4,10 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from pyswarm.objects import Cluster, Node, Service
+from pyswarm.objects import Service
 from pyswarm.specs import PROJECT_LABEL, STACK_LABEL, ContainerSpec, ServiceMode, ServiceSpec, TaskSpec
-from tests.unit import docker_engine
-from tests.unit.cli_manager import CliManager
+from tests.unit.cli_manager import live_manager
 
 COMPOSE = "name: mix\nservices: {web: {image: busybox, depends_on: [db]}, db: {image: busybox}}"
 REFUSED = {
@@ -39,9 +38,7 @@ def manager(tmp_path, monkeypatch):
         mode=ServiceMode(replicas=0),
         task=TaskSpec(container=ContainerSpec(image="busybox", labels={PROJECT_LABEL: "mix"})),
     )
-    nodes = (each for each in docker_engine.world(0.0) if isinstance(each, Node))
-    objects = [Cluster(id="c" * 25), *nodes, Service(id="s" * 25, spec=spec)]
-    with CliManager(tmp_path, live=True, node_id=docker_engine.NODE1, objects=objects) as manager:
+    with live_manager(tmp_path, Service(id="s" * 25, spec=spec)) as manager:
         yield manager
 
 

@@ -4,9 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from pyswarm.objects import Cluster, Node, TaskState, TaskStatus
-from tests.unit import docker_engine
-from tests.unit.cli_manager import CliManager
+from pyswarm.objects import TaskState, TaskStatus
+from tests.unit.cli_manager import live_manager
 
 OLD, NEW = (f"app:latest@sha256:{digit * 64}" for digit in "01")
 
@@ -15,9 +14,7 @@ OLD, NEW = (f"app:latest@sha256:{digit * 64}" for digit in "01")
 def swarm(tmp_path, monkeypatch):
     monkeypatch.setenv("HOME", str(tmp_path))
     monkeypatch.chdir(tmp_path)
-    (tmp_path / "run").mkdir()
-    objects = [Cluster(id="c" * 25), *(each for each in docker_engine.world(0.0) if isinstance(each, Node))]
-    with CliManager(tmp_path / "run", live=True, node_id=docker_engine.NODE1, objects=objects) as manager:
+    with live_manager(tmp_path / "run") as manager:
         manager.played.answers["image.resolve"] = {"pinned": OLD, "created": 1.0}
         yield manager
 
