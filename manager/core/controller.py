@@ -538,7 +538,7 @@ def _same_except_meta(one: Object, other: Object) -> bool:
     """Return whether two versions of an object differ only in metadata, so that nothing needs to be written.
 
     Returns False if `other` has an earlier `updated_at` than `one`. That is a correction for clock skew, which must be
-    written (see `orchestrator.clock_skew`).
+    written (see `manager.core.clock_skew`).
     """
     return one is other or (
         other.meta.updated_at >= one.meta.updated_at

@@ -6,7 +6,7 @@ states together:
     pausing    the services that use the service stop, while it still answers them
     stopping   waits until no container uses the volumes
     open       the client's one-off jobs fill the scratch volumes; only they may mount the original ones
-    committed  the service has its new spec, and `volumes.migration` finishes the copy without the client
+    committed  the service has its new spec, and `volumes.moves` finishes the copy without the client
     abandoned  waits until the jobs have ended; then the services start on their unchanged data
 
 The client holds a lease until it commits. So if it is killed or cut off, the refill is abandoned."""

@@ -47,7 +47,7 @@ def reconcilers(
     proxies: Mapping[str, ProxyReport] | None = None,
     answers: Mapping[str, bool] | None = None,
 ) -> tuple[Reconciler, ...]:
-    """Return the orchestrator's reconcilers, in the order in which they run.
+    """Return the subjects' reconcilers, in the order in which they run.
 
     `use` maps task ids to their resource usage. The autoscaler keeps reading this mapping, so the caller must keep it
     up to date. Without `use`, nothing is autoscaled. `proxies` maps each node id to the traffic report of that node's

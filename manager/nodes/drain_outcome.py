@@ -1,6 +1,6 @@
 """Records in `Node.drain` whether the replicas that leave a drained node serve in their new places.
 
-This reconciler only observes; `drain` and `volumes.migration` move the replicas. A replica leaves the record once its
+This reconciler only observes; `drain` and `volumes.moves` move the replicas. A replica leaves the record once its
 replacement has taken over. The others are assessed for as long as the node is drained, so a repair clears a failure."""
 
 from __future__ import annotations

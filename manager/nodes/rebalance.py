@@ -6,7 +6,7 @@ have room for it, and must run at least two fewer of the service's tasks than th
 
 A move is start-first: a second task is started for the same replica (marked with `rollout="moving"`), and the old task
 is stopped once the new one runs (see `slots.settle`). If each replica has its own volumes, these are copied to the
-target node while the task runs, and the task is then restarted there (see `volumes.migration`).
+target node while the task runs, and the task is then restarted there (see `volumes.moves`).
 
 After a planned reboot, the stateless services that the node ran are rebalanced whatever their setting.
 

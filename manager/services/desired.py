@@ -54,8 +54,6 @@ from pyswarm.specs import (
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason, with_update_reason
 
-# ---------------------------------------------------------------------------------------------- services
-
 
 def resolved(view: View, spec: ServiceSpec) -> ServiceSpec:
     """Return the spec with the names of networks, secrets and configs replaced by ids. Raises NotFound, listing every
@@ -330,6 +328,3 @@ def rollback_service(tx: Transaction, service: Service) -> Service:
     mounted_volumes.create_missing(tx, changed.spec)
     check_addresses(tx, changed)
     return changed
-
-
-# ---------------------------------------------------------------------------------------------- others

@@ -63,7 +63,7 @@ def start_project_service(tx: Transaction, service: Service) -> None:
     context = ServiceContext(tx.view, service, tx.now)
     for slot in group(tx.view.tasks_of_service(service.id)).values():
         if slot.newest is not None and not slot.live and context.clean(slot.newest):
-            # The orchestrator lets it start, once this transaction has also restarted its dependencies.
+            # Its reconciler lets it start, once this transaction has also restarted its dependencies.
             tx.put(create(context, slot))
 
 

@@ -1,1 +1,1 @@
-"""Derives from the cluster state where traffic goes: network members, proxy nodes and routes' targets. Does no I/O."""
+"""Derives from the cluster state where traffic goes: proxy nodes and routes' targets. Does no I/O."""

@@ -9,7 +9,7 @@ three ways:
 - The node must end up empty. A replica that fits on no other node is stopped in its turn, and all the rest are stopped
   when none has moved for the `progress_deadline`.
 
-Replicas with volumes follow their data instead: see `volumes.migration`."""
+Replicas with volumes follow their data instead: see `volumes.moves`."""
 
 from __future__ import annotations
 

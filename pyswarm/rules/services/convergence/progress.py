@@ -160,7 +160,7 @@ class Progress:
     awaits_disk: bool = False
     """Whether a task waits for a disk that is missing on its node."""
     waits_as_configured: bool = False
-    """Whether a task is stopping, or is in its restart delay or start period. See `rules.configured_waits`."""
+    """Whether a task is stopping, or is in its restart delay or start period. See `rules.tasks.configured_waits`."""
     kill: Reason | None = None
     """Set if a wait has seen a task killed at its stop. `assess` leaves this empty."""
     route_failures: tuple[serving.RouteFailure, ...] = ()
