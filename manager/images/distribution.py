@@ -182,7 +182,9 @@ def holders(view: View, reference: str, node_id: str) -> list[str]:
     because they may have built it as former leaders."""
     node_tasks = view.tasks_of_node(node_id)
     tasks = [*node_tasks, *preflight_successors(view, node_tasks), *_incoming_tasks(view, node_id)]
-    requesting_tasks = [task for task in tasks if reference in (*images_of(task), _next_image(view, task))]
+    requesting_tasks = [
+        task for task in tasks if reference in (*task.spec.container.images, _next_image(view, task))
+    ]
     if not requesting_tasks:
         raise PermissionDenied(
             f"refused to copy an image to node {view.hostname(node_id)}: none of its tasks needs the image {reference}"
@@ -191,7 +193,7 @@ def holders(view: View, reference: str, node_id: str) -> list[str]:
     ran_before: set[str] = set()
     for service_id in dict.fromkeys(task.service_id for task in requesting_tasks if task.service_id):
         for task in view.tasks_of_service(service_id):
-            if reference not in images_of(task):
+            if reference not in task.spec.container.images:
                 continue
             if TaskState.READY <= task.status.state <= TaskState.RUNNING:
                 users.add(task.node_id)
@@ -231,8 +233,3 @@ def _incoming_tasks(view: View, node_id: str) -> list[Task]:
     on this node."""
     moving = [v for v in view.volumes() if v.move is not None and v.move.to == node_id]
     return [task for volume in moving for task in users(view, volume.spec.name, volume.node_id)]
-
-
-def images_of(task: Task) -> list[str]:
-    """Return the images that a task runs or mounts."""
-    return list(task.spec.container.images)

@@ -12,7 +12,7 @@ from collections.abc import Sequence
 from manager.core.broker import LogBroker
 from manager.core.controller import Controller
 from manager.core.state import Changed, View
-from pyswarm.api import Demand
+from manager.volumes.transfer import ask_node
 from pyswarm.api.node_commands import EnsureImage
 from pyswarm.errors import PyswarmError
 from pyswarm.objects import Service, TaskState
@@ -64,12 +64,7 @@ class ImagePrefetch:
             mount=True,
         )
         try:
-            async with self._broker.ask(
-                node_id, Demand(id="", command=request.command(node_id))
-            ) as conversation:
-                async for answer in conversation.answers():
-                    if answer.reply is not None and answer.reply.kind in ("result", "error"):
-                        return
+            await ask_node(self._broker, node_id, request)
         except PyswarmError as error:
             log.debug("node %s could not prefetch the image %s: %s", node_id, request.reference, error)
 

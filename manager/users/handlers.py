@@ -13,6 +13,7 @@ from dataclasses import replace
 from functools import partial
 from typing import TypeVar
 
+from manager import query
 from manager.auth.permissions import Permissions
 from manager.auth.rbac import access_of, session_digest
 from manager.core.controller import Controller
@@ -30,8 +31,8 @@ from pyswarm.api import (
     UsersResponse,
 )
 from pyswarm.docker.names import did_you_mean
-from pyswarm.errors import Conflict, Invalid, NoSuchObject, NotFound, PermissionDenied, Unavailable
-from pyswarm.objects import Cluster, SignedIn, User
+from pyswarm.errors import Conflict, Invalid, NoSuchObject, PermissionDenied, Unavailable
+from pyswarm.objects import SignedIn, User
 from pyswarm.plumbing.clock import Clock
 from pyswarm.rules.domains.syntax import USER_NAME
 from pyswarm.rules.users.roles import check_grants
@@ -268,10 +269,7 @@ def redacted_user(user: User) -> User:
 
 
 def write_users(tx: Transaction, users: Sequence[User]) -> None:
-    cluster: Cluster | None = tx.view.cluster
-    if cluster is None:
-        raise NotFound("the cluster is still initializing: try again in a moment")
-    tx.put(replace(cluster, users=tuple(sorted(users, key=lambda user: user.name))))
+    tx.put(replace(query.cluster_of(tx.view), users=tuple(sorted(users, key=lambda user: user.name))))
 
 
 def with_user(users: Sequence[User], changed: User) -> Sequence[User]:

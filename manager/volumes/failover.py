@@ -18,7 +18,7 @@ from manager.core.heartbeats import registration_time
 from manager.core.state import Changed, Key, Plan, View
 from manager.mounts.volume_affinity import awaits_disk_check
 from manager.mounts.volume_generations import copy_on, is_swapping, with_home, without_move
-from manager.volumes.groups import consistency_group
+from manager.volumes.groups import consistency_group, has_lost_home
 from manager.volumes.replication import snapshot_time, specs_with_volume
 from manager.volumes.stale_replicas import mark_stale_replicas
 from manager.volumes.users import eligible_targets, is_data_missing, users
@@ -62,8 +62,7 @@ class VolumeFailover:
             return _keys_of(view.volumes())
         if isinstance(obj, Volume):
             # With a lost home node, it may have held up the failover of its whole group.
-            is_home_lost = obj.node_id and lost(view.node(obj.node_id))
-            return _keys_of(view.volumes() if is_home_lost else [obj])
+            return _keys_of(view.volumes() if has_lost_home(view, obj) else [obj])
         return ()
 
     def everything(self, view: View) -> Iterable[Key]:

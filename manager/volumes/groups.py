@@ -69,7 +69,11 @@ def restore_group(view: View, volume: Volume) -> Sequence[Volume]:
     """Return the volumes that a request takes back in time with this one: those that services write together.
 
     If their node is lost, the volumes that services only read with them have to come from a backup too."""
-    return staged_group(view, volume, readers=bool(volume.node_id) and lost(view.node(volume.node_id)))
+    return staged_group(view, volume, readers=has_lost_home(view, volume))
+
+
+def has_lost_home(view: View, volume: Volume) -> bool:
+    return bool(volume.node_id) and lost(view.node(volume.node_id))
 
 
 class GroupRecorder:

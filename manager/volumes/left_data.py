@@ -15,6 +15,7 @@ from functools import cache
 from manager.core.state import Changed, Key, Plan, View
 from manager.mounts import replica_volumes
 from manager.mounts.mount_contents import find_contents
+from manager.mounts.mounted_volumes import is_on_a_node
 from manager.mounts.volume_affinity import Homes, is_unbound
 from manager.scheduler.filters import node_reason
 from manager.tasks.records import blank_task
@@ -26,7 +27,7 @@ from pyswarm.objects.anonymous_volumes import clean_path, is_anonymous, mounts_o
 from pyswarm.rules.data.contents import database_in, server_contents
 from pyswarm.rules.databases.database_versions import find_unreadable
 from pyswarm.rules.tasks.states import live
-from pyswarm.rules.volumes.changed_files import UNTIL_CHANGED_LABEL
+from pyswarm.rules.volumes.changed_files import holds_unchanged_file
 from pyswarm.rules.volumes.left_data import MountTable
 from pyswarm.rules.volumes.volume_owners import display_name
 from pyswarm.specs import Mount
@@ -127,8 +128,7 @@ def _stays(service: Service) -> bool:
 
 
 def _holds_data(volume: Volume) -> bool:
-    unchanged_file = UNTIL_CHANGED_LABEL in volume.spec.labels and not volume.node_id
-    return not unchanged_file and volume.spec.driver.options.get("type") != "tmpfs"
+    return not holds_unchanged_file(volume) and volume.spec.driver.options.get("type") != "tmpfs"
 
 
 def _written(task: Task) -> Iterator[Mount]:
@@ -294,11 +294,10 @@ def _named_successor(view: View, source: Volume, use: VolumeUse, now: float) -> 
     if rivals != [source] or target is None or target.uses or target.scattered:
         return None
     same_stack = has_stack_label(target.spec.labels) and stack_of(target) == use.stack
-    has_data = any(name in node.description.volumes for node in view.nodes())
     tied_elsewhere = any(node_id != source.node_id for _, node_id in homes.of(task))
     if (
         not same_stack
-        or has_data
+        or is_on_a_node(view, name)
         or tied_elsewhere
         or node_reason([task.spec.placement], view.node(source.node_id))
     ):

@@ -91,21 +91,16 @@ class VolumeMover(VolumeWork):
             if before is not None and before.move is not None and before.move.to != target:
                 if before.move.phase == "copying" and (work := self._working.get(before.id)) is not None:
                     work.cancel()
-                self._start_cleanup(
-                    before, before.move.to, arrived=after is not None and _arrived(before, after)
-                )
+                arrived = after is not None and _arrived(before, after)
+                self._clearing.start(self._clean_up(before, before.move.to, arrived=arrived))
 
-    def _start_cleanup(self, volume: Volume, to: str, *, arrived: bool) -> None:
-        """Start removing, in the background, the data that a volume's move to the node `to` has left behind.
+    async def _clean_up(self, volume: Volume, to: str, *, arrived: bool) -> None:
+        """Remove the data that a volume's move to the node `to` has left behind.
 
         If the move completed (`arrived`), the data on the source node is removed, unless it is kept as a replica. If
         the move failed, the partial copy on the target node is removed. Data on an unreachable node stays there,
-        unused."""
-        self._clearing.start(self._clean_up(volume, to, arrived=arrived))
-
-    async def _clean_up(self, volume: Volume, to: str, *, arrived: bool) -> None:
-        """Remove the data that a volume move has left behind. This holds the volume's lock, because a drain may start
-        the next move immediately, and that move's files must not be deleted."""
+        unused. This holds the volume's lock, because a drain may start the next move immediately, and that move's files
+        must not be deleted."""
         copy, now = Copy(self._broker, volume.spec.name, volume.node_id, to), self._clock.now()
         async with self._locks[volume.id]:
             if arrived and volume.spec.copies > 1:

@@ -12,7 +12,6 @@ from manager.mounts import replica_volumes, shared_volumes
 from manager.mounts.backup_series import PROVISIONAL_PERIOD, withholds_state
 from manager.mounts.volume_affinity import awaits_disk_check
 from manager.mounts.volume_generations import copy_on
-from manager.scheduler.usage import volumes_of
 from manager.volumes.groups import consistency_group, groups
 from manager.volumes.users import eligible_targets, users
 from pyswarm.objects import (
@@ -227,11 +226,7 @@ def _in_use(view: View, volume: Volume, node: Node) -> bool:
 
     This happens with global services, whose tasks each use a separate local volume on their own node.
     """
-    name = volume.spec.name
-    tasks = [
-        task for task in view.tasks_of_node(node.id) if holds_resources(task) and name in volumes_of(task)
-    ]
-    return any(writes_to(task, name) for task in tasks)
+    return any(holds_resources(t) and writes_to(t, volume.spec.name) for t in view.tasks_of_node(node.id))
 
 
 def replica_shortfall(view: View, volume: Volume) -> Reason | None:

@@ -9,11 +9,10 @@ from collections.abc import Collection, Sequence
 
 from manager import query
 from manager.core.state import View
-from manager.volumes.groups import restore_group
+from manager.volumes.groups import has_lost_home, restore_group
 from manager.volumes.restore_sources import sources
 from pyswarm.identity.stack_names import stack_of
 from pyswarm.objects import Volume
-from pyswarm.rules.tasks.states import lost
 
 
 def group_to_record(view: View, volume: Volume, backed_up: Sequence[Volume]) -> tuple[str, ...]:
@@ -38,7 +37,7 @@ def members_to_restore(
     members = {target.id: target}
     for volume in present:
         # A volume cannot stay behind on a lost node, where its service would wait for it.
-        if stack_of(volume) != stack_of(target) or _has_lost_home(view, volume):
+        if stack_of(volume) != stack_of(target) or has_lost_home(view, volume):
             members[volume.id] = volume
     former = _find_recorded(view, target, source, recorded)
     home = first_home([target, *former])
@@ -58,7 +57,3 @@ def _find_recorded(view: View, target: Volume, source: str, recorded: Collection
     source_names = sources(view, target, source, in_stack)
     restorable = (volume for volume in in_stack if volume.id in source_names)
     return [volume for volume in restorable if (source_names[volume.id] or volume.spec.name) in recorded]
-
-
-def _has_lost_home(view: View, volume: Volume) -> bool:
-    return bool(volume.node_id) and lost(view.node(volume.node_id))

@@ -9,8 +9,8 @@ from __future__ import annotations
 import asyncio
 import json
 import re
-from collections.abc import AsyncGenerator, Callable, Mapping
-from contextlib import asynccontextmanager
+from collections.abc import Callable, Mapping
+from contextlib import AbstractAsyncContextManager
 from typing import Any
 
 from manager.core.broker import Conversation, LogBroker
@@ -180,22 +180,18 @@ class Copy:
             await self._transfer(number, "")
         return number
 
-    async def send_staged(self, number: str, since: str) -> str:
+    async def send_staged(self, number: str, since: str) -> None:
         """Transfer this volume's data from a snapshot that the source node has already taken.
 
         `GroupCopy` uses this for volumes that must be consistent with each other, and are therefore snapshotted
         together.
         """
         await self._transfer(number, since, staged=True)
-        return await self._checked(number)
-
-    async def _checked(self, number: str) -> str:
         if not await self._digests_match(DigestVolume(name=self.name, of=number), links=False):
             raise Conflict(
                 "the copy differs from the volume, because a process outside pyswarm's containers wrote to "
                 "the volume during the transfer: stop that process"
             )
-        return number
 
     async def _transfer(self, number: str, since: str, *, staged: bool = False) -> None:
         if not since:
@@ -250,14 +246,13 @@ class Copy:
         )
         return source_digest == target_digest
 
-    async def settle(self, labels: Mapping[str, str], generation: Generation, copied: float = 0.0) -> str:
+    async def settle(self, labels: Mapping[str, str], generation: Generation) -> str:
         """Make the target node replace its data for the volume with the copy that it has received.
 
-        If the copy is to serve as a replica, pass the time of its snapshot as `copied`. The target may keep the
-        replaced data as a separate volume. Returns the name of that volume, or "" if there is none.
+        The target may keep the replaced data as a separate volume. Returns that volume's name, or "" if there is none.
         """
         request = SettleVolume(
-            name=self.name, labels=dict(labels), copied=copied, generation=to_json(generation)
+            name=self.name, labels=dict(labels), copied=0.0, generation=to_json(generation)
         )
         return (await ask_node(self._broker, self._target, request))["kept"]
 
@@ -310,15 +305,11 @@ async def ask_node(broker: LogBroker, node: str, request: NodeRequest[Answer]) -
         return await result_of(conversation)
 
 
-@asynccontextmanager
-async def open_command(
+def open_command(
     broker: LogBroker, node: str, request: NodeRequest[Any], *, eof: bool = True
-) -> AsyncGenerator[Conversation]:
+) -> AbstractAsyncContextManager[Conversation]:
     """Start a command on an agent. Leaving the block cancels it."""
-    async with broker.ask(
-        node, Demand(id="", command=request.command(node, eof=eof)), BUFFERED_CHUNKS
-    ) as conversation:
-        yield conversation
+    return broker.ask(node, Demand(id="", command=request.command(node, eof=eof)), BUFFERED_CHUNKS)
 
 
 async def first_data(conversation: Conversation) -> bytes:
