@@ -34,9 +34,7 @@ class DrainRecorder:
     def keys(self, change: Changed, view: View) -> Iterable[Key]:
         match change.obj:
             case Node() as changed:
-                # A manager's version decides whether any drain is recorded.
-                is_manager = any(node and node.role == "manager" for node in change.of(Node))
-                return self.everything(view) if is_manager else _keys_of([changed])
+                return _keys_of([changed])
             case Service() as service:
                 return _keys_of(view.nodes_draining(service.id))
             case Task() as task:
