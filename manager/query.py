@@ -125,22 +125,18 @@ def _prefer_live(matches: list[Object]) -> list[Object]:
 
 
 def _label(obj: Object, value: str, view: View) -> bool:
-    del view
     return carries(labels_of(obj), value)
 
 
 def _id(obj: Object, value: str, view: View) -> bool:
-    del view
     return obj.id.startswith(value)
 
 
 def _name_prefix(obj: Object, value: str, view: View) -> bool:
-    del view
     return display_name(obj).startswith(value) or (isinstance(obj, Task) and obj.name.startswith(value))
 
 
 def _name_contains(obj: Object, value: str, view: View) -> bool:
-    del view
     return part_of(value, display_name(obj))
 
 
@@ -150,31 +146,26 @@ def _one_of(key: str, value: str, known: Sequence[str]) -> None:
 
 
 def _mode(obj: Object, value: str, view: View) -> bool:
-    del view
     _one_of("mode", value, ("replicated", "global", "replicated-job", "global-job"))
     return isinstance(obj, Service) and obj.spec.mode.kind == value
 
 
 def _role(obj: Object, value: str, view: View) -> bool:
-    del view
     _one_of("role", value, ("worker", "manager"))
     return isinstance(obj, Node) and obj.role == value
 
 
 def _membership(obj: Object, value: str, view: View) -> bool:
-    del obj, view
     _one_of("membership", value, ("accepted", "pending"))
     return value == "accepted"
 
 
 def _availability(obj: Object, value: str, view: View) -> bool:
-    del view
     _one_of("availability", value, ("active", "pause", "drain"))
     return isinstance(obj, Node) and obj.spec.availability == value
 
 
 def _node_state(obj: Object, value: str, view: View) -> bool:
-    del view
     if value.upper() not in NodeState.__members__:
         known = ", ".join(state.name.lower() for state in NodeState)
         raise Invalid(f"unknown state {value!r}: use one of {known}")
@@ -182,7 +173,6 @@ def _node_state(obj: Object, value: str, view: View) -> bool:
 
 
 def _engine_label(obj: Object, value: str, view: View) -> bool:
-    del view
     return isinstance(obj, Node) and carries(obj.description.engine_labels, value)
 
 
@@ -205,7 +195,6 @@ def _task_service(obj: Object, value: str, view: View) -> bool:
 
 
 def _desired_state(obj: Object, value: str, view: View) -> bool:
-    del view
     if value.upper() not in TaskState.__members__:
         known = ", ".join(state.name.lower() for state in TaskState)
         raise Invalid(f"unknown desired-state {value!r}: use one of {known}")
@@ -218,17 +207,14 @@ def _desired_state(obj: Object, value: str, view: View) -> bool:
 
 
 def _driver(obj: Object, value: str, view: View) -> bool:
-    del view
     return isinstance(obj, (Network, Volume)) and obj.spec.driver.name == value
 
 
 def _scope(obj: Object, value: str, view: View) -> bool:
-    del view
     return isinstance(obj, Network) and obj.spec.scope == value
 
 
 def _network_type(obj: Object, value: str, view: View) -> bool:
-    del view
     _one_of("type", value, ("builtin", "custom"))
     builtin = isinstance(obj, Network) and (obj.spec.ingress or obj.spec.name == "bridge")
     return builtin if value == "builtin" else not builtin

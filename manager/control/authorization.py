@@ -182,7 +182,6 @@ class Authorizer:
                 self._streams.pop((peer, access), None)
 
     def _observe(self, revision: int, changes: Sequence[Changed]) -> None:
-        del revision
         if not self._streams or not any(_affects_users(changed) for changed in changes):
             return
         for (peer, access), tasks in self._streams.items():

@@ -71,7 +71,6 @@ class DockerSocket:
 
     def _observe(self, revision: int, changes: Sequence[Changed]) -> None:
         """Close a node's connections to the Docker socket as soon as the node loses permission to use it."""
-        del revision
         for changed in changes:
             if not isinstance(changed.obj, Node) or changed.obj.id not in self._connections:
                 continue

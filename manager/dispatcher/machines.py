@@ -55,7 +55,6 @@ class MachineProber:
             await asyncio.sleep(PERIOD)
 
     def _observe(self, revision: int, changes: Sequence[Changed]) -> None:
-        del revision
         self._follow([changed.after for changed in changes if isinstance(changed.after, Node)])
 
     def _follow(self, nodes: Sequence[Node]) -> None:

@@ -507,7 +507,6 @@ class Dispatcher:
         return replace(assignments, secrets=tuple(secrets))
 
     def _observe(self, revision: int, changes: Sequence[Changed]) -> None:
-        del revision
         for changed in changes:
             self._tracker.changed(changed)
         self.peers.note(changes)

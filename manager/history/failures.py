@@ -66,7 +66,6 @@ class FailureHistory:
         controller.observe(self._observe)
 
     def _observe(self, revision: int, changes: Sequence[Changed]) -> None:
-        del revision
         if self._controller.loaded.is_set():
             for task in filter(None, map(new_failure, changes)):
                 cause = task.status.err or task.status.state.name.lower()

@@ -17,7 +17,6 @@ class ReleaseHistory:
         self._archive, self._clock = archive, clock
 
     def observe(self, revision: int, changes: Sequence[Changed]) -> None:
-        del revision
         for release in (release for changed in changes for release in _dropped(changed)):
             if release.log and release.state != "succeeded":
                 name = f"{release.number}.{release.commit}"

@@ -44,7 +44,6 @@ class ImagePrefetch:
                     group.create_task(self._fetch(*pair)).add_done_callback(lambda _: semaphore.release())
 
     def _observe(self, revision: int, changes: Sequence[Changed]) -> None:
-        del revision
         for changed in changes:
             for node_id in nodes_to_prefetch(self._controller.state.view, changed):
                 if self._broker.connected(node_id):

@@ -37,7 +37,6 @@ class GcTuner:
         gc.freeze()
 
     def observe(self, revision: int, changes: Sequence[Changed]) -> None:
-        del revision
         self._changes += len(changes)
         if self._changes >= CHANGES_PER_COLLECTION:
             self._changes = 0

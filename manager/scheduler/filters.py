@@ -353,7 +353,6 @@ def volumes(request: Request, node: Node, load: Load, replicas_on_node: int) -> 
 
     The node is also rejected while an old task that has not stopped yet blocks one of the volumes there.
     """
-    del replicas_on_node
     for name, node_id in request.volumes:
         if node_id != node.id:
             return _refusal(Code.VOLUME_ELSEWHERE, volume=name)
@@ -367,7 +366,6 @@ def volumes(request: Request, node: Node, load: Load, replicas_on_node: int) -> 
 
 def node_paths(request: Request, node: Node, load: Load, replicas_on_node: int) -> Reason | None:
     """Require the node on which the service has written to the task's node paths."""
-    del load, replicas_on_node
     for path, node_id in request.paths:
         if node_id != node.id:
             return _refusal(Code.PATH_ELSEWHERE, source=path)
@@ -377,7 +375,6 @@ def node_paths(request: Request, node: Node, load: Load, replicas_on_node: int) 
 def shared_namespaces(request: Request, node: Node, load: Load, replicas_on_node: int) -> Reason | None:
     """Require the services whose namespaces the task joins (as with `network_mode: service:NAME`) to run on this
     node."""
-    del load, replicas_on_node
     for name, nodes in request.namespace_owners:
         if node.id not in nodes:
             return _refusal(Code.NAMESPACE_OWNER_ELSEWHERE, service=name)
@@ -386,7 +383,6 @@ def shared_namespaces(request: Request, node: Node, load: Load, replicas_on_node
 
 def resources(request: Request, node: Node, load: Load, replicas_on_node: int) -> Reason | None:
     """Require enough unreserved resources for one more task."""
-    del replicas_on_node
     total = node.description.resources
     if request.nano_cpus and total.nano_cpus - load.nano_cpus < request.nano_cpus:
         return _refusal(Code.INSUFFICIENT_CPU)
@@ -400,7 +396,6 @@ def resources(request: Request, node: Node, load: Load, replicas_on_node: int) -
 
 def max_replicas(request: Request, node: Node, load: Load, replicas_on_node: int) -> Reason | None:
     """Require the node to have fewer than `max_replicas_per_node` tasks of the service."""
-    del node, load
     if request.max_replicas and replicas_on_node >= request.max_replicas:
         return _refusal(Code.MAX_REPLICAS, limit=request.max_replicas)
     return None
@@ -408,7 +403,6 @@ def max_replicas(request: Request, node: Node, load: Load, replicas_on_node: int
 
 def ports(request: Request, node: Node, load: Load, replicas_on_node: int) -> Reason | None:
     """Require the task's host-mode ports to be unused by other tasks on the node."""
-    del node, replicas_on_node
     if not request.ports:
         return None
     taken = {(port, protocol) for (port, protocol, _), count in load.ports.items() if count > 0}

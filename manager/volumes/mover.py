@@ -82,7 +82,6 @@ class VolumeMover(VolumeWork):
                 await self._wakeup.wait()
 
     def _observe(self, revision: int, changes: Sequence[Changed]) -> None:
-        del revision
         for change in changes:
             before, after = change.of(Volume)
             if isinstance(change.obj, Volume | Node):

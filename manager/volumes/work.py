@@ -121,7 +121,6 @@ class ScheduledWork(VolumeWork, ABC):
         """Start the work that is due, and return the seconds until more is due."""
 
     def _observe(self, revision: int, changes: Sequence[Changed]) -> None:
-        del revision
         for change in changes:
             if isinstance(change.obj, Node) and _is_ready_node(change.after) != _is_ready_node(change.before):
                 self._wakeup.set()

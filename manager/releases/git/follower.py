@@ -148,7 +148,6 @@ class GitFollower:
             self._controller.unobserve(self._observe)
 
     def _observe(self, revision: int, changes: Sequence[Changed]) -> None:
-        del revision
         if any(isinstance(change.obj, (Cluster, GitSource, StackRevision)) for change in changes):
             self._changed.set()
         for _, attempt in (change.of(StackRevision) for change in changes):
