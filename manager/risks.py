@@ -10,12 +10,13 @@ from dataclasses import replace
 
 from manager.core.names import Names
 from manager.core.staged import Staged
-from manager.databases import arrival_risks, password_risks, project_risks, sort_order_risks, version_risks
-from manager.domains import openings, port_risks, sign_in_risks
+from manager.databases import arrival_risks, password_risks, project_risks, version_risks
+from manager.domains import openings
+from manager.domains import risks as domain_risks
 from manager.images import risks as image_risks
 from manager.nodes import drain_risks, reboot_risks, removal_risks
 from manager.users import risks as user_risks
-from manager.volumes import data_risks, mount_risks, operation_risks, protection_risks, storage_risks
+from manager.volumes import data_risks, mount_risks, operation_risks, protection_risks
 from pyswarm.api import DeployResponse
 from pyswarm.objects import Reason
 from pyswarm.status.risks import (
@@ -28,19 +29,19 @@ from pyswarm.status.risks import (
 ROWS: Sequence[Callable[[Staged], Iterable[Reason]]] = (
     version_risks.find_unreadable_databases,
     arrival_risks.find_unreadable_arrivals,
-    sort_order_risks.find_changed_c_libraries,
+    version_risks.find_changed_c_libraries,
     data_risks.find_discarded_data,
     data_risks.find_foreign_volumes,
     mount_risks.find_left_data,
     project_risks.find_left_databases,
-    storage_risks.find_hidden_data,
+    data_risks.find_hidden_data,
     mount_risks.find_added_writers,
     openings.find_shown,
     openings.find_kept_guards,
     openings.find_database_ports,
     openings.find_ignored_traefik_guards,
-    port_risks.find_closed_ports,
-    sign_in_risks.find_broken_sign_ins,
+    domain_risks.find_closed_ports,
+    domain_risks.find_broken_sign_ins,
     operation_risks.find_stopped_runs,
     operation_risks.find_empty_starts,
     operation_risks.find_needless_failovers,

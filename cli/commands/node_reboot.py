@@ -17,8 +17,7 @@ from cli.output.status_line import StatusLine
 from pyswarm.objects import Node
 from pyswarm.operations.events import ManagersAway, NodeRebooted, NodeRebooting, RebootEvent
 from pyswarm.operations.rebooting import request_reboots, wait_until_rebooted
-from pyswarm.rules.nodes.reboot_status import describe_reboot
-from pyswarm.rules.nodes.reboots import sort_for_reboot
+from pyswarm.rules.nodes.reboots import describe_reboot, sort_for_reboot
 
 if TYPE_CHECKING:
     from pyswarm.client import Client

@@ -17,8 +17,7 @@ from manager.history.usage_handlers import UsageService
 from manager.keys.ca import CAService
 from manager.leader.parts import LeaderParts
 from manager.nodes.disk_survey import DiskSurvey
-from manager.nodes.drain_handlers import DrainService
-from manager.nodes.reboot_handlers import RebootService
+from manager.nodes.handlers import DrainService, RebootService
 from manager.notifications.handlers import ChannelService
 from manager.raft.role_manager import RoleManager
 from manager.releases.git.handlers import GitService

@@ -43,7 +43,7 @@ from pyswarm.rules.domains import dns_status as dns
 from pyswarm.rules.networks.peer_paths import PathMap
 from pyswarm.rules.nodes import disks
 from pyswarm.rules.nodes.drains import describe_drain
-from pyswarm.rules.nodes.reboot_status import describe_reboot
+from pyswarm.rules.nodes.reboots import describe_reboot
 from pyswarm.rules.services.convergence.causes import obstacles, root_cause
 from pyswarm.rules.services.convergence.progress import Progress, Verb
 from pyswarm.rules.services.ignored_limits import limit_warnings

@@ -16,7 +16,7 @@ from pyswarm.identity.stack_names import stack_of
 from pyswarm.identity.workloads import ONE_OFF, RUN, workload_of
 from pyswarm.objects import Node, Task
 from pyswarm.rules.domains.addresses import Entrance
-from pyswarm.rules.nodes.reboot_status import describe_reboot
+from pyswarm.rules.nodes.reboots import describe_reboot
 from pyswarm.rules.tasks.states import lost
 
 

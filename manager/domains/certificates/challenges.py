@@ -17,7 +17,7 @@ from manager.core.state import View
 from manager.domains.certificates.schedule import AttemptFailed
 from manager.domains.dns_records.challenges import ChallengeRecords, NotPublished
 from manager.domains.routing.dns_names import is_public
-from manager.domains.routing.proxy_nodes import proxy_nodes
+from manager.domains.routing.targets import proxy_nodes
 from manager.networks.members import serves_ingress
 from pyswarm.host.subprocesses import spawn
 from pyswarm.objects import DnsAddress, ProxyReport

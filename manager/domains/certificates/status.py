@@ -13,9 +13,8 @@ from manager.domains.certificates.reconciler import due_at, is_paused
 from manager.domains.dns_records import status as dns_status
 from manager.domains.routing import certificate_sources, dns_names, ui_domain
 from manager.domains.routing.previews import served_route
-from manager.domains.routing.proxy_nodes import proxy_nodes
 from manager.domains.routing.reachability import Reach, Reachability
-from manager.domains.routing.targets import chosen_port
+from manager.domains.routing.targets import chosen_port, proxy_nodes
 from manager.networks.members import healthy, serves_ingress
 from pyswarm.api import Domain, DomainState
 from pyswarm.identity.stack_names import stack_of

@@ -7,8 +7,7 @@ from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field
 
 from manager.core.state import View
-from manager.domains.routing.proxy_nodes import proxy_nodes
-from manager.domains.routing.targets import route_targets
+from manager.domains.routing.targets import proxy_nodes, route_targets
 from manager.networks.members import ingress_network
 from pyswarm.docker import human
 from pyswarm.objects import ProxyReport, ProxyTarget, Reason, Service, Task

@@ -1,4 +1,4 @@
-"""Computes a service's reverse proxy routes, and the tasks and ports that serve them. Does no I/O."""
+"""Computes a service's reverse proxy routes, and the nodes, tasks and ports that serve them. Does no I/O."""
 
 from __future__ import annotations
 
@@ -8,8 +8,8 @@ from dataclasses import dataclass, replace
 from manager.core.state import View
 from manager.domains.routing.outdated_tasks import OutdatedTask
 from manager.domains.routing.previews import served_route
-from manager.networks.members import healthy, ingress_target
-from pyswarm.objects import ProxyService, ProxyTarget, Secret, Service
+from manager.networks.members import healthy, ingress_target, serves_ingress
+from pyswarm.objects import Node, ProxyService, ProxyTarget, Secret, Service
 from pyswarm.rules.services import canary
 from pyswarm.rules.tasks.route_ports import image_port, published_port
 from pyswarm.rules.tasks.up_to_date import up_to_date
@@ -177,3 +177,8 @@ def chosen_port(view: View, service: Service, route: Route) -> int:
     serving = filter(healthy, view.tasks_of_service(service.id))
     newest = max(serving, key=lambda task: task.meta.created_at, default=None)
     return published_port(service.spec) or (image_port(newest) if newest else 0)
+
+
+def proxy_nodes(view: View) -> list[Node]:
+    """Return the Ready nodes that are to run a proxy."""
+    return [node for node in view.nodes() if view.is_ready(node.id) and serves_ingress(view, node)]

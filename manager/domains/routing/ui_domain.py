@@ -7,7 +7,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import replace
 
 from manager.core.state import View
-from manager.domains.routing.proxy_nodes import proxy_nodes
+from manager.domains.routing.targets import proxy_nodes
 from pyswarm.api import DomainState
 from pyswarm.objects import (
     Gate,

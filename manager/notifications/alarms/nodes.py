@@ -23,7 +23,7 @@ from pyswarm.objects import (
 from pyswarm.objects.nodes import CLONE_CHECK, DATA_DISK_CHECK
 from pyswarm.plumbing.grouping import group_by
 from pyswarm.rules.networks.peer_paths import PathMap
-from pyswarm.rules.nodes.reboot_status import describe_reboot
+from pyswarm.rules.nodes.reboots import describe_reboot
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import node_status
 

@@ -1,14 +1,25 @@
-"""Decides in which order nodes reboot, and when one must not. Does no I/O."""
+"""Decides in which order nodes reboot and when one must not, and describes their progress. Does no I/O."""
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable
+from collections.abc import Collection, Iterable, Mapping
 
 from pyswarm.docker import human
-from pyswarm.objects import Node, NodeReboot, NodeState, Reason
+from pyswarm.objects import Node, NodeReboot, NodeState, Reason, RebootPhase
 from pyswarm.specs import ClusterSpec
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
+
+_PHASES: Mapping[RebootPhase, str] = {
+    "queued": "Waiting for its turn to reboot",
+    "leaving": "Preparing to reboot",
+    "rebooting": "Rebooting",
+    "returning": "Starting after its reboot",
+    "spreading": "Taking replicas back after its reboot",
+    "done": "Rebooted",
+    "failed": "Its reboot has failed",
+    "cancelled": "Its reboot was cancelled",
+}
 
 
 def sort_for_reboot(nodes: Iterable[Node]) -> list[Node]:
@@ -50,3 +61,8 @@ def is_present(node: Node) -> bool:
 def awaits_program(reboot: NodeReboot) -> bool:
     """Return whether the node has answered that a program, such as apt, has to finish before the shutdown."""
     return reboot.reason is not None and reboot.reason.code == Code.REBOOT_AWAITS_PROGRAM
+
+
+def describe_reboot(reboot: NodeReboot) -> str:
+    phase = _PHASES[reboot.phase]
+    return f"{phase}: {reboot.reason}" if reboot.reason else phase

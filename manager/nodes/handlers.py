@@ -1,7 +1,8 @@
-"""The Control method that queues nodes for a reboot."""
+"""The methods that queue nodes for a reboot, and tell whether a node can be switched off."""
 
 from __future__ import annotations
 
+from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 from functools import partial
 
@@ -9,9 +10,17 @@ from manager.auth.permissions import Permissions
 from manager.core.controller import Controller
 from manager.core.planner import Transaction
 from manager.core.writes import dry_run
+from manager.images.keeper import ImageKeeper
 from manager.nodes.reboot_requests import refusal, stage_reboots
 from manager.nodes.reboot_sender import ANSWER_TIMEOUT, AskNode
-from pyswarm.api import RebootNodesRequest, RisksResponse
+from pyswarm.api import (
+    ConfirmRoutesResponse,
+    Empty,
+    HeldImagesResponse,
+    NodeImagesRequest,
+    RebootNodesRequest,
+    RisksResponse,
+)
 from pyswarm.api.node_commands import Reboot
 from pyswarm.errors import PyswarmError
 from pyswarm.transport.rpc import Peer
@@ -40,3 +49,20 @@ class RebootService:
             return RisksResponse(risks=tx.risks)
 
         return await self.controller.submit(write)
+
+
+@dataclass(frozen=True)
+class DrainService:
+    list_unconfirmed: Callable[[], Awaitable[tuple[str, ...]]]
+    """`Dispatcher.confirm_routes`"""
+    image_keeper: ImageKeeper
+
+    async def confirm_routes(self, request: Empty, peer: Peer) -> ConfirmRoutesResponse:
+        return ConfirmRoutesResponse(unconfirmed=await self.list_unconfirmed())
+
+    async def node_images(self, request: NodeImagesRequest, peer: Peer) -> HeldImagesResponse:
+        return await self.image_keeper.list_held(request.node_id)
+
+    async def held_images(self, request: Empty, peer: Peer) -> HeldImagesResponse:
+        """Answer a node that is about to leave."""
+        return await self.image_keeper.list_held(peer.node_id)
