@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from manager.migrations.old_state import OldState
-from manager.releases import content as contents
+from manager.releases import contents
 from manager.releases.history import revision_id, with_content
 from manager.releases.scope import Specs, rescalings
 from manager.stacks.previews import own_settings

@@ -6,7 +6,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 
 from manager.core.state import View
-from manager.domains.certificates import status as certificates
+from manager.domains.certificates import status as certificate_status
 from manager.notifications.alarms.alarm import MINOR_GRACE, Alarm, is_reported
 from manager.notifications.alarms.backups import cluster_backup_alarms, volume_alarms
 from manager.notifications.alarms.channels import channel_alarms, channel_key
@@ -81,7 +81,7 @@ def _take_snapshot(
         tasks=(),
         now=now,
         volumes=[with_settings(volume, view.cluster) for volume in view.volumes()],
-        domains=certificates.domains(view, reports, now, lambda service: True),
+        domains=certificate_status.domains(view, reports, now, lambda service: True),
         paths=PathMap.of_nodes((node for node in view.nodes() if not node.is_expected_back), paths),
         dns=DnsResponse(addresses=tuple(view.all(DnsAddress)), names=tuple(view.all(DnsName)), now=now),
     )

@@ -22,7 +22,7 @@ from manager.core.staged import Staged
 from manager.core.state import Changed, View
 from manager.images.lookup import Images
 from manager.releases import deploys, order, retries, unattended
-from manager.releases.content import services_of
+from manager.releases.contents import services_of
 from manager.releases.digests import choose_digests, image_of, mention_newer_image, read_candidate, tag_of
 from manager.releases.rejected_images import SKIPPED, find_fallbacks, tracked_services, watch_of
 from manager.services.desired import changed_service

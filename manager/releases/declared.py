@@ -8,7 +8,7 @@ from dataclasses import replace
 from manager.core.factory import ObjectFactory
 from manager.core.sealed import unpack
 from manager.core.state import View
-from manager.releases import content as contents
+from manager.releases import contents
 from pyswarm.api import RevisionContent
 from pyswarm.rules.stacks.outside_changes import Specs, merged
 from pyswarm.rules.stacks.revisions import current, files_revision, live_commit

@@ -16,8 +16,8 @@ from manager.core.sealed import unpack
 from manager.core.staged import Staged
 from manager.core.state import View
 from manager.domains.dns_records import status as dns_status
-from manager.releases import content as contents
 from manager.releases import (
+    contents,
     declared,
     history,
     kept_protection,

@@ -7,8 +7,7 @@ from dataclasses import replace
 
 from manager.core.factory import ObjectFactory
 from manager.core.planner import Transaction
-from manager.releases import content as contents
-from manager.releases import history, order, scope
+from manager.releases import contents, history, order, scope
 from manager.releases.views import RevisionScope, updated
 from pyswarm.identity.workloads import recorded_stack
 from pyswarm.objects import (

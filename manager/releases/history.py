@@ -12,8 +12,7 @@ from manager.core.factory import ObjectFactory
 from manager.core.planner import Transaction
 from manager.core.sealed import Cipher, pack, unpack
 from manager.core.state import View
-from manager.releases import content as contents
-from manager.releases import order, scope
+from manager.releases import contents, order, scope
 from manager.releases.outcome import health
 from manager.releases.scope import Baseline
 from manager.releases.views import RevisionScope

@@ -14,8 +14,7 @@ from manager.core.factory import ObjectFactory
 from manager.core.sealed import unpack
 from manager.core.state import View
 from manager.images.plan import needed_images
-from manager.releases import content as contents
-from manager.releases import declared
+from manager.releases import contents, declared
 from manager.releases.history import find
 from pyswarm.api import (
     KEPT_SECRET,

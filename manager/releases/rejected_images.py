@@ -8,7 +8,7 @@ from dataclasses import replace
 
 from manager.core.planner import Transaction
 from manager.core.state import View
-from manager.releases.content import hash_settings, services_of
+from manager.releases.contents import hash_settings, services_of
 from manager.releases.digests import image_of, tag_of
 from manager.releases.retries import is_outage
 from pyswarm.api import DeployRequest

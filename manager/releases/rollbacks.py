@@ -16,8 +16,7 @@ from manager.core.state import View
 from manager.domains.handover import with_domains
 from manager.domains.routing.previews import read_routed_specs
 from manager.mounts.mount_contents import find_contents
-from manager.releases import content as contents
-from manager.releases import history, order, rotated_secrets, scope, skipped_steps, stack_settings
+from manager.releases import contents, history, order, rotated_secrets, scope, skipped_steps, stack_settings
 from manager.releases.scope import Baseline, Specs
 from manager.releases.views import RevisionOutcome, RevisionRequest, RevisionScope, updated
 from manager.services.desired import with_login

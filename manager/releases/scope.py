@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence, Set
 from dataclasses import dataclass, replace
 
-from manager.releases.content import comparable_spec, hash_settings
+from manager.releases.contents import comparable_spec, hash_settings
 from manager.releases.views import RevisionScope, RevisionViews, updated, views
 from pyswarm.identity.stack_names import member_key
 from pyswarm.objects import ImageChange, InheritedChanges, Rescaling, StackRevision

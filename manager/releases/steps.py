@@ -11,8 +11,7 @@ from manager.core.free_names import RemovalPending
 from manager.core.planner import Transaction
 from manager.core.sealed import unpack
 from manager.images.plan import refuse_lost_images
-from manager.releases import content as contents
-from manager.releases import domains, history, order, pre_deploy, retries, rollbacks
+from manager.releases import contents, domains, history, order, pre_deploy, retries, rollbacks
 from manager.releases.outcome import Outcome, rollback_blocker
 from manager.releases.views import RevisionOutcome, RevisionProgress, RevisionScope, updated, views
 from pyswarm.api import DeployResponse

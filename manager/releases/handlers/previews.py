@@ -15,7 +15,7 @@ from manager.core.planner import Transaction
 from manager.core.state import View
 from manager.core.writes import dry_run
 from manager.domains.routing.previews import passwords
-from manager.releases.content import with_network_names
+from manager.releases.contents import with_network_names
 from manager.stacks import previews
 from manager.stacks.variables import check_stack_name
 from pyswarm.api import AllowInPreviewsRequest, DeployRequest, Empty, PreviewRequest, PreviewsResponse

@@ -10,7 +10,7 @@ from functools import partial
 from manager.core.controller import Controller
 from manager.core.state import View
 from manager.images.lookup import Images
-from manager.releases.content import services_of
+from manager.releases.contents import services_of
 from pyswarm.api import DeployRequest
 from pyswarm.identity.stack_names import stack_of
 from pyswarm.images.references import tagged

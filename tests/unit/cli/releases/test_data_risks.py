@@ -10,7 +10,7 @@ from types import SimpleNamespace
 import pytest
 
 from manager.mounts.volume_generations import kept_volume
-from manager.releases.content import snapshot
+from manager.releases.contents import snapshot
 from pyswarm.objects import DatabaseFiles, DatabaseUpgrade, TaskState, Volume
 from pyswarm.objects.anonymous_volumes import generated_name, mounts_of
 from pyswarm.rules.tasks.states import running

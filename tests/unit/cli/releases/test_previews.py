@@ -19,7 +19,7 @@ from manager.domains.routing import certificate_sources
 from manager.domains.routing.previews import apply_settings
 from manager.domains.routing.targets import proxy_service
 from manager.notifications.watcher import _report_deploys
-from manager.releases import content as contents
+from manager.releases import contents
 from pyswarm.errors import Conflict
 from pyswarm.objects import (
     Certificate,

@@ -12,7 +12,7 @@ import pytest
 from deployer import events, git_queries
 from deployer.deployment import Deployment, Options, deploy
 from deployer.loading import load
-from manager.releases import content
+from manager.releases import contents
 from pyswarm.api import Release
 from pyswarm.client import Client
 from pyswarm.errors import Invalid
@@ -230,7 +230,7 @@ def test_a_file_from_standard_input_is_kept(swarm, project):
 
 
 def test_files_that_are_too_large_are_not_kept(swarm, project, monkeypatch):
-    monkeypatch.setattr(content, "MAX_SOURCES", 10)
+    monkeypatch.setattr(contents, "MAX_SOURCES", 10)
     write(project, {"web": service()})
     assert "its history does not keep them" in swarm("stack", "deploy", "shop").stderr
     assert [each.has_sources for each in history(swarm)] == [False]
