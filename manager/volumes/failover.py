@@ -2,7 +2,7 @@
 
 A volume's live data is on one node, its home node. The node with the newest replica becomes the new home node once the
 leader has reached it, but not the home node, for the volume's `failover` time. A stale replica takes over only at a
-user's request: see `stale_replicas`. The previous home node keeps its data: see `node_agent.volumes.moves`.
+user's request: see `_mark_stale_replicas`. The previous home node keeps its data: see `node_agent.volumes.moves`.
 
 Two nodes never write to a volume at once. If the old home node is only cut off from the managers, its agent stops the
 volume's tasks before the `failover` time is up (`node_agent.fence`).
@@ -10,6 +10,7 @@ volume's tasks before the `failover` time is up (`node_agent.fence`).
 
 from __future__ import annotations
 
+import math
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import replace
 from functools import partial
@@ -20,16 +21,21 @@ from manager.mounts.volume_affinity import awaits_disk_check
 from manager.mounts.volume_generations import copy_on, is_swapping, with_home, without_move
 from manager.volumes.groups import consistency_group, has_lost_home
 from manager.volumes.replication import snapshot_time, specs_with_volume
-from manager.volumes.stale_replicas import mark_stale_replicas
 from manager.volumes.users import eligible_targets, is_data_missing, users
-from pyswarm.objects import Node, NodeState, OtherData, Service, Task, Volume
+from pyswarm.objects import Node, NodeState, OtherData, Service, Task, Volume, VolumeCopy
 from pyswarm.rules.tasks.states import lost, running
 from pyswarm.rules.volumes.volume_groups import unfenced
+from pyswarm.rules.volumes.volume_state import allowed_copy_age
 from pyswarm.status.codes import Code
+from pyswarm.status.reasons import copy_failure
 
 FAILOVER_POLL = 10.0
 """Seconds between checks of whether a node with a replica can run the volume's services by now."""
 _LEADER_STARTS: Key = ("leader", "")
+CATCH_UP_TIME = 60.0
+"""Seconds that replication gets to succeed after a failure, or after the home node was out of reach."""
+SLOW_COPY_GRACE = 300.0
+"""Seconds for which a replica may be overdue while no replication fails, as on a busy machine."""
 
 
 class VolumeFailover:
@@ -81,7 +87,7 @@ class VolumeFailover:
             if _needs_failover(view, volume):
                 settled.update(member.id for member in self._fail_over(plan, key, view, volume, now))
             elif home is not None and view.is_ready(home.id) and not home.status.restarting_since:
-                mark_stale_replicas(plan, key, volume, self._reached_since(home), now)
+                _mark_stale_replicas(plan, key, volume, self._reached_since(home), now)
         return plan
 
     def _fail_over(self, plan: Plan, key: Key, view: View, volume: Volume, now: float) -> Sequence[Volume]:
@@ -177,3 +183,28 @@ def _failover_target(view: View, volumes: Sequence[Volume]) -> Node | None:
         return min(snapshot_time(volume, node.id) for volume in volumes), node.id
 
     return max(filter(has_fresh_replicas, eligible_targets(view, volumes)), key=recency, default=None)
+
+
+def _mark_stale_replicas(plan: Plan, key: Key, volume: Volume, reached_since: float, now: float) -> None:
+    """Mark the replicas that lack too many writes for an automatic failover.
+
+    A replica's age at the failover does not tell that: nothing is written while the home node is off or has fenced
+    itself. So the leader judges while it reaches the home node, as it has from `reached_since` on, and stores the
+    result for later leaders. The next successful replication replaces the record, and with it the mark."""
+    copies: list[VolumeCopy] = []
+    for copy in volume.copies:
+        stale_at = max(_stale_time(volume, copy), reached_since + CATCH_UP_TIME)
+        if stale_at > now:
+            plan.wake_at(key, stale_at)
+        copies.append(replace(copy, is_stale=copy.is_stale or stale_at <= now))
+    if tuple(copies) != volume.copies:
+        plan.put(replace(volume, copies=tuple(copies)))
+
+
+def _stale_time(volume: Volume, copy: VolumeCopy) -> float:
+    # A replica that has outlasted a failover missed no writes during the wait for it.
+    behind_since = max((copy.at, *volume.replaced_at))
+    overdue_at = behind_since + allowed_copy_age(volume)
+    failure = copy_failure(volume)
+    keeps_failing_at = failure.since + CATCH_UP_TIME if failure else math.inf
+    return min(max(overdue_at, keeps_failing_at), overdue_at + SLOW_COPY_GRACE)
