@@ -5,21 +5,27 @@ import pytest
 from compose.builds import Build
 from deployer.builds.images import build_images
 from node_agent.command_exchange import on
+from pyswarm.api import BuildEvent, BuildStep
 from pyswarm.api.node_commands import BuildImage
 from pyswarm.errors import Invalid
 from tests.unit.node_link import NodeLink
 
-FAILING, NOISY = "[1/3] STEP 2/2: RUN npm ci", "[2/3] STEP 2/2: RUN make"
+FAILING = BuildStep(id=1, stage="1/3", position="2/2", instruction="RUN npm ci")
+NOISY = BuildStep(id=2, stage="2/3", position="2/2", instruction="RUN make")
 
 
 async def test_another_stages_output_does_not_hide_the_cause() -> None:
     async def fail(request, exchange):
-        for line in (FAILING, "no lock file", NOISY, *["cc"] * 20, FAILING):
-            exchange.progress(line)
+        for step, text in ((FAILING, "no lock file"), (NOISY, "\n".join(["cc"] * 20))):
+            exchange.report(BuildEvent(kind="started", step=step))
+            exchange.report(BuildEvent(kind="output", step=step, text=text))
+        exchange.report(BuildEvent(kind="failed", step=FAILING))
         raise Invalid("exit status 1")
 
     empty = {"args": {}, "labels": {}, "additional_contexts": {}, "secrets": {}}
     build = Build(service="web", image="web", context="https://example.invalid/web.git", **empty)
     with pytest.raises(Invalid) as raised:
         await build_images(NodeLink(on(BuildImage, fail)).client, [build], print, logins={})
-    assert str(raised.value) == f"services.web.build: exit status 1\n  {FAILING}\n  no lock file"
+    assert (
+        str(raised.value) == "services.web.build: exit status 1\n  [1/3] STEP 2/2: RUN npm ci\n  no lock file"
+    )

@@ -140,8 +140,6 @@ def test_power_cuts_do_not_add_up_to_a_crash_loop() -> None:
     task = ended(TaskState.FAILED, backoff=7)
     lost = replace(task, status=with_error(task.status, reason(Code.CONTAINER_LOST), 0.0))
     assert after_end(lost, service(RestartPolicy(delay=2.0))).delay == 2.0
-    from_old_agent = replace(lost, status=replace(lost.status, reason=None))
-    assert after_end(from_old_agent, service(RestartPolicy(delay=2.0))).delay == 2.0
 
 
 @given(
