@@ -20,7 +20,7 @@ from tests.e2e.lab_cluster import LabCluster, fetch
 from tests.e2e.rolling_upgrade import Visitors
 from tests.failures import status
 
-pytestmark = [pytest.mark.e2e, pytest.mark.root, pytest.mark.extended, pytest.mark.timeout(1800)]
+pytestmark = [pytest.mark.e2e, pytest.mark.root, pytest.mark.extended, pytest.mark.timeout(1500)]
 
 DOMAIN = "shop.internal"
 WIKI_PORT = 8080

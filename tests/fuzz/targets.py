@@ -106,7 +106,7 @@ def compose_seeds():
 
 
 def parse_dotenv(data):
-    source = decode(data, ".env", errors="surrogateescape")
+    source = decode(data, ".env")
     with suppress(ComposeErrors):
         dotenv.parse_raw(source, VARIABLES.get)
     dotenv.render(dotenv.parse(source, VARIABLES.get))

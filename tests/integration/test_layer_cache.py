@@ -88,7 +88,7 @@ KILLED_IN_A_STEP = """
 import asyncio, pathlib, signal, sys
 from node_agent.images.builds.layers.cache import LayerCache
 from node_agent.images.builds.layers.snapshot import Snapshot
-from pyswarm.clock import SystemClock
+from pyswarm.plumbing.clock import SystemClock
 
 async def fill(upper):
     async with cache.mounted(Snapshot(), upper):

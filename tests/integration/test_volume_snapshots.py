@@ -315,7 +315,7 @@ CRASH = """
 import asyncio, os, pathlib, sys
 from node_agent.volumes import moves
 from tests.integration.transfer_pair import send_snapshot
-from pyswarm.clock import SystemClock
+from pyswarm.plumbing.clock import SystemClock
 exchange = moves.mounts.exchange
 moves.mounts.exchange = lambda *paths: (exchange(*paths), os._exit(9))
 root = pathlib.Path(sys.argv[1])

@@ -107,7 +107,7 @@ async def test_a_manager_that_states_no_protocol_joins_raft_by_its_agents_versio
     async def nodes():
         return [running(version)]
 
-    def admit(node_id, schema_version):
+    def admit(schema_version):
         raise Admitted
 
     roles = RoleManager(None, nodes, None, tuple, SystemClock(), admit=admit)

@@ -5,7 +5,7 @@ import sys
 
 SCRIPT = """
 import weakref
-from manager import gc_tuning
+from manager.leader import gc_tuning
 
 class Cycle:
     def __init__(self):

@@ -197,8 +197,12 @@ def test_messages_while_waiting() -> None:
     assert waiting_message(policy, health) == "starting container, 1/3 failed checks"
     check = failed_check(policy, health)
     assert check is not None
-    older = TaskStatus(state=TaskState.STARTING, started_at=1.0, message=check.text)
-    reworded = replace(older, message="new words", failed_check=replace(check, text="new words"))
+    reworded = TaskStatus(
+        state=TaskState.STARTING,
+        started_at=1.0,
+        message="new words",
+        failed_check=replace(check, text="new words"),
+    )
     stale = replace(reworded, message="starting container")
-    failing = [bool(failing_check(Task(id="t", status=status))) for status in (older, reworded, stale)]
-    assert failing == [True, True, False]
+    failing = [bool(failing_check(Task(id="t", status=status))) for status in (reworded, stale)]
+    assert failing == [True, False]

@@ -70,7 +70,7 @@ def test_every_provider_loads_or_names_its_missing_library() -> None:
             lacking[name] = str(error)
     assert lacking.keys() <= {"gransy", "oci", "qcloud", "softlayer"}
     assert all(f"install dns-lexicon[{name}]" in text for name, text in lacking.items())
-    guide = Path(__file__).parents[3] / "docs/guides/dns.md"
+    guide = Path(__file__).parents[5] / "docs/guides/dns.md"
     assert f"The {len(catalog.names()) - len(adapters.ADAPTERS)} other providers" in guide.read_text()
 
 
