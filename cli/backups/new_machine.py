@@ -16,8 +16,7 @@ from cli.backups.recovery import VolumeRecovery
 from cli.backups.restore_events import Loading, LoadingEnded, ManagerReady, OnEvent, Step
 from cli.backups.survivors import Survey
 from cli.interrupts import started_work
-from cli.machine import initializing
-from cli.machine import state_backups as state
+from cli.machine import initializing, state_backups
 from manager.backups import destination
 from manager.store.backup import Backup, is_encrypted
 from manager.store.backup_images import archives
@@ -118,14 +117,14 @@ def restore_cluster(request: Restore, options: initializing.InitOptions, on_even
         on_event(Step.READING_STATE)
         chosen = replace(request, snapshot=journal.snapshot or request.snapshot)
         file, journal.snapshot = asyncio.run(fetch_state(chosen, directory))
-        backup = state.read(file, request.passphrase)
+        backup = state_backups.read(file, request.passphrase)
         if config is not None and (backup.created_at != journal.saved_at or not request.selects(journal)):
             raise Conflict(
                 f"this node is already part of a swarm, which was restored from another backup ({journal.source}): "
                 f"repeat that command to continue, or {START_AGAIN}"
             )
         _check_stacks(request.stacks, backup)
-        if warning := state.missing_files(file, backup):
+        if warning := state_backups.missing_files(file, backup):
             on_event(Notice(warning))
         on_event(Step.PROBING_NODES)
         survey = _survey(request, journal, backup)

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 
 from cli.backups import images as image_backup
 from cli.backups import volumes as volume_backup
-from cli.machine import state_backups as state
+from cli.machine import state_backups
 from manager.keys.identity import node_tls
 from manager.keys.lock import Vault
 from manager.keys.sealer import Sealer
@@ -75,7 +75,7 @@ async def _save_state(
     try:
         snapshot = await backup.take(store, SystemClock().now(), sealer.keys)
     except Unavailable as error:
-        snapshot = state.newest(config.state, sealer, error, on_notice)
+        snapshot = state_backups.newest(config.state, sealer, error, on_notice)
     finally:
         await store.close()
     backup.save(snapshot, file, passphrase)

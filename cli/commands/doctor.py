@@ -28,8 +28,7 @@ from pyswarm.remote.node_client import ask
 from pyswarm.remote.peer_paths import fetch_paths
 from pyswarm.remote.status import fetch_channels, fetch_dns
 from pyswarm.rules.backups import rehearsal
-from pyswarm.rules.domains import descriptions as domain_descriptions
-from pyswarm.rules.domains import dns_status
+from pyswarm.rules.domains import descriptions, dns_status
 from pyswarm.rules.domains.descriptions import has_domains
 from pyswarm.rules.networks import node_addresses
 from pyswarm.rules.networks.encryption import plain_text_finding
@@ -208,11 +207,11 @@ async def _check_domains(app: App, client: Client) -> Report:
         "domains": [
             Finding(
                 check=each.address,
-                text=domain_descriptions.problem(each),
-                remedy=domain_descriptions.remedy(each, app.now()),
+                text=descriptions.problem(each),
+                remedy=descriptions.remedy(each, app.now()),
                 severe=each.state == "failed",
             )
-            for each in filter(domain_descriptions.needs_attention, await client.domains())
+            for each in filter(descriptions.needs_attention, await client.domains())
         ]
     }
 

@@ -15,8 +15,7 @@ from cli.parsing import text_input
 from cli.parsing.parameters import DURATION
 from pyswarm.objects import Secret
 from pyswarm.plumbing.clock import rfc3339
-from pyswarm.rules.domains import descriptions as described
-from pyswarm.rules.domains import dns_status
+from pyswarm.rules.domains import descriptions, dns_status
 from pyswarm.rules.domains.syntax import canonical_host
 
 if TYPE_CHECKING:
@@ -77,11 +76,11 @@ async def list_domains(client: Client, format: str, quiet: bool) -> None:
             State=each.state.capitalize(),
             Tasks=each.tasks,
             TLS=each.tls,
-            Certificate=described.certificate(each),
+            Certificate=descriptions.certificate(each),
             Issuer=each.issuer,
-            Expires=described.expiry(each, now),
+            Expires=descriptions.expiry(each, now),
             ExpiresAt=rfc3339(each.not_after) if each.not_after else "",
-            Error=described.problem(each),
+            Error=descriptions.problem(each),
             Requests=each.requests,
             Errors=each.errors,
             DNS=dns_status.domain_state(each),
@@ -96,7 +95,7 @@ async def list_domains(client: Client, format: str, quiet: bool) -> None:
         layout = layout.with_columns(*layout.columns, "SignIn")
     click.echo(formatted(shown, layout, format, quiet), nl=False)
     if not format and not quiet:
-        explain(*filter(described.needs_attention, found))
+        explain(*filter(descriptions.needs_attention, found))
 
 
 @domain.command()
@@ -128,7 +127,7 @@ async def renew(client: Client, host: str, detach: bool) -> None:
             explain(renewed)
             click.get_current_context().exit(1)
         click.echo(
-            f"{host} has a new certificate, which expires {described.expiry(renewed, current_app().now())}"
+            f"{host} has a new certificate, which expires {descriptions.expiry(renewed, current_app().now())}"
         )
 
 

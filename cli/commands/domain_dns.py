@@ -16,7 +16,7 @@ from cli.output.wrap import paragraph
 from cli.parsing.parameters import DURATION
 from pyswarm.api import DnsResponse, SetUpDnsRequest
 from pyswarm.rules.backups.rehearsal import is_rehearsal
-from pyswarm.rules.domains import dns_status as described
+from pyswarm.rules.domains import dns_status
 from pyswarm.rules.domains.dns_providers import new_risk
 from pyswarm.rules.domains.dns_settings import MAX_SECRET_BYTES
 from pyswarm.rules.domains.syntax import canonical_host, wildcard_for
@@ -149,7 +149,7 @@ async def _settled(client: Client) -> DnsResponse:
     end = now() + WAIT
     while True:
         state = await client.dns()
-        states = set(map(described.name_state, state.names))
+        states = set(map(dns_status.name_state, state.names))
         if (
             state.stopped
             or not state.addresses
@@ -167,9 +167,9 @@ async def _take_over(client: Client, host: str) -> None:
     await client.take_over_dns_name(host)
     if name != host:
         warn(f"Taking over {name}, because {host} shares its records with all previews there")
-    found = await wait_until_settled(client, lambda each: each.host == host, pending=described.is_publishing)
+    found = await wait_until_settled(client, lambda each: each.host == host, pending=dns_status.is_publishing)
     for domain in found[:1]:
-        if any(why.code in described.NAME_PROBLEMS for why in domain.reasons):
+        if any(why.code in dns_status.NAME_PROBLEMS for why in domain.reasons):
             explain(domain)
             click.get_current_context().exit(1)
         click.echo(f"{name} points at {', '.join(domain.dns_addresses)}")
@@ -182,7 +182,7 @@ async def _show(client: Client, state: DnsResponse, *, paused: bool) -> None:
         click.echo("No DNS provider is connected: see `pyswarm domain dns --help`.")
         return
     kind = "private" if settings.private_addresses else "public"
-    ttl = described.ttl_text(settings.ttl, state.names)
+    ttl = dns_status.ttl_text(settings.ttl, state.names)
     records = "only for certificates" if settings.certificates_only else f"{kind} addresses, {ttl}"
     click.echo(
         f"Provider: {settings.provider}, with the secret {settings.secret}\n"
@@ -197,11 +197,11 @@ async def _show(client: Client, state: DnsResponse, *, paused: bool) -> None:
         return
     nodes = {node.id: node.hostname_or_id for node in await client.nodes()}
     addresses = [
-        row(Node=nodes.get(each.node_id, ""), Address=each.id, State=described.address_state(each, state))
+        row(Node=nodes.get(each.node_id, ""), Address=each.id, State=dns_status.address_state(each, state))
         for each in state.addresses
     ]
     names = [
-        row(Name=each.id, State=described.name_state(each), Addresses=", ".join(each.published))
+        row(Name=each.id, State=dns_status.name_state(each), Addresses=", ".join(each.published))
         for each in state.names
     ]
     for rows, layout in ((addresses, ADDRESSES), (names, NAMES)):
@@ -215,10 +215,10 @@ async def _show(client: Client, state: DnsResponse, *, paused: bool) -> None:
                 f"These nodes have no {kind} address, run no proxy or are excluded: {', '.join(without)}"
             )
         )
-    problems = ((described.name_problem(name), name.id) for name in state.names if not state.stopped)
+    problems = ((dns_status.name_problem(name), name.id) for name in state.names if not state.stopped)
     for problem, host in {why.text: (why, host) for why, host in problems if why}.values():
         _warn_of(problem, host)
-    for address in described.unreachable_addresses(state):
+    for address in dns_status.unreachable_addresses(state):
         warn(paragraph(f"{address.id}: {advice(address.reason)}", rest="  "))
 
 

@@ -141,10 +141,10 @@ def create_cluster(
     config = _config(options)
     spec = _cluster_spec(options)
     check_ports(config)
-    from cli.machine import state_backups as state_backup
+    from cli.machine import state_backups
     from manager.startup import bootstrap
 
-    backup = state_backup.read(options.restore, options.passphrase) if options.restore else None
+    backup = state_backups.read(options.restore, options.passphrase) if options.restore else None
     created = not options.state_dir.exists()
     try:
         disk.create_state_directory(options.state_dir)
@@ -161,7 +161,7 @@ def create_cluster(
             )
             port = cluster.spec.data_path_port
             config = replace(config, cluster_id=cluster.id, data_path_port=port)
-            state_backup.copy_chunks(options.restore, backup, config.state)
+            state_backups.copy_chunks(options.restore, backup, config.state)
             bootstrap.prepare_restored(config, backup, node, SystemClock())  # the node exists from here on
         start(config)
         return wait_ready(config)

@@ -10,8 +10,7 @@ from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
 
-from cli.machine import initializing
-from cli.machine import state_backups as state_backup
+from cli.machine import initializing, state_backups
 from cli.machine.initializing import InitOptions, InitResult
 from manager.keys.identity import node_tls
 from manager.keys.lock import Vault
@@ -81,7 +80,7 @@ def restore_in_place(
     unlock_key, sealer = _open_keys(config, ask_unlock_key)
     with suppress(Fatal):  # a backup that has the key replaces a lost one
         sealer = sealer or Vault(config.state, config.run).load()
-    backup = state_backup.load(file, passphrase, sealer, on_notice)
+    backup = state_backups.load(file, passphrase, sealer, on_notice)
     records = bootstrap.records_in_place(config, backup, unlock_key, SystemClock().now())
     _, quorums = asyncio.run(_leaders(config))
     if quorums:
@@ -89,7 +88,7 @@ def restore_in_place(
             f"the manager at {min(quorums)} has a quorum, so a restore would split the cluster: wait for this "
             "manager to rejoin, or demote the others first"
         )
-    if sealer is not None and (kept := state_backup.keep_replaced(config.state, sealer, file)):
+    if sealer is not None and (kept := state_backups.keep_replaced(config.state, sealer, file)):
         text = f"To return to the last backup before this restore, run `pyswarm restore --force {kept}`"
         on_notice(Notice(text, "note"))
 
@@ -97,7 +96,7 @@ def restore_in_place(
     if sealer is None:
         sealer = Sealer(*backup.seal_keys)
         sealer.save(config.state / SEAL_KEY)
-    state_backup.copy_chunks(file, backup, config.state)
+    state_backups.copy_chunks(file, backup, config.state)
     _start_with(config, recovery.RESTORE, bootstrap.sealed_records(records, sealer), unlock_key, on_notice)
 
 

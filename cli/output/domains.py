@@ -10,8 +10,7 @@ import click
 
 from cli.app import current_app, warn
 from cli.output.wrap import paragraph
-from pyswarm.rules.domains import descriptions as described
-from pyswarm.rules.domains import dns_status, domain_choices
+from pyswarm.rules.domains import descriptions, dns_status, domain_choices
 from pyswarm.status.codes import Code
 from pyswarm.status.notes import select_new
 
@@ -34,7 +33,7 @@ def explain(*domains: Domain) -> None:
     groups: dict[tuple[str, str, str], list[Domain]] = {}
     for domain in domains:
         scope = "" if dns_status.domain_problem(domain) else domain.url + domain.service
-        key = scope, described.problem(domain), described.remedy(domain, now)
+        key = scope, descriptions.problem(domain), descriptions.remedy(domain, now)
         groups.setdefault(key, []).append(domain)
     for (_, problem, remedy), affected in groups.items():
         subject = ", ".join(domain.address for domain in affected)
@@ -100,7 +99,11 @@ def explain_all(
 ) -> None:
     """Print the domains' problems and, with `hints`, the new choices that the cluster has made for them."""
     explain(
-        *(each for each in domains if described.needs_attention(each) or (waited and each.state == "pending"))
+        *(
+            each
+            for each in domains
+            if descriptions.needs_attention(each) or (waited and each.state == "pending")
+        )
     )
     if not hints:
         return

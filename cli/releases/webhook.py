@@ -6,7 +6,7 @@ from collections.abc import Sequence
 
 from pyswarm.api import Domain
 from pyswarm.plumbing import hostport
-from pyswarm.rules.domains import descriptions as described
+from pyswarm.rules.domains import descriptions
 from pyswarm.specs import ClusterSpec
 
 _FIX = "give the web UI a public domain with `pyswarm swarm update --ui-domain HOST`"
@@ -33,7 +33,7 @@ def webhook_origin(spec: ClusterSpec, node_address: str, domains: Sequence[Domai
 def _domain_warning(domain: Domain) -> str:
     if domain.tls == "cluster":
         return f"GitHub {_UNTRUSTED}: {_FIX}"
-    return "" if domain.state == "ready" else f"{domain.host}: {described.problem(domain)}"
+    return "" if domain.state == "ready" else f"{domain.host}: {descriptions.problem(domain)}"
 
 
 def _is_private(host: str) -> bool:

@@ -16,7 +16,7 @@ from deployer.notes import lasting_notice
 from pyswarm.identity.stack_names import member_key, member_name, preview_stack_name, stack_labels
 from pyswarm.images.references import tagged
 from pyswarm.objects import Preview
-from pyswarm.rules.stacks import previews as rules
+from pyswarm.rules.stacks import previews
 from pyswarm.rules.stacks.preview_fields import OPT_OUT_LABELS, keep_listed
 from pyswarm.rules.tasks.route_ports import first_http
 from pyswarm.rules.users.label_registry import LABELS
@@ -50,17 +50,17 @@ def restricted(specs: StackSpecs, preview: Preview) -> StackSpecs:
     return replace(
         specs,
         services=tuple(
-            rules.restricted_service(s, preview, own_networks.__contains__) for s in specs.services
+            previews.restricted_service(s, preview, own_networks.__contains__) for s in specs.services
         ),
         networks=keep_listed(specs.networks),
         secrets=keep_listed(specs.secrets),
         configs=keep_listed(specs.configs),
-        volumes=tuple(map(rules.restricted_volume, specs.volumes)),
+        volumes=tuple(map(previews.restricted_volume, specs.volumes)),
     )
 
 
 def notices(written: StackSpecs, converted: StackSpecs, preview: Preview) -> Iterator[Notice]:
-    usual = preview_stack_name(preview.of, rules.slug(preview.name, rules.NAME_LENGTH))
+    usual = preview_stack_name(preview.of, previews.slug(preview.name, previews.NAME_LENGTH))
     if preview.stack != usual:
         text = f"the name {usual} was in use, so its variables do not apply to {preview.stack}"
         yield lasting_notice(NoteCode.PREVIEW_RENAMED, text)
@@ -69,7 +69,7 @@ def notices(written: StackSpecs, converted: StackSpecs, preview: Preview) -> Ite
         prefixes = ", ".join(sorted(dropped))
         text = f"a preview leaves out the labels that begin with {prefixes}"
         yield lasting_notice(NoteCode.PREVIEW_WITHOUT_LABELS, text, "note", prefixes=prefixes)
-    hosts = {r.host for s in written.services for r in s.domains if not rules.owns_host(preview, r.host)}
+    hosts = {r.host for s in written.services for r in s.domains if not previews.owns_host(preview, r.host)}
     values = " ".join(entry for spec in converted.services for entry in spec.task.container.env)
     for host in sorted(hosts.intersection(re.findall(r"(?://[^\s/]*@)?([\w.@-]+)", values))):
         yield Notice(f"the preview's environment names production's host {host}: use ${{{URL_VARIABLE}}}")
@@ -89,7 +89,7 @@ def origin(preview: Preview, host: str) -> str:
 
 
 def side_host(preview: Preview, text: str) -> str:
-    suffix = rules.slug(text, _MAX_LABEL - len(preview.label) - 1)
+    suffix = previews.slug(text, _MAX_LABEL - len(preview.label) - 1)
     return f"{preview.label}-{suffix}.{preview.settings.domain}"
 
 
@@ -140,7 +140,7 @@ def _port_routes(spec: ServiceSpec, stack: str) -> list[Route]:
 
 def _hosts(written: list[str], preview: Preview) -> dict[str, str]:
     """Map each written host to one of the preview's. The first with the fewest labels becomes its main host."""
-    hosts = {host: host for host in written if rules.owns_host(preview, host)}
+    hosts = {host: host for host in written if previews.owns_host(preview, host)}
     room = _MAX_LABEL - len(preview.label) - 1
     for host in sorted(written, key=lambda host: ("*" in host, host.count("."))):
         texts = (host.partition(".")[0].replace("*", "any"), host, host * room)
@@ -190,7 +190,7 @@ def _add_own_names(specs: StackSpecs, preview: Preview) -> StackSpecs:
 def _with_own_images(specs: StackSpecs, preview: Preview) -> StackSpecs:
     """Rename the images that the project builds, wherever it uses them, even by their names in production."""
     names = {
-        _shorten_image(name): f"{rules.image_prefix(specs.stack)}{build.service.lower()}:latest"
+        _shorten_image(name): f"{previews.image_prefix(specs.stack)}{build.service.lower()}:latest"
         for build in in_order(specs.builds)
         for tag in (build.image, *build.tags)
         for name in (tag, tag.replace(specs.stack.lower(), preview.of.lower()))

@@ -38,8 +38,7 @@ from pyswarm.objects.anonymous_volumes import mounts_of
 from pyswarm.plumbing.grouping import group_by
 from pyswarm.rules.bundles.names import FILE_LABEL
 from pyswarm.rules.databases.database_versions import explain_failure
-from pyswarm.rules.domains import descriptions as domains
-from pyswarm.rules.domains import dns_status as dns
+from pyswarm.rules.domains import descriptions, dns_status
 from pyswarm.rules.networks.peer_paths import PathMap
 from pyswarm.rules.nodes import disks
 from pyswarm.rules.nodes.drains import describe_drain
@@ -669,7 +668,7 @@ def node(found: Node, cluster: Snapshot) -> Answer:
         sentences += describe_drain(found.drain)
         todo.append(f"To use it again, run `pyswarm node update --availability active {ref}`.")
     outages = cluster.paths.outages_of(found.id)
-    unreachable = [each for each in dns.unreachable_addresses(cluster.dns) if each.node_id == found.id]
+    unreachable = [each for each in dns_status.unreachable_addresses(cluster.dns) if each.node_id == found.id]
     well = state.healthy and not outages and not unreachable
     position = 0 if unreachable else len(sentences) + 1
     sentences.append(f"{'Healthy: it' if well else 'It'} has {_count(len(tasks), 'task')}.")
@@ -688,7 +687,7 @@ def _dns_addresses(found: Node, state: DnsResponse | None) -> list[str]:
     if state is None or not state.names:
         return []
     own = (address for address in state.addresses if address.node_id == found.id)
-    return [f"DNS address {address.id}: {dns.address_state(address, state)}." for address in own]
+    return [f"DNS address {address.id}: {dns_status.address_state(address, state)}." for address in own]
 
 
 # ---------------------------------------------------------------------------------------------- stacks
@@ -803,19 +802,19 @@ def domain_problems(listed: Iterable[Domain], cluster: Snapshot) -> list[Answer]
 def domain(found: Domain, cluster: Snapshot) -> Answer:
     """Diagnose a domain. It counts as healthy even if its service has no task, because the service's own diagnosis says
     whether that is a problem."""
-    sentences = [f"{found.state.capitalize()}: {domains.problem(found)}."] if found.reasons else []
+    sentences = [f"{found.state.capitalize()}: {descriptions.problem(found)}."] if found.reasons else []
     sentences = sentences or [
         f"Healthy: {found.url} goes to {_count(found.tasks, 'task')} of {found.service}."
     ]
     if found.not_after > cluster.now:
         sentences.append(
-            f"Its certificate ({domains.certificate(found)}) expires {domains.expiry(found, cluster.now)}."
+            f"Its certificate ({descriptions.certificate(found)}) expires {descriptions.expiry(found, cluster.now)}."
         )
     if found.dns_addresses:
         sentences.append(f"Its DNS records point at {', '.join(found.dns_addresses)}.")
-    todo = tuple(filter(None, (domains.remedy(found, cluster.now),)))
+    todo = tuple(filter(None, (descriptions.remedy(found, cluster.now),)))
     return Answer(
-        about=found.address, well=not domains.needs_attention(found), said=tuple(sentences), todo=todo
+        about=found.address, well=not descriptions.needs_attention(found), said=tuple(sentences), todo=todo
     )
 
 
