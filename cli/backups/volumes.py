@@ -77,10 +77,11 @@ async def save(client: Client, writer: Writer, on_event: OnEvent) -> Sequence[st
         if pending:
             await _write_archives(client, writer, pending)
         saved += map(display_name, group)
-    if left_out := await per_node_volumes(client):
+    volumes = await client.volumes()
+    if left_out := _names([volume for volume in volumes if volume.scattered or volume.spec.per_node]):
         text = f"These per-node volumes are not in the backup, because each node has its own data: {left_out}"
         on_event(Notice(text, "note"))
-    for text in unsaved_data([service.spec for service in await client.services()], await client.volumes()):
+    for text in unsaved_data([service.spec for service in await client.services()], volumes):
         on_event(Notice(text, "note"))
     return saved
 
@@ -101,11 +102,6 @@ async def _write_archives(client: Client, writer: Writer, volumes: Sequence[Volu
                 current = name
             writer.write(piece)
     writer.end()
-
-
-async def per_node_volumes(client: Client) -> str:
-    """Return the names of the volumes that have separate data on each node. A cluster backup leaves them out."""
-    return _names([volume for volume in await client.volumes() if volume.scattered or volume.spec.per_node])
 
 
 def _names(volumes: Sequence[Volume]) -> str:

@@ -109,7 +109,9 @@ async def _serve(
     """Forward one connection. A failure resets it, so that the peer cannot mistake it for the end of the data."""
     try:
         with suppress(OSError):  # the local peer has disconnected
-            await _relay(client, await _wait_for_task(client, name), port, reader, writer)
+            find_task = partial(running_task, client, name)
+            task = await retry(find_task, Conflict, pause=_POLL_INTERVAL, seconds=REPLACEMENT_TIMEOUT)
+            await _relay(client, task, port, reader, writer)
     except PyswarmError as error:
         warn(f"A connection to {name}:{port} failed: {error}")
         with suppress(OSError):
@@ -118,12 +120,6 @@ async def _serve(
             )
     finally:
         writer.close()
-
-
-async def _wait_for_task(client: Client, name: str) -> Task:
-    return await retry(
-        lambda: running_task(client, name), Conflict, pause=_POLL_INTERVAL, seconds=REPLACEMENT_TIMEOUT
-    )
 
 
 async def _relay(

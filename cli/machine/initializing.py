@@ -384,11 +384,6 @@ def resolve_manager(host: str, port: int) -> str:
     return routed[-1]
 
 
-def address_towards(host: str, port: int) -> str:
-    """Return the source address of the route to a manager. Raises Unavailable if there is no route or no such host."""
-    return source_towards([resolve_manager(host, port)])
-
-
 def _prefer_ipv4(addresses: list[str]) -> list[str]:
     return [address for address in addresses if ":" not in address] or addresses
 

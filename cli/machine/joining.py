@@ -78,7 +78,7 @@ def join(options: JoinOptions) -> NodeConfig:
     given = initializing.address_of(advertise_host) if advertise_host else ""
     listening = initializing.listening(advertise_port, options.listen_addr, options.ports)
     host = initializing.resolve_manager(host, port)
-    config = initializing.node_config(options, given or initializing.address_towards(host, port), *listening)
+    config = initializing.node_config(options, given or addresses.source_towards([host]), *listening)
     admission = asyncio.run(_request_admission(host, port, token, options, config))
     config = replace(
         config,

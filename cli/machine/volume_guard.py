@@ -33,7 +33,7 @@ async def check_volumes(
     needs `force` to leave at all, so there it does not show that the user has given the data up. `abandon` always does.
     """
     try:
-        held = await _ask_patiently(ask, FIRST_ANSWER_TIMEOUT)
+        held = await retry(ask, Unavailable, pause=POLL_INTERVAL, seconds=FIRST_ANSWER_TIMEOUT)
     except PyswarmError as error:
         unknown = f"cannot check whether services need this node's volumes ({error})"
         return [unknown if purge else f"{unknown}; {KEEP_THE_DISK}"]
@@ -65,15 +65,10 @@ async def _wait_for_moves(
             while step := move_progress(held):
                 status.show(step)
                 await asyncio.sleep(POLL_INTERVAL)
-                held = await _ask_patiently(ask, NEXT_ANSWER_TIMEOUT)
+                held = await retry(ask, Unavailable, pause=POLL_INTERVAL, seconds=NEXT_ANSWER_TIMEOUT)
     except PyswarmError as error:
         raise Conflict(
             f"lost contact with the managers while volumes were moving ({error}), so this node has not left: "
             f"try again, or use `{override}`"
         ) from error
     return held
-
-
-async def _ask_patiently(ask: AskLeader, timeout: float) -> HeldVolumesResponse:
-    """Ask the leader, trying again for `timeout` seconds while there is none."""
-    return await retry(ask, Unavailable, pause=POLL_INTERVAL, seconds=timeout)

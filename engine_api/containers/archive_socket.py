@@ -36,20 +36,15 @@ async def read(call: Call, response: web.StreamResponse, request: ReadFiles) -> 
     """Respond with a tar archive of a container's files, which the node's agent writes to a dedicated Unix socket. A
     failure before the first byte is reported as an HTTP error response."""
     async with _agent_connection(call, request) as (connection, reply):
-        await _forward_download(call, response, connection)
+        client = call.request.get_extra_info("socket")
+        if client is not None and client.family == socket.AF_UNIX:  # TCP buffers grow automatically
+            client.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, BUFFER)
+        while data := await asyncio.get_running_loop().sock_recv(connection, CHUNK):
+            await response.prepare(call.request)
+            await response.write(data)
         await reply
     await response.prepare(call.request)
     await response.write_eof()
-
-
-async def _forward_download(call: Call, response: web.StreamResponse, connection: socket.socket) -> None:
-    loop = asyncio.get_running_loop()
-    client = call.request.get_extra_info("socket")
-    if client is not None and client.family == socket.AF_UNIX:  # TCP buffers grow automatically
-        client.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, BUFFER)
-    while data := await loop.sock_recv(connection, CHUNK):
-        await response.prepare(call.request)
-        await response.write(data)
 
 
 async def write(call: Call, request: WriteFiles) -> None:

@@ -12,7 +12,7 @@ import json
 import re
 import ssl
 import urllib.parse
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from functools import cached_property
 from typing import Any, cast
@@ -211,16 +211,13 @@ class RegistryHost:
 
     def _login(self, offered: Sequence[Challenge], scope: str) -> str:
         """Return the Authorization header for the first challenge that the credentials can answer, or ""."""
-        return next(self._authorizations(offered, scope), "")
-
-    def _authorizations(self, offered: Sequence[Challenge], scope: str) -> Iterator[str]:
         for challenge in offered:
             if challenge.scheme == "basic" and self._credentials.username:
-                yield self._basic()
-            elif challenge.scheme == "bearer" and self._credentials.registry_token:
-                yield f"Bearer {self._credentials.registry_token}"
-            elif challenge.scheme == "bearer":
-                yield f"Bearer {self._token(challenge.parameters, scope)}"
+                return self._basic()
+            if challenge.scheme == "bearer":
+                token = self._credentials.registry_token or self._token(challenge.parameters, scope)
+                return f"Bearer {token}"
+        return ""
 
     def _basic(self) -> str:
         pair = f"{self._credentials.username}:{self._credentials.password}"

@@ -135,9 +135,10 @@ async def pieces(
     client: Client, asked: NodeRequest[Any], *, node: str = "", data: AsyncIterator[bytes] | None = None
 ) -> AsyncGenerator[bytes]:
     """Stream the data that a node's agent responds with, while sending it `data`. Raises the agent's error."""
-    async with aclosing(_data(client, asked.command(node, eof=data is None), data)) as chunks:
-        async for chunk in chunks:
-            yield chunk
+    async with aclosing(_replies(client, asked.command(node, eof=data is None), data)) as replies:
+        async for reply in replies:
+            if reply.kind == "data":
+                yield reply.data
 
 
 async def named_pieces(
@@ -149,15 +150,6 @@ async def named_pieces(
         async for reply in replies:
             if reply.kind == "data":
                 yield reply.text, reply.data
-
-
-async def _data(
-    client: Client, command: NodeCommand, data: AsyncIterator[bytes] | None = None
-) -> AsyncGenerator[bytes]:
-    async with aclosing(_replies(client, command, data)) as replies:
-        async for reply in replies:
-            if reply.kind == "data":
-                yield reply.data
 
 
 async def _read_result(

@@ -27,21 +27,12 @@ class _Latest:
 
     def on_event(self, event: Event) -> None:
         if isinstance(event, Converging):
-            self.show(event.services, event.monitor)
+            self._publish(event.services, waiting=round(event.monitor))
         elif isinstance(event, Converged):
-            self.finish(event.services)
+            self._publish(event.services, waiting=0, done=notes(event.services))
 
-    def show(self, found: Sequence[Progress], waiting: float) -> None:
-        """Publish the progress of a deploy that is still running."""
-        self._publish({"services": [_serialize_progress(each) for each in found], "waiting": round(waiting)})
-
-    def finish(self, found: Sequence[Progress]) -> None:
-        """Publish the deploy's final state."""
-        self._publish(
-            {"services": [_serialize_progress(each) for each in found], "waiting": 0, "done": notes(found)}
-        )
-
-    def _publish(self, message: dict[str, Any]) -> None:
+    def _publish(self, services: Sequence[Progress], **fields: object) -> None:
+        message = {"services": [_serialize_progress(service) for service in services], **fields}
         if message != self.message:
             self.message = message
             self.changed.set()

@@ -252,7 +252,8 @@ class Watch:
                     self._load_snapshot(fresh)
                     fresh.clear()
                     break
-                fresh += _snapshot_objects(event)
+                for kind in KINDS:
+                    fresh += getattr(event.found, f"{kind}s", ())
             async with run_concurrently(self._follow_paths(), self._follow_releases()):
                 async for event in events:
                     self._apply(event)
@@ -494,11 +495,6 @@ class Watch:
             fingerprint=None if is_cut_off else fingerprint,
             database=describe_database(service),
         )
-
-
-def _snapshot_objects(event: EventMessage) -> Sequence[Object]:
-    """Return the objects in a snapshot event."""
-    return tuple(obj for kind in KINDS for obj in getattr(event.found, f"{kind}s", ()))
 
 
 def _serialize_status(status: Status | None) -> dict[str, Any] | None:

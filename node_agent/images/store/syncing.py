@@ -78,17 +78,12 @@ class StoreSync:
         self._synced = versions
 
 
-def _list_few_files(layer: Path) -> list[Path] | None:
-    """Return the paths in a layer, or None if it has many files."""
-    files = list(islice(durable.tree(layer / "diff"), MANY_FILES))
-    return files if len(files) < MANY_FILES else None
-
-
 def sync_layer(root: Path, layer_id: str) -> None:
     """Sync a layer and mark it as synced. A lost marker only causes a check at the next boot."""
     layer = root / "overlay" / layer_id
     tar_split = root / "overlay-layers" / f"{layer_id}.tar-split.gz"
-    if (files := _list_few_files(layer)) is not None:
+    files = list(islice(durable.tree(layer / "diff"), MANY_FILES))
+    if len(files) < MANY_FILES:
         durable.sync_all((layer / "link", layer / "lower", tar_split, *files))
     else:
         mounts.sync_filesystem(layer)

@@ -219,7 +219,9 @@ class Upgrade:
 
         Only the packages that match the node's type of installation are sent, plus wheels for any missing dependencies.
         """
-        names = packing.matching_packages(list(map(str, self._packages.files)), await self._installed(node))
+        program = await ask(self._client, DescribeProgram(), node=node.id)
+        installed = packing.Installed(*(program[key.name] for key in dataclasses.fields(packing.Installed)))
+        names = packing.matching_packages(list(map(str, self._packages.files)), installed)
         files = list(map(Path, names))
         debs = [file for file in files if file.suffix != ".whl"]
         architecture = node.description.platform.architecture
@@ -237,11 +239,6 @@ class Upgrade:
                     raise
             else:
                 return step
-
-    async def _installed(self, node: Node) -> packing.Installed:
-        """Ask a node how pyswarm is installed on it."""
-        program = await ask(self._client, DescribeProgram(), node=node.id)
-        return packing.Installed(*(program[field.name] for field in dataclasses.fields(packing.Installed)))
 
     async def _send_and_check(self, step: Step, sent: set[Path]) -> None:
         for file in step.files:
