@@ -89,15 +89,15 @@ class Forwarding:
     blocked, so that the host does not become a router between its own networks.
     """
 
-    def __init__(self, directory: Path, *, v6: bool = False, sysctls: Path = SYSCTLS) -> None:
+    def __init__(self, directory: Path, *, v6: bool = False) -> None:
         """Set up the control of IPv4 forwarding, or of IPv6 forwarding with `v6`. The host's original settings are
         saved in `directory`."""
         self._v6 = v6
         self._before = directory / ("ip6_forward" if v6 else "ip_forward")
         self._closed = directory / ("not_forwarded6" if v6 else "not_forwarded")
         self._accept_ra_file = directory / "heeding_routers"
-        self._conf = sysctls / "ipv6" / "conf"
-        self._switch = self._conf / "all" / "forwarding" if v6 else sysctls / "ipv4" / "ip_forward"
+        self._conf = SYSCTLS / "ipv6" / "conf"
+        self._switch = self._conf / "all" / "forwarding" if v6 else SYSCTLS / "ipv4" / "ip_forward"
 
     @property
     def on(self) -> bool:

@@ -16,7 +16,7 @@ import logging
 import os
 import shutil
 import socket
-from collections.abc import AsyncGenerator, AsyncIterator, Callable, Collection, Mapping, Sequence
+from collections.abc import AsyncGenerator, AsyncIterator, Callable, Collection, Sequence
 from contextlib import asynccontextmanager, suppress
 from dataclasses import replace
 from pathlib import Path
@@ -81,16 +81,12 @@ class Conmon:
         *,
         runtime: str = "runc",
         prefer_crun: bool = True,
-        runtimes: Mapping[str, str] | None = None,
         driver: CgroupDriver = "auto",
-        parallel: int = 0,
         clock: Clock | None = None,
     ) -> None:
         """Set up conmon with `runtime` as the default OCI runtime. Raises MissingProgram if either is not installed.
 
-        `runtimes` maps the names of additional OCI runtimes to their programs. Well-known ones such as crun need no
-        entry if they are in PATH. `parallel` limits how many containers are created at once; 0 means twice the number
-        of CPUs. With `prefer_crun`, crun replaces a default of runc where it works."""
+        With `prefer_crun`, crun replaces a default of runc where it works."""
         self._paths = paths
         self._clock = clock or SystemClock()
         self._conmon = host.program("conmon", "conmon", "it monitors containers")
@@ -98,7 +94,7 @@ class Conmon:
         if driver == "auto":
             driver = "systemd" if self.layout.version == "v2" and systemd_runs() else "cgroupfs"
         self.uses_systemd = driver == "systemd"
-        self._runtimes = OciRuntimes(paths.run / "runc", runtime, runtimes or {}, systemd=self.uses_systemd)
+        self._runtimes = OciRuntimes(paths.run / "runc", runtime, systemd=self.uses_systemd)
         self._host = host.read()
         self.apparmor_profile = self._host.apparmor_profile
         cgroup = cgroups.container_path(paths.cgroup_parent, "any", systemd=self.uses_systemd)
@@ -112,7 +108,7 @@ class Conmon:
         self._exits = paths.run / "exits"
         self._sockets = paths.run / "attach"
         self._containers: dict[str, Container] = {}
-        self._slots = asyncio.Semaphore(parallel or 2 * (os.cpu_count() or 2))
+        self._slots = asyncio.Semaphore(2 * (os.cpu_count() or 2))
         self._creating = 0
         self._serial = 0
         self._detached = Background()

@@ -28,9 +28,8 @@ _LOCK_POLL_INTERVAL = 0.005
 class OciRuntimes:
     """Locates and runs this node's OCI runtimes, such as runc or crun. All of them use the same state directory."""
 
-    def __init__(self, root: Path, default: str, named: Mapping[str, str], *, systemd: bool) -> None:
-        """Set up the OCI runtimes. Common ones such as runc, crun and runsc are found in PATH. `named` adds others, as
-        a mapping from name to program. Raises MissingProgram if the `default` runtime is not installed."""
+    def __init__(self, root: Path, default: str, *, systemd: bool) -> None:
+        """Find the OCI runtimes in PATH. Raises MissingProgram if the `default` runtime is not installed."""
         self.root = root
         self.environment = {
             "PATH": os.environ.get("PATH", "/usr/sbin:/usr/bin:/sbin:/bin"),
@@ -38,7 +37,6 @@ class OciRuntimes:
             "GOGC": "off",
         }
         self._default = default
-        self._named = dict(named)
         self._systemd = systemd
         self._paths: dict[str, str] = {}
         self.path("")
@@ -46,7 +44,7 @@ class OciRuntimes:
     def names(self) -> Sequence[str]:
         """Return the OCI runtimes that a spec may use on this node."""
         installed = (name for name in _WELL_KNOWN if host.installed(name))
-        return sorted({self._default, *self._named, *installed})
+        return sorted({self._default, *installed})
 
     def path(self, name: str) -> str:
         """Return the path of an OCI runtime by name. Only known runtimes are accepted, because the program runs as
@@ -59,8 +57,7 @@ class OciRuntimes:
                 raise Invalid(
                     f"runtime: {wanted!r} is not an OCI runtime on this node; available: {', '.join(names)}"
                 )
-            program = self._named.get(wanted, wanted)
-            path = host.program(program, wanted, "the OCI runtime")
+            path = host.program(wanted, wanted, "the OCI runtime")
             self._paths[wanted] = path
         return path
 

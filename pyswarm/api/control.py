@@ -134,7 +134,7 @@ class ListResponse(Message):
     next: str = ""
     """The cursor to pass as `ListRequest.after` for the next page, or "" on the last page."""
     counts: tuple[TaskCounts, ...] = ()
-    """The counts for each of `services`, if requested. A 0.1 manager sends none."""
+    """The counts for each of `services`, if requested."""
     stacks: tuple[StackSize, ...] = ()
 
 

@@ -497,17 +497,15 @@ class Stub:
         timeout: float = 10.0,
         *,
         forwards: bool = False,
-        origin: Peer | None = None,
     ) -> None:
         """Create a stub that makes its calls over `channel`. `timeout` is the default for unary calls, in seconds.
 
-        Set `forwards` if a manager uses the stub to forward calls to another manager. `origin`, if given, is the caller
-        on whose behalf all calls are made.
+        Set `forwards` if a manager uses the stub to forward calls to another manager.
         """
         self._channel = channel
         self._timeout = timeout
         self._metadata: tuple[tuple[str, str], ...] = ((FORWARDED_KEY, "1"),) if forwards else ()
-        self._origin = origin
+        self._origin: Peer | None = None
         self._started_work: StartedWork | None = None
         self._calls: dict[str, Any] = {}
         self._server_check = None if forwards else ServerCheck()
