@@ -53,7 +53,6 @@ class Field:
     """The scalar, enum or dataclass type (of the elements, for lists)."""
     proto: str
     """Type as written in the .proto file, with `optional` or `repeated`."""
-    wrapper: str = ""
 
 
 def _strip_optional(hint: Any) -> tuple[Any, bool]:
@@ -81,7 +80,7 @@ def _describe(field: dataclasses.Field[Any], hint: Any) -> Field:
         name = _proto_name(item)
         if nullable:
             wrapper = {str: "StringList", int: "IntList"}.get(item) or f"{item.__name__}List"
-            return Field(field.name, "optional_list", item, wrapper, wrapper)
+            return Field(field.name, "optional_list", item, wrapper)
         return Field(field.name, "list", item, f"repeated {name}")
     if origin is not None and origin is not Literal:
         return Field(field.name, "map", str, "map<string, string>")
