@@ -62,6 +62,13 @@ def deploy(git_manager, code: int = 0) -> str:
     return git_manager("stack", "deploy", "-c", "compose.yml", "shop", code=code).stderr
 
 
+def request_git_deploy(git_manager, peer: Peer) -> str:
+    """Wait for the requested deploy, and return its failure."""
+    call(git_manager, git_manager.control.change_git(ChangeGitRequest(stack="shop", action="deploy"), peer))
+    eventually(lambda: not source(git_manager).requested)
+    return source(git_manager).failure
+
+
 @pytest.mark.parametrize("agent", [AGENT, service(cap_add=["SYS_ADMIN"], env_file=".env")])
 @pytest.mark.parametrize("remedy", [("set", "shop", "DIRECTORY=/other"), ("unset", "shop", "DIRECTORY")])
 def test_an_operators_change_reaches_a_privileged_service_only_once_approved(
@@ -140,21 +147,14 @@ def test_a_privileged_repository_has_only_the_rights_of_its_variables_authors(gi
     ann = operator(git_manager)
     repository.push("First", {"compose.yml": json.dumps({"services": {"agent": AGENT}})})
 
-    def deploy_as_ann() -> str:
-        call(
-            git_manager, git_manager.control.change_git(ChangeGitRequest(stack="shop", action="deploy"), ann)
-        )
-        eventually(lambda: not source(git_manager).requested)
-        return source(git_manager).failure
-
     with part(git_manager, git_manager.parts.follower.run):
         connect(git_manager, repository, "--privileged")
         change(git_manager, ann, DIRECTORY="/other")
-        failure = deploy_as_ann()
+        failure = request_git_deploy(git_manager, ann)
         assert "rights of ann, who set what it uses: variable DIRECTORY" in failure
         assert "--privileged" not in failure and mounted(git_manager) == "/default"
         git_manager("stack", "env", "set", "shop", "DIRECTORY=/other")
-        assert not deploy_as_ann()
+        assert not request_git_deploy(git_manager, ann)
     assert mounted(git_manager) == "/other"
     assert [revision.author == "ann" for revision in history(git_manager)] == [False, True]
 
@@ -287,11 +287,7 @@ def test_an_operator_deploys_from_git_beside_an_unchanged_privileged_service(git
 
     def deploy_as_ann(tag: str) -> str:
         change(git_manager, ann, TAG=tag)
-        call(
-            git_manager, git_manager.control.change_git(ChangeGitRequest(stack="shop", action="deploy"), ann)
-        )
-        eventually(lambda: not source(git_manager).requested)
-        return source(git_manager).failure
+        return request_git_deploy(git_manager, ann)
 
     with part(git_manager, git_manager.parts.follower.run):
         connect(git_manager, repository, "--privileged")

@@ -61,6 +61,13 @@ class Rig:
     def names(self) -> list[str]:
         return sorted(s.spec.name for s in self.controller.state.view.services())
 
+    async def block_in_commit(self, mutation: Mutation) -> asyncio.Future[Service]:
+        """Close the store's gate, and submit a request whose commit then waits there."""
+        self.store.open.clear()
+        request = asyncio.ensure_future(self.controller.submit(mutation))
+        await self.store.waiting.wait()
+        return request
+
     async def stored(self) -> dict[tuple[str, str], Object]:
         listing = await self.store.list()
         return {(kind_of(o), o.id): o for o in listing.objects}
@@ -154,9 +161,7 @@ async def test_a_result_carries_the_version_it_was_committed_at() -> None:
 
 async def test_requests_that_arrive_during_a_commit_share_the_next_one() -> None:
     async with running(Twin()) as rig:
-        rig.store.open.clear()
-        first = asyncio.ensure_future(rig.controller.submit(create("first")))
-        await rig.store.waiting.wait()
+        first = await rig.block_in_commit(create("first"))
         rest = [asyncio.ensure_future(rig.controller.submit(create(f"s{n}"))) for n in range(40)]
         await asyncio.sleep(0)
         rig.store.open.set()
@@ -285,9 +290,7 @@ async def test_a_timer_wakes_the_loop() -> None:
 
 async def test_a_deposed_leader_fails_all_pending_and_later_requests() -> None:
     async with running() as rig:
-        rig.store.open.clear()
-        first = asyncio.ensure_future(rig.controller.submit(create("web")))
-        await rig.store.waiting.wait()
+        first = await rig.block_in_commit(create("web"))
         second = asyncio.ensure_future(rig.controller.submit(create("api")))
         reader = asyncio.ensure_future(rig.controller.read(lambda view: 1))
         await asyncio.sleep(0)
@@ -308,9 +311,7 @@ async def test_a_deposed_leader_fails_all_pending_and_later_requests() -> None:
 
 async def test_losing_leadership_during_a_commit_reports_an_unknown_outcome() -> None:
     async with running() as rig:
-        rig.store.open.clear()
-        request = asyncio.ensure_future(rig.controller.submit(create("web")))
-        await rig.store.waiting.wait()
+        request = await rig.block_in_commit(create("web"))
         rig.task.cancel()
         with pytest.raises(Unavailable, match="check whether it was applied"):
             await request
@@ -330,9 +331,7 @@ async def test_a_bug_in_a_reconciler_leaves_nobody_waiting() -> None:
 
 async def test_a_request_that_is_cancelled_before_its_turn_changes_nothing() -> None:
     async with running() as rig:
-        rig.store.open.clear()
-        first = asyncio.ensure_future(rig.controller.submit(create("first")))
-        await rig.store.waiting.wait()
+        first = await rig.block_in_commit(create("first"))
         gone = asyncio.ensure_future(rig.controller.submit(create("gone")))
         await asyncio.sleep(0)
         gone.cancel()
@@ -345,9 +344,7 @@ async def test_a_request_that_is_cancelled_before_its_turn_changes_nothing() -> 
 
 async def test_a_request_that_is_cancelled_during_its_commit_is_still_applied() -> None:
     async with running() as rig:
-        rig.store.open.clear()
-        request = asyncio.ensure_future(rig.controller.submit(create("web")))
-        await rig.store.waiting.wait()
+        request = await rig.block_in_commit(create("web"))
         request.cancel()
         await asyncio.wait({request})
         rig.store.open.set()
@@ -356,9 +353,7 @@ async def test_a_request_that_is_cancelled_during_its_commit_is_still_applied() 
 
 async def test_a_read_never_sees_what_is_not_committed() -> None:
     async with running() as rig:
-        rig.store.open.clear()
-        request = asyncio.ensure_future(rig.controller.submit(create("web")))
-        await rig.store.waiting.wait()
+        request = await rig.block_in_commit(create("web"))
         assert rig.names() == ["web"], "the write is staged"
         read = asyncio.ensure_future(rig.controller.read(lambda view: list(view.services())))
         await asyncio.sleep(0)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncIterator, Callable, Sequence
+from collections.abc import AsyncGenerator, AsyncIterator, Callable, Sequence
 from contextlib import suppress
 
 import pytest
@@ -21,11 +21,17 @@ pytestmark = pytest.mark.virtual_time
 Answers = Callable[[Demand], AsyncIterator[AnswerMessage]]
 
 
-async def agent(broker: LogBroker, node_id: str, answers: Answers, listening: asyncio.Event) -> None:
-    """An agent that answers every stream request (`Demand`)."""
+async def listen(broker: LogBroker, node_id: str) -> tuple[AsyncGenerator[Demand], asyncio.Future[Demand]]:
+    """Start listening as the node. Returns its stream of requests, and the pending read of the first one."""
     demands = broker.listen(node_id)
     step = asyncio.ensure_future(anext(demands))
     await asyncio.sleep(0)
+    return demands, step
+
+
+async def agent(broker: LogBroker, node_id: str, answers: Answers, listening: asyncio.Event) -> None:
+    """An agent that answers every stream request (`Demand`)."""
+    demands, step = await listen(broker, node_id)
     listening.set()
     while True:
         demand = await step
@@ -104,9 +110,7 @@ async def test_a_node_that_never_answers_is_unavailable(
     broker: LogBroker, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(module, "ANSWER_TIMEOUT", 0.02)
-    demands = broker.listen("n1")
-    step = asyncio.ensure_future(anext(demands))
-    await asyncio.sleep(0)
+    demands, step = await listen(broker, "n1")
     async with broker.ask("n1", Demand(id="")) as conversation:
         with pytest.raises(Unavailable, match="did not answer"):
             await anext(conversation.answers())
@@ -117,9 +121,7 @@ async def test_a_node_that_never_answers_is_unavailable(
 async def test_a_node_that_disconnects_before_it_answers_fails_the_request_immediately(
     broker: LogBroker,
 ) -> None:
-    demands = broker.listen("n1")
-    step = asyncio.ensure_future(anext(demands))
-    await asyncio.sleep(0)
+    demands, step = await listen(broker, "n1")
     async with broker.ask("n1", Demand(id="")) as conversation:
         await step
         await demands.aclose()
@@ -149,9 +151,7 @@ async def test_an_unrequested_answer_or_one_from_another_node_is_refused(broker:
     async def first(id: str) -> AsyncIterator[AnswerMessage]:
         yield AnswerMessage(demand_id=id)
 
-    demands = broker.listen("n1")
-    step = asyncio.ensure_future(anext(demands))
-    await asyncio.sleep(0)
+    demands, step = await listen(broker, "n1")
     async with broker.ask("n1", Demand(id="")):
         demand = await step
         for node_id, id in (("n2", demand.id), ("n1", "nonsense")):
@@ -202,9 +202,7 @@ async def test_a_client_that_disconnects_ends_the_agents_stream(broker: LogBroke
 
 
 async def test_input_reaches_the_agent_in_order_and_ends(broker: LogBroker) -> None:
-    demands = broker.listen("n1")
-    step = asyncio.ensure_future(anext(demands))
-    await asyncio.sleep(0)
+    demands, step = await listen(broker, "n1")
     async with broker.ask("n1", Demand(id="")) as conversation:
         demand = await step
 
@@ -220,9 +218,7 @@ async def test_input_reaches_the_agent_in_order_and_ends(broker: LogBroker) -> N
 
 
 async def test_a_second_listener_takes_over_pending_requests(broker: LogBroker) -> None:
-    first = broker.listen("n1")
-    step = asyncio.ensure_future(anext(first))
-    await asyncio.sleep(0)
+    first, step = await listen(broker, "n1")
     async with broker.ask("n1", Demand(id="")) as one, broker.ask("n1", Demand(id="")) as two:
         assert (await step).id == one.demand.id
         second = broker.listen("n1")

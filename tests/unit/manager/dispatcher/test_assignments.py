@@ -17,6 +17,7 @@ from pyswarm.objects import (
     Node,
     NodeState,
     Secret,
+    Service,
     Task,
     TaskState,
 )
@@ -32,6 +33,7 @@ from pyswarm.specs import (
     NetworkAttachmentSpec,
     PortConfig,
     SecretSpec,
+    ServiceMode,
 )
 from pyswarm.transport import wire
 from tests.unit.manager.dispatcher.tracked_cluster import TrackedCluster
@@ -47,6 +49,16 @@ WITH_DEPENDENCIES = ContainerSpec(
 )
 
 
+@pytest.fixture
+def cluster() -> TrackedCluster:
+    return TrackedCluster()
+
+
+def scale(cluster: TrackedCluster, owner: Service, replicas: int) -> None:
+    current = cluster.rounds.get(owner)
+    cluster.rounds.put(replace(current, spec=replace(current.spec, mode=ServiceMode(replicas=replicas))))
+
+
 def table(assigned: Assignments, net: str) -> NetworkTable:
     return next(t for t in assigned.networks if t.network.id == net)
 
@@ -58,8 +70,7 @@ def member(assigned: Assignments, net: str, task: Task) -> Member:
 # ------------------------------------------------------------------------------------------ complete sets
 
 
-def test_a_node_gets_only_its_own_tasks_and_their_dependencies() -> None:
-    cluster = TrackedCluster()
+def test_a_node_gets_only_its_own_tasks_and_their_dependencies(cluster: TrackedCluster) -> None:
     [task] = cluster.deploy(service("app", networks=["net"], container=WITH_DEPENDENCIES), 1, "a")
     assigned = cluster.assignments_of("a")
     assert [t.id for t in assigned.tasks] == [task.id]
@@ -79,8 +90,7 @@ def test_tasks_are_not_sent_before_they_are_assigned(state: TaskState) -> None:
     assert assignments_for(rounds.view, "a").tasks == ()
 
 
-def test_a_finished_task_stays_assigned_but_its_dependencies_are_removed() -> None:
-    cluster = TrackedCluster()
+def test_a_finished_task_stays_assigned_but_its_dependencies_are_removed(cluster: TrackedCluster) -> None:
     [task] = cluster.deploy(service("app", networks=["net"], container=WITH_DEPENDENCIES), 1, "a")
     cluster.rounds.set_state(task, state=TaskState.FAILED, desired=TaskState.SHUTDOWN)
     assigned = cluster.assignments_of("a")
@@ -88,8 +98,7 @@ def test_a_finished_task_stays_assigned_but_its_dependencies_are_removed() -> No
     assert (assigned.secrets, assigned.configs, assigned.volumes, assigned.networks) == ((), (), (), ())
 
 
-def test_a_network_table_lists_the_members_on_all_nodes() -> None:
-    cluster = TrackedCluster()
+def test_a_network_table_lists_the_members_on_all_nodes(cluster: TrackedCluster) -> None:
     [task] = cluster.deploy(service("app", networks=["net"], container=WITH_DEPENDENCIES), 1, "a")
     [remote] = cluster.deploy(service("db", networks=["net", "other"], created=2), 1, "b")
     assigned = cluster.assignments_of("a")
@@ -119,8 +128,7 @@ def test_a_network_table_lists_the_members_on_all_nodes() -> None:
         ("{{.Nonsense}}", ()),
     ],
 )
-def test_the_dns_names_of_a_member(hostname: str, extra: tuple[str, ...]) -> None:
-    cluster = TrackedCluster()
+def test_the_dns_names_of_a_member(cluster: TrackedCluster, hostname: str, extra: tuple[str, ...]) -> None:
     requested = NetworkAttachmentSpec(target="net", aliases=("api",))
     container = ContainerSpec(image="app", hostname=hostname)
     [task] = cluster.deploy(service("app", networks=[requested], container=container), 1, "a")
@@ -128,8 +136,7 @@ def test_the_dns_names_of_a_member(hostname: str, extra: tuple[str, ...]) -> Non
     assert member(cluster.assignments_of("a"), "net", task).names == expected
 
 
-def test_a_task_without_a_service_carries_its_own_aliases() -> None:
-    cluster = TrackedCluster()
+def test_a_task_without_a_service_carries_its_own_aliases(cluster: TrackedCluster) -> None:
     requested = NetworkAttachmentSpec(target="net", aliases=("api",))
     [task] = tasks_of(service("x", networks=[requested]), 1, state=TaskState.NEW)
     lone = replace(task, service_id="", service_name="", slot=0)
@@ -138,8 +145,7 @@ def test_a_task_without_a_service_carries_its_own_aliases() -> None:
     assert member(assigned, "net", lone).names == (lone.id[:12], "api")
 
 
-def test_dns_names_carry_their_stack() -> None:
-    cluster = TrackedCluster()
+def test_dns_names_carry_their_stack(cluster: TrackedCluster) -> None:
     owner = service("zoo_app", networks=["net"])
     owner = replace(owner, spec=replace(owner.spec, labels={STACK_LABEL: "zoo"}))
     [task] = cluster.deploy(owner, 1, "a")
@@ -151,8 +157,7 @@ def test_dns_names_carry_their_stack() -> None:
     assert {m.task_id: m.stack for m in table(assigned, "net").members} == {task.id: "", "alone": "pet"}
 
 
-def test_services_with_their_virtual_ips_and_names() -> None:
-    cluster = TrackedCluster()
+def test_services_with_their_virtual_ips_and_names(cluster: TrackedCluster) -> None:
     requested = NetworkAttachmentSpec(target="net", aliases=("api", "backend"))
     cluster.deploy(service("app", networks=[requested, "other"]), 1, "a")
     cluster.deploy(service("rr", networks=["net"], mode="dnsrr", created=2), 1, "b")
@@ -168,8 +173,9 @@ def test_services_with_their_virtual_ips_and_names() -> None:
     ("mode", "static", "addresses"),
     [("vip", (), ("10.1.0.2",)), ("vip", ("10.1.0.9",), ("10.1.0.9",)), ("dnsrr", (), ())],
 )
-def test_the_name_of_a_compose_style_service_stands_for_its_single_replica(mode, static, addresses) -> None:
-    cluster = TrackedCluster()
+def test_the_name_of_a_compose_style_service_stands_for_its_single_replica(
+    cluster, mode, static, addresses
+) -> None:
     app = service("app", networks=[NetworkAttachmentSpec(target="net", addresses=static)], mode=mode)
     template = replace(app.spec.task, container=replace(app.spec.task.container, hostname="box"))
     cluster.deploy(
@@ -177,25 +183,20 @@ def test_the_name_of_a_compose_style_service_stands_for_its_single_replica(mode,
     )
     cluster.open("a")
     for replicas, expected in ((3, ()), (1, addresses)):
-        cluster.rounds.update(
-            app, lambda s, n=replicas: replace(s, spec=replace(s.spec, mode=replace(s.spec.mode, replicas=n)))
-        )
+        scale(cluster, app, replicas)
         cluster.deltas()
         [entry] = cluster.tables["a"].networks["net"].services
         assert (entry.resolves_to_self, entry.replica_addresses) == (replicas == 1, expected)
         assert entry.replica_hostname == ("box" if expected else "")
 
 
-def test_the_first_compose_name_belongs_to_one_of_several_replicas() -> None:
-    cluster = TrackedCluster()
+def test_the_first_compose_name_belongs_to_one_of_several_replicas(cluster: TrackedCluster) -> None:
     app = service("app", networks=[NetworkAttachmentSpec(target="net", aliases=("shop-app-1",))])
     labels = {DEFAULTS_LABEL: "compose", STACK_LABEL: "shop"}
     cluster.deploy(replace(app, spec=replace(app.spec, labels=labels)), 2, "a")
     cluster.open("a")
     for replicas, services, members in ((2, 0, 1), (1, 1, 0)):
-        cluster.rounds.update(
-            app, lambda s, n=replicas: replace(s, spec=replace(s.spec, mode=replace(s.spec.mode, replicas=n)))
-        )
+        scale(cluster, app, replicas)
         cluster.deltas()
         network = cluster.tables["a"].networks["net"]
         assert sum("shop-app-1" in entry.names for entry in network.services) == services
@@ -213,8 +214,9 @@ def test_the_first_compose_name_belongs_to_one_of_several_replicas() -> None:
         (TaskState.RUNNING, TaskState.REMOVE, False),
     ],
 )
-def test_only_healthy_tasks_are_ingress_targets(state: TaskState, desired: TaskState, healthy: bool) -> None:
-    cluster = TrackedCluster()
+def test_only_healthy_tasks_are_ingress_targets(
+    cluster: TrackedCluster, state: TaskState, desired: TaskState, healthy: bool
+) -> None:
     [task] = cluster.deploy(service("app", networks=["net"], ports=[HTTP]), 1, "a")
     cluster.rounds.set_state(task, state=state, desired=desired)
     assigned = cluster.assignments_of("a")
@@ -223,16 +225,14 @@ def test_only_healthy_tasks_are_ingress_targets(state: TaskState, desired: TaskS
     assert bool(assigned.ingress[0].targets) is healthy
 
 
-def test_an_unhealthy_container_gets_no_connections() -> None:
-    cluster = TrackedCluster()
+def test_an_unhealthy_container_gets_no_connections(cluster: TrackedCluster) -> None:
     [task] = cluster.deploy(service("app", networks=["net"]), 1, "a")
     cluster.rounds.set_state(task, state=TaskState.RUNNING)
     cluster.rounds.update(task, lambda t: replace(t, status=replace(t.status, health="unhealthy")))
     assert not member(cluster.assignments_of("a"), "net", task).healthy
 
 
-def test_the_ingress_table_goes_to_every_node() -> None:
-    cluster = TrackedCluster()
+def test_the_ingress_table_goes_to_every_node(cluster: TrackedCluster) -> None:
     tasks = cluster.deploy(service("app", networks=["net"], ports=[HTTP]), 2, "b")
     cluster.rounds.set_state(*tasks, state=TaskState.RUNNING)
     assigned = cluster.assignments_of("c")
@@ -249,8 +249,7 @@ def test_the_ingress_table_goes_to_every_node() -> None:
     assert [(s.vip, s.names) for s in ingress.services] == [("10.0.0.2", ())]
 
 
-def test_a_port_range_lists_its_targets_once() -> None:
-    cluster = TrackedCluster()
+def test_a_port_range_lists_its_targets_once(cluster: TrackedCluster) -> None:
     ports = [PortConfig(target_port=n, published_port=n, protocol="udp") for n in range(7000, 7200)]
     tasks = cluster.deploy(service("media", ports=ports), 2, "b")
     cluster.rounds.set_state(tasks[0], state=TaskState.RUNNING)
@@ -274,8 +273,7 @@ def test_only_chosen_nodes_serve_ingress() -> None:
 # ------------------------------------------------------------------------------------------------- deltas
 
 
-def test_only_affected_nodes_get_a_delta() -> None:
-    cluster = TrackedCluster()
+def test_only_affected_nodes_get_a_delta(cluster: TrackedCluster) -> None:
     cluster.deploy(service("far", networks=["other"]), 1, "c")
     cluster.open("a", "b", "c")
     [task] = cluster.deploy(service("app", networks=["net"], container=WITH_DEPENDENCIES), 1, "a")
@@ -287,8 +285,7 @@ def test_only_affected_nodes_get_a_delta() -> None:
     assert deltas["a"].ingress is None
 
 
-def test_a_status_report_is_not_echoed_to_its_node() -> None:
-    cluster = TrackedCluster()
+def test_a_status_report_is_not_echoed_to_its_node(cluster: TrackedCluster) -> None:
     [task] = cluster.deploy(service("app", container=WITH_DEPENDENCIES), 1, "a")
     cluster.open("a", "b", "c")
     cluster.rounds.set_state(task, state=TaskState.STARTING)
@@ -296,8 +293,7 @@ def test_a_status_report_is_not_echoed_to_its_node() -> None:
     assert cluster.deltas() == {}
 
 
-def test_a_changed_desired_state_is_sent_to_the_node() -> None:
-    cluster = TrackedCluster()
+def test_a_changed_desired_state_is_sent_to_the_node(cluster: TrackedCluster) -> None:
     [task] = cluster.deploy(service("app"), 1, "a")
     cluster.open("a", "b")
     cluster.rounds.update(task, lambda t: replace(t, desired_state=TaskState.SHUTDOWN))
@@ -306,8 +302,7 @@ def test_a_changed_desired_state_is_sent_to_the_node() -> None:
     assert list(deltas) == ["a"]
 
 
-def test_the_dependencies_of_a_finished_task_are_removed_once() -> None:
-    cluster = TrackedCluster()
+def test_the_dependencies_of_a_finished_task_are_removed_once(cluster: TrackedCluster) -> None:
     [task] = cluster.deploy(service("app", networks=["net"], container=WITH_DEPENDENCIES), 1, "a")
     cluster.open("a")
     cluster.rounds.set_state(task, state=TaskState.FAILED)
@@ -324,8 +319,7 @@ def test_the_dependencies_of_a_finished_task_are_removed_once() -> None:
     assert delta == Assignments(complete=False, removed_tasks=(task.id,))
 
 
-def test_a_changed_member_is_sent_as_a_delta_to_the_nodes_of_its_network() -> None:
-    cluster = TrackedCluster()
+def test_a_changed_member_is_sent_as_a_delta_to_the_nodes_of_its_network(cluster: TrackedCluster) -> None:
     web = service("web", networks=["net", "other"])
     tasks = cluster.deploy(web, 3)
     assert {task.node_id for task in tasks} == {"a", "b", "c"}
@@ -341,8 +335,7 @@ def test_a_changed_member_is_sent_as_a_delta_to_the_nodes_of_its_network() -> No
     assert all((delta.tasks, delta.networks) == ((), ()) for delta in deltas.values())
 
 
-def test_an_added_or_removed_service_is_sent_as_a_delta() -> None:
-    cluster = TrackedCluster()
+def test_an_added_or_removed_service_is_sent_as_a_delta(cluster: TrackedCluster) -> None:
     cluster.deploy(service("web", networks=["net"]), 1, "a")
     cluster.open("a", "b")
     late = service("late", networks=["net"], created=2)
@@ -357,8 +350,7 @@ def test_an_added_or_removed_service_is_sent_as_a_delta() -> None:
     assert [entry.name for entry in cluster.tables["a"].networks["net"].services] == ["web"]
 
 
-def test_a_network_whose_settings_changed_is_sent_in_full() -> None:
-    cluster = TrackedCluster()
+def test_a_network_whose_settings_changed_is_sent_in_full(cluster: TrackedCluster) -> None:
     cluster.deploy(service("web", networks=["net"]), 1, "a")
     cluster.open("a")
     known = next(n for n in cluster.rounds.view.networks() if n.id == "net")
@@ -368,8 +360,7 @@ def test_a_network_whose_settings_changed_is_sent_in_full() -> None:
     assert table(delta, "net").network.vni == known.vni + 100
 
 
-def test_a_node_that_reconnects_gets_a_pending_change_only_once() -> None:
-    cluster = TrackedCluster()
+def test_a_node_that_reconnects_gets_a_pending_change_only_once(cluster: TrackedCluster) -> None:
     [task] = cluster.deploy(service("web", networks=["net"]), 1, "a")
     cluster.open("a")
     cluster.rounds.set_state(task, state=TaskState.RUNNING)
@@ -379,9 +370,8 @@ def test_a_node_that_reconnects_gets_a_pending_change_only_once() -> None:
     assert cluster.deltas() == {}
 
 
-def test_a_task_leaves_dns_and_ingress_before_it_is_stopped() -> None:
+def test_a_task_leaves_dns_and_ingress_before_it_is_stopped(cluster: TrackedCluster) -> None:
     """The message that tells the task to shut down already marks it as unhealthy."""
-    cluster = TrackedCluster()
     web = service("web", networks=["net"], ports=[HTTP])
     first, second = cluster.deploy(web, 2)
     cluster.rounds.set_state(first, second, state=TaskState.RUNNING)
@@ -399,8 +389,7 @@ def test_a_task_leaves_dns_and_ingress_before_it_is_stopped() -> None:
     assert members == {first.id: False, second.id: True}
 
 
-def test_commits_between_two_collections_are_one_delta() -> None:
-    cluster = TrackedCluster()
+def test_commits_between_two_collections_are_one_delta(cluster: TrackedCluster) -> None:
     cluster.open("a")
     [task] = cluster.deploy(service("app", networks=["net"]), 1, "a")
     cluster.rounds.set_state(task, state=TaskState.RUNNING)
@@ -414,8 +403,9 @@ def test_commits_between_two_collections_are_one_delta() -> None:
     assert (delta.tasks, delta.removed_networks) == ((), ("net",))
 
 
-def test_a_disconnected_node_gets_no_deltas_and_a_full_set_when_it_reconnects() -> None:
-    cluster = TrackedCluster()
+def test_a_disconnected_node_gets_no_deltas_and_a_full_set_when_it_reconnects(
+    cluster: TrackedCluster,
+) -> None:
     [first] = cluster.deploy(service("first", networks=["net"]), 1, "a")
     cluster.open("a")
     cluster.tracker.close("a")
@@ -426,8 +416,7 @@ def test_a_disconnected_node_gets_no_deltas_and_a_full_set_when_it_reconnects() 
     assert [t.id for t in assigned.tasks] == [task.id, first.id]
 
 
-def test_a_changed_vxlan_endpoint_is_sent_to_the_nodes_peers() -> None:
-    cluster = TrackedCluster()
+def test_a_changed_vxlan_endpoint_is_sent_to_the_nodes_peers(cluster: TrackedCluster) -> None:
     cluster.deploy(service("web", networks=["net"]), 2)
     cluster.open("a", "b", "c")
     cluster.rounds.put(node("b", data_path_addr="198.51.100.7", labels={"edge": "b"}))
@@ -436,14 +425,10 @@ def test_a_changed_vxlan_endpoint_is_sent_to_the_nodes_peers() -> None:
     assert "198.51.100.7" in {m.node_addr for m in cluster.tables["a"].networks["net"].members}
 
 
-def test_the_tasks_of_a_down_node_get_no_traffic_until_it_returns() -> None:
-    cluster = TrackedCluster()
+def test_the_tasks_of_a_down_node_get_no_traffic_until_it_returns(cluster: TrackedCluster) -> None:
     owner = service("web", networks=["net"], ports=[HTTP])
-    cluster.deploy(owner, 2)
-    here, there = cluster.rounds.tasks(owner)
-    cluster.rounds.put(
-        *(replace(t, status=replace(t.status, state=TaskState.RUNNING)) for t in (here, there))
-    )
+    here, there = cluster.deploy(owner, 2)
+    cluster.rounds.set_state(here, there, state=TaskState.RUNNING)
     cluster.open(here.node_id)
     remote = cluster.rounds.view.get(Node, there.node_id)
     assert remote is not None and here.node_id != there.node_id
@@ -463,8 +448,7 @@ def test_the_tasks_of_a_down_node_get_no_traffic_until_it_returns() -> None:
         assert len(held.ingress[0].targets) == 1 + reached
 
 
-def test_a_node_that_joins_is_known_on_the_ingress_network() -> None:
-    cluster = TrackedCluster()
+def test_a_node_that_joins_is_known_on_the_ingress_network(cluster: TrackedCluster) -> None:
     cluster.deploy(service("web", ports=[HTTP]), 1, "a")
     cluster.open("a", "b")
     cluster.rounds.put(node("d", data_path_addr="192.0.2.9"))
@@ -475,8 +459,7 @@ def test_a_node_that_joins_is_known_on_the_ingress_network() -> None:
     }
 
 
-def test_changing_the_ingress_nodes_updates_their_tables() -> None:
-    cluster = TrackedCluster()
+def test_changing_the_ingress_nodes_updates_their_tables(cluster: TrackedCluster) -> None:
     cluster.deploy(service("web", ports=[HTTP]), 1, "a")
     cluster.open("a", "b", "c")
     chosen = ClusterSpec(ingress_node_selector=("node.labels.edge==b",))
@@ -487,8 +470,7 @@ def test_changing_the_ingress_nodes_updates_their_tables() -> None:
     assert "b" not in deltas
 
 
-def test_changed_labels_of_a_secret_are_sent_to_the_nodes_that_have_it() -> None:
-    cluster = TrackedCluster()
+def test_changed_labels_of_a_secret_are_sent_to_the_nodes_that_have_it(cluster: TrackedCluster) -> None:
     cluster.deploy(service("app", container=WITH_DEPENDENCIES), 1, "a")
     cluster.open("a", "b")
     cluster.rounds.put(Secret(id="sec", spec=SecretSpec(name="sec", data=b"s3cret", labels={"x": "y"})))
@@ -497,8 +479,7 @@ def test_changed_labels_of_a_secret_are_sent_to_the_nodes_that_have_it() -> None
     assert [s.id for s in deltas["a"].secrets] == ["sec"]
 
 
-def test_after_a_state_reload_nodes_get_only_the_difference() -> None:
-    cluster = TrackedCluster()
+def test_after_a_state_reload_nodes_get_only_the_difference(cluster: TrackedCluster) -> None:
     kept, gone = cluster.deploy(service("app", networks=["net"], container=WITH_DEPENDENCIES), 2, "a")
     cluster.open("a", "b")
     objects = [
@@ -518,8 +499,7 @@ def test_after_a_state_reload_nodes_get_only_the_difference() -> None:
     assert [m.task_id for m in cluster.tables["a"].networks["net"].members] == [kept.id]
 
 
-def test_the_nodes_of_an_encrypted_network_get_each_others_keys() -> None:
-    cluster = TrackedCluster()
+def test_the_nodes_of_an_encrypted_network_get_each_others_keys(cluster: TrackedCluster) -> None:
     encrypted = Driver(name="overlay", options={"encrypted": "true"})
     known = next(n for n in cluster.rounds.view.networks() if n.id == "net")
     cluster.rounds.put(replace(known, spec=replace(known.spec, driver=encrypted)))
@@ -551,8 +531,9 @@ def test_the_nodes_of_an_encrypted_network_get_each_others_keys() -> None:
 
 
 @pytest.mark.parametrize("ipam", [(), (IpamPool(subnet="fd00:7::/64"),)], ids=["chosen", "asked for"])
-def test_members_and_services_have_an_ipv4_and_an_ipv6_address(ipam: tuple[IpamPool, ...]) -> None:
-    cluster = TrackedCluster()
+def test_members_and_services_have_an_ipv4_and_an_ipv6_address(
+    cluster: TrackedCluster, ipam: tuple[IpamPool, ...]
+) -> None:
     cluster.rounds.put(network("dual", created=3, enable_ipv6=True, ipam=ipam))
     owner = service("web", networks=["dual", "net"])
     [task] = cluster.deploy(owner, 1, "a")

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import AsyncIterator, Collection
-from contextlib import aclosing, suppress
+from contextlib import aclosing
 from dataclasses import replace
 from typing import Any, cast
 
@@ -47,6 +47,8 @@ from tests.unit.timing import stall
 
 pytestmark = pytest.mark.virtual_time
 
+READY = replace(node("n1"), status=replace(node("n1").status, state=NodeState.READY))
+
 
 async def until_down(leader: Leader, node_id: str) -> float:
     """Wait for the commit that declares the node down; returns how long it took."""
@@ -70,12 +72,23 @@ def request_of(node_id: str):
 
 
 async def register(leader: Leader, node_id: str) -> tuple[SessionMessage, AsyncIterator[SessionMessage]]:
+    """Return the first message and the stream. The session stays connected while the stream is referenced."""
     messages = leader.dispatcher.session(request_of(node_id), peer(node_id))
     return await anext(messages), messages
 
 
 async def beat(leader: Leader, session: SessionMessage, node_id: str) -> None:
     await leader.dispatcher.heartbeat(HeartbeatRequest(session_id=session.session_id), peer(node_id))
+
+
+async def update_status(leader: Leader, session: SessionMessage, node_id: str, **fields: Any) -> None:
+    request = UpdateStatusRequest(session_id=session.session_id, **fields)
+    await leader.dispatcher.update_status(request, peer(node_id))
+
+
+def assignments(leader: Leader, session: SessionMessage, node_id: str) -> Any:
+    request = AssignmentsRequest(session_id=session.session_id)
+    return leader.dispatcher.watch_assignments(request, peer(node_id))
 
 
 async def test_a_description_is_updated_within_the_session_and_checked_like_a_registration() -> None:
@@ -85,8 +98,7 @@ async def test_a_description_is_updated_within_the_session_and_checked_like_a_re
 
         async def describe(subnet: str) -> None:
             description = replace(REQUEST.description, subnets=(subnet,))
-            request = UpdateStatusRequest(session_id=first.session_id, description=description)
-            await leader.dispatcher.update_status(request, peer("n1"))
+            await update_status(leader, first, "n1", description=description)
 
         await describe("10.8.0.0/24")
         with pytest.raises(Invalid, match="subnets"):
@@ -143,13 +155,9 @@ async def test_a_session_cannot_be_used_by_another_node() -> None:
         first, _ = await register(leader, "n1")
         await register(leader, "n2")
         for call in (
-            leader.dispatcher.heartbeat(HeartbeatRequest(session_id=first.session_id), peer("n2")),
-            leader.dispatcher.update_status(UpdateStatusRequest(session_id=first.session_id), peer("n2")),
-            anext(
-                leader.dispatcher.watch_assignments(
-                    AssignmentsRequest(session_id=first.session_id), peer("n2")
-                )
-            ),
+            beat(leader, first, "n2"),
+            update_status(leader, first, "n2"),
+            anext(assignments(leader, first, "n2")),
             anext(leader.dispatcher.listen(ListenRequest(session_id=first.session_id), peer("n2"))),
         ):
             with pytest.raises(NotFound):
@@ -161,8 +169,7 @@ async def test_a_shorter_heartbeat_period_applies_only_once_the_node_knows_it() 
     joins."""
     async with leading(objects=[node("n1")]) as leader:
         first, messages = await register(leader, "n1")
-        watch = asyncio.ensure_future(leader.dispatcher.watch_heartbeats())
-        try:
+        async with run_concurrently(leader.dispatcher.watch_heartbeats()):
             await leader.put(replace(node("n2"), manager_status=ManagerStatus(api="10.0.0.2:2378")))
             message = await asyncio.wait_for(anext(messages), 5)
             assert message.heartbeat_period == 0.1
@@ -176,9 +183,6 @@ async def test_a_shorter_heartbeat_period_applies_only_once_the_node_knows_it() 
             assert overdue(session, session.last_heartbeat + 0.3), (
                 "the short period applies after a heartbeat"
             )
-        finally:
-            watch.cancel()
-            await asyncio.gather(watch, return_exceptions=True)
 
 
 async def test_an_agent_without_heartbeats_gets_extra_time_while_its_machine_answers(
@@ -193,14 +197,12 @@ async def test_an_agent_without_heartbeats_gets_extra_time_while_its_machine_ans
 
     async with leading(objects=[node("n1"), node("n2")]) as leader:
         leader.dispatcher._probe_hosts = answering  # pyright: ignore[reportPrivateUsage]
-        _, kept = await register(leader, "n1")
-        watch = asyncio.ensure_future(leader.dispatcher.watch_heartbeats())
-        assert 0.75 <= await until_down(leader, "n1") < 2, "the extra time is limited"
-        assert asked[0] == {REQUEST.addr}
-        assert len(asked) < 12, "the machine is probed once per period"
-        assert (await leader.node("n1")).status.answers
-        watch.cancel()
-        del kept
+        _, _kept = await register(leader, "n1")
+        async with run_concurrently(leader.dispatcher.watch_heartbeats()):
+            assert 0.75 <= await until_down(leader, "n1") < 2, "the extra time is limited"
+            assert asked[0] == {REQUEST.addr}
+            assert len(asked) < 12, "the machine is probed once per period"
+            assert (await leader.node("n1")).status.answers
 
 
 async def test_the_machine_of_a_down_node_is_probed_until_it_stops_answering(
@@ -281,62 +283,47 @@ async def test_a_node_that_shuts_down_is_marked_down_once_its_tasks_have_stopped
 async def test_only_a_node_that_misses_heartbeats_is_marked_down() -> None:
     async with leading(objects=[node("n1"), node("n2")]) as leader:
         _, messages = await register(leader, "n1")
-        other, kept = await register(leader, "n2")
-        watch = asyncio.ensure_future(leader.dispatcher.watch_heartbeats())
+        other, _kept = await register(leader, "n2")
 
         async def beats() -> None:
             while True:
                 await beat(leader, other, "n2")
                 await asyncio.sleep(0.05)
 
-        beating = asyncio.ensure_future(beats())
-        assert 0.15 <= await until_down(leader, "n1") < 2
-        assert await anext(messages, None) is None, "the node's session is closed"
-        assert (await leader.node("n2")).status.state == NodeState.READY
-        assert (await leader.node("n1")).status.message == "heartbeat failure"
-        for running in (watch, beating):
-            running.cancel()
-            with suppress(asyncio.CancelledError):
-                await running
-        del kept
+        async with run_concurrently(leader.dispatcher.watch_heartbeats(), beats()):
+            assert 0.15 <= await until_down(leader, "n1") < 2
+            assert await anext(messages, None) is None, "the node's session is closed"
+            assert (await leader.node("n2")).status.state == NodeState.READY
+            assert (await leader.node("n1")).status.message == "heartbeat failure"
 
 
 async def test_a_pause_of_the_leader_is_not_counted_against_the_nodes() -> None:
     async with leading(objects=[node("n1"), node("n2")]) as leader:
-        first, kept = await register(leader, "n1")
-        watch = asyncio.ensure_future(leader.dispatcher.watch_heartbeats())
-        await asyncio.sleep(0)
-        await asyncio.sleep(0.05)
-        stall(0.8)
-        await asyncio.sleep(0.05)
-        await beat(leader, first, "n1")
-        await asyncio.sleep(0.1)
-        assert (await leader.node("n1")).status.state == NodeState.READY
-        watch.cancel()
-        del kept
+        first, _kept = await register(leader, "n1")
+        async with run_concurrently(leader.dispatcher.watch_heartbeats()):
+            await asyncio.sleep(0)
+            await asyncio.sleep(0.05)
+            stall(0.8)
+            await asyncio.sleep(0.05)
+            await beat(leader, first, "n1")
+            await asyncio.sleep(0.1)
+            assert (await leader.node("n1")).status.state == NodeState.READY
 
 
 async def test_a_cut_connection_leaves_time_for_a_restart(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(module, "RESTART_GRACE", 0.4)
     async with leading(objects=[node("n1"), node("n2")]) as leader:
         _, messages = await register(leader, "n1")
-        watch = asyncio.ensure_future(leader.dispatcher.watch_heartbeats())
-        await cast("Any", messages).aclose()
-        assert 0.45 <= await until_down(leader, "n1") < 2
-        watch.cancel()
+        async with run_concurrently(leader.dispatcher.watch_heartbeats()):
+            await cast("Any", messages).aclose()
+            assert 0.45 <= await until_down(leader, "n1") < 2
 
 
-async def test_a_new_leader_waits_longer_for_nodes_that_have_not_registered_yet(
-    monkeypatch: pytest.MonkeyPatch,
-) -> None:
-    ready = replace(node("n1"), status=replace(node("n1").status, state=NodeState.READY))
-    async with leading(objects=[ready]) as leader:
-        watch = asyncio.ensure_future(leader.dispatcher.watch_heartbeats())
+async def test_a_new_leader_waits_longer_for_nodes_that_have_not_registered_yet() -> None:
+    async with leading(objects=[READY]) as leader, run_concurrently(leader.dispatcher.watch_heartbeats()):
         assert 0.35 <= await until_down(leader, "n1") < 2
-        watch.cancel()
 
 
-@pytest.mark.virtual_time
 @pytest.mark.parametrize(
     ("answers", "translated", "period", "is_down"),
     [
@@ -367,10 +354,8 @@ async def ask(leader, node_id):
         return conversation.demand
 
 
-@pytest.mark.virtual_time
 async def test_a_request_waits_for_a_node_that_has_not_found_the_new_leader_yet():
-    ready = replace(node("n1"), status=replace(node("n1").status, state=NodeState.READY))
-    async with leading(objects=[ready]) as leader, run_concurrently(leader.dispatcher.watch_heartbeats()):
+    async with leading(objects=[READY]) as leader, run_concurrently(leader.dispatcher.watch_heartbeats()):
         await asyncio.sleep(0.01)
         async with run_concurrently(ask(leader, "n1")) as (asking,):
             await asyncio.sleep(0.1)
@@ -379,10 +364,8 @@ async def test_a_request_waits_for_a_node_that_has_not_found_the_new_leader_yet(
                 assert await anext(demands) == await asking
 
 
-@pytest.mark.virtual_time
 async def test_a_request_stops_waiting_when_its_node_is_down():
-    ready = replace(node("n1"), status=replace(node("n1").status, state=NodeState.READY))
-    async with leading(objects=[ready]) as leader, run_concurrently(leader.dispatcher.watch_heartbeats()):
+    async with leading(objects=[READY]) as leader, run_concurrently(leader.dispatcher.watch_heartbeats()):
         await asyncio.sleep(0.01)
         with pytest.raises(Unavailable, match="not connected"):
             async with asyncio.timeout(LISTEN_TIMEOUT / 2):
@@ -392,35 +375,27 @@ async def test_a_request_stops_waiting_when_its_node_is_down():
 
 async def test_a_node_that_returns_while_another_is_being_marked_down_stays_ready() -> None:
     async with leading(objects=[node("n1"), node("n2")]) as leader:
-        _, kept = await register(leader, "n1")
-        _, also = await register(leader, "n2")
+        _, _kept = await register(leader, "n1")
+        _, _also = await register(leader, "n2")
         leader.store.latency = lambda: 0.15  # marking the first node down takes a while
-        watch = asyncio.ensure_future(leader.dispatcher.watch_heartbeats())
-        down = asyncio.ensure_future(until_down(leader, "n1"))
-        await asyncio.sleep(0.4)
-        messages = leader.dispatcher.session(request_of("n2"), peer("n2"))
-        again = asyncio.ensure_future(anext(messages))
-        await down
-        session = await again
-        leader.store.latency = None
-        for _ in range(3):
-            await beat(leader, session, "n2")
-            await asyncio.sleep(0.05)
-        assert (await leader.node("n2")).status.state == NodeState.READY
-        watch.cancel()
-        del kept, also
-
-
-async def assignments(leader: Leader, session: SessionMessage, node_id: str) -> Any:
-    return leader.dispatcher.watch_assignments(
-        AssignmentsRequest(session_id=session.session_id), peer(node_id)
-    )
+        async with run_concurrently(leader.dispatcher.watch_heartbeats()):
+            down = asyncio.ensure_future(until_down(leader, "n1"))
+            await asyncio.sleep(0.4)
+            messages = leader.dispatcher.session(request_of("n2"), peer("n2"))
+            again = asyncio.ensure_future(anext(messages))
+            await down
+            session = await again
+            leader.store.latency = None
+            for _ in range(3):
+                await beat(leader, session, "n2")
+                await asyncio.sleep(0.05)
+            assert (await leader.node("n2")).status.state == NodeState.READY
 
 
 async def test_assignments_start_with_a_full_set_and_continue_with_ordered_deltas() -> None:
     async with leading(objects=[node("n1"), task("t1", "n1", TaskState.ASSIGNED)]) as leader:
-        session, kept = await register(leader, "n1")
-        stream = await assignments(leader, session, "n1")
+        session, _kept = await register(leader, "n1")
+        stream = assignments(leader, session, "n1")
         first: Assignments = await anext(stream)
         assert (first.complete, first.sequence, [t.id for t in first.tasks]) == (True, 0, ["t1"])
         for number in range(2, 6):
@@ -430,7 +405,6 @@ async def test_assignments_start_with_a_full_set_and_continue_with_ordered_delta
         assert [[t.id for t in d.tasks] for d in deltas] == [["t2"], ["t3"], ["t4"], ["t5"]]
         assert not any(d.complete for d in deltas)
         await stream.aclose()
-        del kept
 
 
 async def test_a_stopping_task_is_released_when_other_nodes_no_longer_send_to_it() -> None:
@@ -440,8 +414,7 @@ async def test_a_stopping_task_is_released_when_other_nodes_no_longer_send_to_it
     async with leading(objects=[node("n1"), node("n2"), network, *tasks]) as leader:
         sessions = [await register(leader, id) for id in ("n1", "n2")]
         own, other = [
-            await assignments(leader, session, id)
-            for (session, _), id in zip(sessions, ("n1", "n2"), strict=True)
+            assignments(leader, session, id) for (session, _), id in zip(sessions, ("n1", "n2"), strict=True)
         ]
         await anext(own)
         await anext(other)
@@ -449,8 +422,7 @@ async def test_a_stopping_task_is_released_when_other_nodes_no_longer_send_to_it
         assert (await anext(own)).released == ()
         number = (await anext(other)).acknowledge
         assert number
-        request = UpdateStatusRequest(session_id=sessions[1][0].session_id, applied=number)
-        await leader.dispatcher.update_status(request, peer("n2"))
+        await update_status(leader, sessions[1][0], "n2", applied=number)
         assert await anext(own) == Assignments(complete=False, sequence=2, released=("t1",))
         await own.aclose()
         await other.aclose()
@@ -459,13 +431,12 @@ async def test_a_stopping_task_is_released_when_other_nodes_no_longer_send_to_it
 async def test_routes_count_as_applied_only_on_the_nodes_that_confirm_them() -> None:
     async with leading(objects=[node("n1"), node("n2"), node("never-ready")]) as leader:
         sessions = [await register(leader, id) for id in ("n1", "n2")]
-        stream = await assignments(leader, sessions[0][0], "n1")
+        stream = assignments(leader, sessions[0][0], "n1")
         await anext(stream)
 
         async def acknowledge() -> None:
             number = (await anext(stream)).acknowledge
-            request = UpdateStatusRequest(session_id=sessions[0][0].session_id, applied=number)
-            await leader.dispatcher.update_status(request, peer("n1"))
+            await update_status(leader, sessions[0][0], "n1", applied=number)
 
         unconfirmed, _ = await asyncio.gather(leader.dispatcher.confirm_routes(), acknowledge())
         assert unconfirmed == ("n2",)
@@ -483,28 +454,23 @@ async def test_a_node_gets_only_its_own_tasks_secrets_decrypted() -> None:
     )
     user = replace(user, spec=replace(user.spec, container=container))
     async with leading(objects=[node("n1"), user, mine, other]) as leader:
-        session, kept = await register(leader, "n1")
-        stream = await assignments(leader, session, "n1")
+        session, _kept = await register(leader, "n1")
+        stream = assignments(leader, session, "n1")
         first: Assignments = await anext(stream)
         assert [(s.id, s.spec.data) for s in first.secrets] == [("mine", b"mine")]
         await stream.aclose()
-        del kept
 
 
 async def test_a_second_stream_takes_over_and_outlives_the_first() -> None:
     async with leading(objects=[node("n1")]) as leader:
-        session, kept = await register(leader, "n1")
-        first, second = (
-            await assignments(leader, session, "n1"),
-            await assignments(leader, session, "n1"),
-        )
+        session, _kept = await register(leader, "n1")
+        first, second = assignments(leader, session, "n1"), assignments(leader, session, "n1")
         await anext(first)
         await anext(second)
         assert await anext(first, None) is None
         await leader.put(task("t1", "n1", TaskState.ASSIGNED))
         assert [t.id for t in (await anext(second)).tasks] == ["t1"]
         await second.aclose()
-        del kept
 
 
 async def test_only_the_agent_that_does_not_read_is_disconnected(
@@ -512,65 +478,57 @@ async def test_only_the_agent_that_does_not_read_is_disconnected(
 ) -> None:
     monkeypatch.setattr(module, "QUEUE_SIZE", 3)
     async with leading(objects=[node("n1")]) as leader:
-        session, kept = await register(leader, "n1")
-        stream = await assignments(leader, session, "n1")
+        session, _kept = await register(leader, "n1")
+        stream = assignments(leader, session, "n1")
         await anext(stream)
         for number in range(8):
             await leader.put(task(f"t{number}", "n1", TaskState.ASSIGNED))
         taken = [delta async for delta in stream]
         assert len(taken) < 8
         assert not leader.task.done(), "the leader keeps running"
-        again = await assignments(leader, session, "n1")
+        again = assignments(leader, session, "n1")
         assert len((await anext(again)).tasks) == 8
         await again.aclose()
-        del kept
 
 
 async def report(
     leader: Leader, session: SessionMessage, node_id: str, *updates: tuple[str, TaskStatus]
 ) -> None:
     rows = tuple(TaskStatusUpdate(task_id=id, status=status) for id, status in updates)
-    await leader.dispatcher.update_status(
-        UpdateStatusRequest(session_id=session.session_id, updates=rows), peer(node_id)
-    )
+    await update_status(leader, session, node_id, updates=rows)
 
 
 async def test_status_reports_are_committed_before_they_are_acknowledged() -> None:
     async with leading(objects=[node("n1"), task("t1", "n1", TaskState.ASSIGNED)]) as leader:
-        session, kept = await register(leader, "n1")
+        session, _kept = await register(leader, "n1")
         await report(
             leader, session, "n1", ("t1", TaskStatus(state=TaskState.RUNNING)), ("gone", TaskStatus())
         )
         stored = await leader.store.get("task", "t1")
         assert stored == await leader.task_of("t1")
         assert (await leader.task_of("t1")).status.state == TaskState.RUNNING
-        del kept
 
 
 async def test_a_node_can_report_only_on_its_own_tasks() -> None:
     async with leading(objects=[node("n1"), task("t1", "n1"), task("t2", "n2")]) as leader:
-        session, kept = await register(leader, "n1")
+        session, _kept = await register(leader, "n1")
         failed = TaskStatus(state=TaskState.FAILED)
         with pytest.raises(PermissionDenied):
             await report(leader, session, "n1", ("t1", failed), ("t2", failed))
         for id in ("t1", "t2"):
             assert (await leader.task_of(id)).status.state == TaskState.RUNNING
-        del kept
 
 
 async def test_usage_stats_are_kept_only_for_a_nodes_own_running_tasks() -> None:
     async with leading(
         objects=[node("n1"), task("t1", "n1"), task("t2", "n2"), task("t3", "n1", TaskState.FAILED)]
     ) as leader:
-        session, kept = await register(leader, "n1")
+        session, _kept = await register(leader, "n1")
         stats = tuple(ContainerStats(task_id=id) for id in ("t1", "t2", "t3", "t4"))
-        await leader.dispatcher.update_status(
-            UpdateStatusRequest(session_id=session.session_id, stats=stats), peer("n1")
-        )
+        await update_status(leader, session, "n1", stats=stats)
         assert list(leader.dispatcher.stats) == ["t1"]
         await report(leader, session, "n1", ("t1", TaskStatus(state=TaskState.COMPLETE)))
         assert leader.dispatcher.stats == {}
-        del kept
 
 
 async def test_a_removed_node_loses_its_session() -> None:
@@ -618,6 +576,13 @@ def test_a_newer_status_with_the_same_state_is_accepted() -> None:
     assert merged(TaskStatus(state=S.RUNNING), new) == new
 
 
+async def announce_restart(leader, node_id):
+    session, messages = await register(leader, node_id)
+    request = HeartbeatRequest(session_id=session.session_id, restarting=True)
+    await leader.dispatcher.heartbeat(request, peer(node_id))
+    await messages.aclose()
+
+
 @pytest.mark.parametrize("new_leader", [False, True])
 async def test_an_announced_restart_keeps_the_node_ready_while_its_machine_answers(monkeypatch, new_leader):
     monkeypatch.setattr(module, "RESTART_GRACE", 0.0)
@@ -629,10 +594,7 @@ async def test_an_announced_restart_keeps_the_node_ready_while_its_machine_answe
         return set(hosts) if probes <= 5 else ()
 
     async with leading(objects=[node("n1"), node("n2")]) as leader:
-        session, messages = await register(leader, "n1")
-        request = HeartbeatRequest(session_id=session.session_id, restarting=True)
-        await leader.dispatcher.heartbeat(request, peer("n1"))
-        await messages.aclose()
+        await announce_restart(leader, "n1")
         if new_leader:
             leader.dispatcher._drop("n1")
         leader.dispatcher._probe_hosts = answering
@@ -652,10 +614,7 @@ async def test_an_announced_restart_that_never_ends_marks_the_node_down(monkeypa
         return set(hosts)
 
     async with leading(objects=[node("n1"), node("n2")]) as leader:
-        session, messages = await register(leader, "n1")
-        request = HeartbeatRequest(session_id=session.session_id, restarting=True)
-        await leader.dispatcher.heartbeat(request, peer("n1"))
-        await messages.aclose()
+        await announce_restart(leader, "n1")
         leader.dispatcher._probe_hosts = answering
         async with run_concurrently(leader.dispatcher.watch_heartbeats()):
             await until_down(leader, "n1")

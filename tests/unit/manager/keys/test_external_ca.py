@@ -83,8 +83,13 @@ async def test_workers_and_users_get_certificates_too(server: CfsslServer) -> No
 Answer = Callable[[CfsslServer, CfsslServer, dict[str, Any]], tuple[int, bytes]]
 
 
-def with_changes(body: dict[str, Any], **changes: object) -> dict[str, Any]:
-    return {**body, **changes}
+def signed(ca: CfsslServer, body: dict[str, Any], **changes: object) -> tuple[int, bytes]:
+    """Return the CA's successful response to a changed request."""
+    return 200, success(ca.sign({**body, **changes}))
+
+
+def subject(name: str, role: str) -> dict[str, object]:
+    return {"CN": name, "names": [{"OU": role, "O": "c1"}]}
 
 
 BAD: dict[str, tuple[Answer, str]] = {
@@ -95,38 +100,21 @@ BAD: dict[str, tuple[Answer, str]] = {
     "JSON of another form": (lambda ca, other, body: (200, b"[1]"), "not in cfssl's format"),
     "not a certificate": (lambda ca, other, body: (200, success(b"hello")), "not a certificate"),
     "too long": (lambda ca, other, body: (200, b"x" * (1024 * 1024 + 1)), "too long"),
-    "of another root": (
-        lambda ca, other, body: (200, success(other.sign(body))),
-        "not signed by this cluster's CA",
-    ),
+    "of another root": (lambda ca, other, body: signed(other, body), "not signed by this cluster's CA"),
     "of another role": (
-        lambda ca, other, body: (
-            200,
-            success(
-                ca.sign(
-                    with_changes(body, subject={"CN": "m1", "names": [{"OU": "swarm-client", "O": "c1"}]})
-                )
-            ),
-        ),
+        lambda ca, other, body: signed(ca, body, subject=subject("m1", "swarm-client")),
         "for m1 as client",
     ),
     "for another node": (
-        lambda ca, other, body: (
-            200,
-            success(
-                ca.sign(
-                    with_changes(body, subject={"CN": "m2", "names": [{"OU": "swarm-manager", "O": "c1"}]})
-                )
-            ),
-        ),
+        lambda ca, other, body: signed(ca, body, subject=subject("m2", "swarm-manager")),
         "for m2 as manager",
     ),
     "for another key": (
-        lambda ca, other, body: (200, success(ca.sign(with_changes(body, certificate_request=request())))),
+        lambda ca, other, body: signed(ca, body, certificate_request=request()),
         "another key",
     ),
     "without names": (
-        lambda ca, other, body: (200, success(ca.sign(with_changes(body, hosts=["10.9.9.9"])))),
+        lambda ca, other, body: signed(ca, body, hosts=["10.9.9.9"]),
         r"lacks the names 10\.0\.0\.1",
     ),
 }

@@ -40,7 +40,7 @@ from tests import inbox
 from tests.threaded_server import in_thread
 from tests.unit import stack_releases
 from tests.unit.leader_parts import call, part
-from tests.unit.stack_releases import NODES, QUICK, history, service, settled, write
+from tests.unit.stack_releases import NODES, QUICK, history, service, settled
 from tests.unit.timing import eventually
 
 
@@ -112,17 +112,14 @@ def test_a_refused_or_redirected_message_is_dropped_and_a_long_one_is_cut(swarm)
     assert channel(swarm).dropped == 2 and len(received[-1]["message"]) < 40_000
 
 
-def test_each_deploy_gets_one_message_with_its_cause(swarm, project):
-    write(project, {"web": service(1)})
-    swarm("stack", "deploy", "--atomic", "shop")
+def test_each_deploy_gets_one_message_with_its_cause(swarm, release):
+    release("--atomic", web=service(1))
     add(swarm)
     add(swarm, "failures", topics=("deploy-failure",))
     add(swarm, "blog", stacks=("blog",))
     with part(swarm, new_watcher(swarm).run):
-        write(project, {"web": service(2)})
-        swarm("stack", "deploy", "--atomic", "-m", "New prices", "shop")
-        write(project, {"web": service(3, environment=["CRASH=1"])})
-        swarm("stack", "deploy", "--atomic", "shop", code=1)
+        release("--atomic", "-m", "New prices", web=service(2))
+        release("--atomic", web=service(3, environment=["CRASH=1"]), code=1)
         eventually(lambda: len(channel(swarm).outbox) >= 2)
     assert told(swarm) == ["shop: revision 2 is live", "shop: revision 3 failed"]
     assert (told(swarm, "failures"), told(swarm, "blog")) == (["shop: revision 3 failed"], [])
@@ -131,16 +128,13 @@ def test_each_deploy_gets_one_message_with_its_cause(swarm, project):
     assert "exited with code 3" in bad.body and "rolled back to revision 2" in bad.body
 
 
-def test_an_automatic_rollback_gets_no_message_after_the_failed_revision_has_left_the_history(swarm, project):
+def test_an_automatic_rollback_gets_no_message_after_the_failed_revision_has_left_the_history(swarm, release):
     swarm("swarm", "update", "--stack-history-limit", "2")
-    write(project, {"web": service(1)})
-    swarm("stack", "deploy", "--atomic", "shop")
+    release("--atomic", web=service(1))
     add(swarm)
-    write(project, {"web": service(2, environment=["CRASH=1"])})
-    swarm("stack", "deploy", "--atomic", "shop", code=1)
+    release("--atomic", web=service(2, environment=["CRASH=1"]), code=1)
     assert told(swarm) == ["shop: revision 2 failed"]
-    write(project, {"web": service(3)})
-    swarm("stack", "deploy", "--atomic", "shop")
+    release("--atomic", web=service(3))
     assert told(swarm) == ["shop: revision 2 failed", "shop: revision 4 is live"]
 
 
@@ -169,11 +163,8 @@ def test_brief_problems_and_brief_recoveries_are_not_reported(swarm, monkeypatch
         assert len(told(swarm)) == 1
 
 
-def test_a_full_disk_a_late_backup_and_an_expiring_certificate(swarm, project):
-    write(
-        project, {"web": service(1, **{"x-pyswarm": {"domains": [{"host": "shop.localhost", "port": 80}]}})}
-    )
-    swarm("stack", "deploy", "-d", "shop")
+def test_a_full_disk_a_late_backup_and_an_expiring_certificate(swarm, release):
+    release("-d", web=service(1, **{"x-pyswarm": {"domains": [{"host": "shop.localhost", "port": 80}]}}))
     add(swarm, topics=("disk", "backup", "certificate"))
     full = Finding(
         check="disk", text="the disk of /data is full: 0 B free", remedy="Run `pyswarm system prune`."
@@ -196,7 +187,7 @@ def test_a_full_disk_a_late_backup_and_an_expiring_certificate(swarm, project):
 
 
 def test_a_crash_loop_is_reported_with_its_log_unless_a_failed_deploy_already_was(
-    swarm, project, monkeypatch
+    swarm, release, monkeypatch
 ):
     play = stack_releases._next_status
     monkeypatch.setattr(
@@ -204,15 +195,8 @@ def test_a_crash_loop_is_reported_with_its_log_unless_a_failed_deploy_already_wa
     )
     add(swarm)
     policy = {**QUICK, "restart_policy": {"delay": "1ms"}}
-    write(
-        project,
-        {
-            "web": service(
-                1, environment=["CRASH=1"], deploy=policy, **{"x-pyswarm": {"restart_max_delay": "50ms"}}
-            )
-        },
-    )
-    swarm("stack", "deploy", "-d", "--atomic", "--timeout", "1h", "shop")
+    web = service(1, environment=["CRASH=1"], deploy=policy, **{"x-pyswarm": {"restart_max_delay": "50ms"}})
+    release("-d", "--atomic", "--timeout", "1h", web=web)
     swarm.wait_for(lambda view: any(task.backoff >= CRASH_LOOP_THRESHOLD for task in view.tasks()) or None)
     swarm.note(history(swarm)[0], timeout=0.001)  # the deploy times out during the crash loop
     settled(swarm, (1, "failed"))
@@ -222,8 +206,7 @@ def test_a_crash_loop_is_reported_with_its_log_unless_a_failed_deploy_already_wa
     assert "out of cheese" in channel(swarm).outbox[1].body
     swarm("service", "rm", "api")
     assert told(swarm)[2:] == ["Closed: Service api keeps crashing"]
-    write(project, {"web": service(2)})
-    swarm("stack", "deploy", "shop")
+    release(web=service(2))
     assert told(swarm)[3:] == ["shop: revision 2 is live", "Resolved: Service shop_web keeps crashing"]
 
 
@@ -296,16 +279,14 @@ def test_a_service_whose_only_node_is_drained(swarm, mode):
     assert eventually(lambda: told(swarm)[1:]) == ["Resolved: Service api has no running task"]
 
 
-def test_a_deploy_does_not_resolve_a_service_that_still_has_no_node(swarm, project):
+def test_a_deploy_does_not_resolve_a_service_that_still_has_no_node(swarm, release):
     add(swarm, topics=("service",))
     change_node(swarm, spec={"availability": "active"})
     placed = {"deploy": {"placement": {"constraints": [f"node.id=={NODES[-1].id}"]}}}
-    write(project, {"api": service(1, **placed)})
-    swarm("stack", "deploy", "shop")
+    release(api=service(1, **placed))
     change_node(swarm, spec={"availability": "drain"})
     assert eventually(lambda: told(swarm)) == ["Service shop_api has no running task"]
-    write(project, {"api": service(2, **placed)})
-    swarm("stack", "deploy", "-d", "shop")
+    release("-d", api=service(2, **placed))
     assert told(swarm) == told(swarm) == ["Service shop_api has no running task"]
 
 
@@ -377,17 +358,15 @@ def test_an_expiring_context_is_reported_until_it_is_renewed(swarm):
     assert told(swarm) == [title, f"Resolved: {title}"]
 
 
-def test_a_deploy_names_the_changed_services_that_do_not_run(swarm, project):
+def test_a_deploy_names_the_changed_services_that_do_not_run(swarm, release):
     add(swarm)
-    write(project, {"web": service(1), "idle": service(1, deploy={"replicas": 0})})
-    swarm("stack", "deploy", "--atomic", "shop")
+    release("--atomic", web=service(1), idle=service(1, deploy={"replicas": 0}))
     assert told(swarm) == ["shop: revision 1 is live"]
     assert channel(swarm).outbox[0].body.splitlines()[2:] == ["shop_idle does not run: it has 0 replicas."]
 
 
-def test_a_task_that_outlives_its_slow_check_is_reported(swarm, project):
-    write(project, {"db": service()})
-    swarm("stack", "deploy", "shop")
+def test_a_task_that_outlives_its_slow_check_is_reported(swarm, release):
+    release(db=service())
     add(swarm)
     [task] = swarm.objects(lambda view: list(view.tasks()))
     unhealthy = replace(task.status, health="unhealthy")

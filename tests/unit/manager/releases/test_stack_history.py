@@ -37,13 +37,11 @@ def payloads(swarm):
     return swarm.objects(lambda view: sorted(each.spec.data for each in (*view.secrets(), *view.configs())))
 
 
-def test_each_deploy_that_changes_something_is_a_revision(swarm, project):
-    write(project, {"web": service(1)})
-    swarm("stack", "deploy", "shop")
+def test_each_deploy_that_changes_something_is_a_revision(swarm, release):
+    release(web=service(1))
     swarm("stack", "deploy", "shop")
     swarm("stack", "deploy", "--dry-run", "shop")
-    write(project, {"web": service(2)})
-    swarm("stack", "deploy", "-m", "Faster checkout\nmore", "shop")
+    release("-m", "Faster checkout\nmore", web=service(2))
     rows = [
         json.loads(line) for line in swarm("stack", "history", "--format", "json", "shop").stdout.splitlines()
     ]
@@ -55,23 +53,19 @@ def test_each_deploy_that_changes_something_is_a_revision(swarm, project):
     assert "has no revision 7: its history has 1, 2" in swarm("stack", "diff", "shop", "7", code=1).stderr
 
 
-def test_the_manager_settles_the_outcome_without_a_client(swarm, project):
-    write(project, {"web": service(1)})
-    swarm("stack", "deploy", "-d", "shop")
+def test_the_manager_settles_the_outcome_without_a_client(swarm, release):
+    release("-d", web=service(1))
     settled(swarm, (1, "succeeded"))
-    write(project, {"web": service(2, environment=["CRASH=1"])})
-    swarm("stack", "deploy", "-d", "shop")
+    release("-d", web=service(2, environment=["CRASH=1"]))
     settled(swarm, (1, "succeeded"), (2, "failed"))
     failure = history(swarm)[-1].reason
     assert (failure.code, failure.argument("service")) == ("service_failed", "shop_web")
     assert failure.find("exited") is not None
 
 
-def test_a_revision_without_an_outcome_is_superseded(swarm, project):
-    write(project, {"web": service(1, environment=["HANG=1"])})
-    swarm("stack", "deploy", "-d", "shop")
-    write(project, {"web": service(2)})
-    swarm("stack", "deploy", "shop")
+def test_a_revision_without_an_outcome_is_superseded(swarm, release):
+    release("-d", web=service(1, environment=["HANG=1"]))
+    release(web=service(2))
     settled(swarm, (1, "superseded"), (2, "succeeded"))
 
 
@@ -229,10 +223,9 @@ def test_a_file_from_standard_input_is_kept(swarm, project):
     assert swarm("stack", "export", "shop").stdout == text
 
 
-def test_files_that_are_too_large_are_not_kept(swarm, project, monkeypatch):
+def test_files_that_are_too_large_are_not_kept(swarm, release, monkeypatch):
     monkeypatch.setattr(contents, "MAX_SOURCES", 10)
-    write(project, {"web": service()})
-    assert "its history does not keep them" in swarm("stack", "deploy", "shop").stderr
+    assert "its history does not keep them" in release(web=service())
     assert [each.has_sources for each in history(swarm)] == [False]
 
 
@@ -252,16 +245,12 @@ def test_the_history_is_bounded_and_protects_what_it_needs(swarm, project):
     assert history(swarm) == payloads(swarm) == []
 
 
-def test_failed_deploys_do_not_evict_the_last_revision_that_worked(swarm, project):
+def test_failed_deploys_do_not_evict_the_last_revision_that_worked(swarm, release):
     swarm("swarm", "update", "--stack-history-limit", "2")
-    write(project, {"web": service(1)})
-    swarm("stack", "deploy", "shop")
+    release(web=service(1))
     for version in (2, 3, 4):
-        write(project, {"web": service(version, environment=["CRASH=1"])})
-        assert (
-            "stack rollback shop` returns the whole stack to revision 1"
-            in swarm("stack", "deploy", "shop", code=1).stderr
-        )
+        error = release(web=service(version, environment=["CRASH=1"]), code=1)
+        assert "stack rollback shop` returns the whole stack to revision 1" in error
     assert states(swarm) == [(1, "succeeded"), (4, "failed")]
 
 
@@ -304,13 +293,11 @@ def test_the_history_and_the_files_of_a_deployed_stack_outlast_its_last_service(
     assert history(swarm) == []
 
 
-def test_a_stack_without_a_history_gets_one_to_roll_back_to(swarm, project):
-    write(project, {"web": service(1)})
-    swarm("stack", "deploy", "shop")
+def test_a_stack_without_a_history_gets_one_to_roll_back_to(swarm, release):
+    release(web=service(1))
     swarm._call(lambda tx: [tx.delete(revision) for revision in tx.view.revisions("shop")])
     upgrade_manager(swarm)
-    write(project, {"web": service(2)})
-    swarm("stack", "deploy", "shop")
+    release(web=service(2))
     swarm("stack", "rollback", "shop")
     first, _, rollback = history(swarm)
     assert (first.trigger, first.state, first.images) == ("existing", "succeeded", (pinned(1),))

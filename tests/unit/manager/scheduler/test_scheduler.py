@@ -37,6 +37,12 @@ def start(*nodes: Node) -> Rounds:
     return rounds
 
 
+def deploy(rounds: Rounds, owner: Service, tasks: int = 1) -> Service:
+    """Create the service and its pending tasks in one round."""
+    rounds.put(owner, *tasks_of(owner, tasks))
+    return owner
+
+
 def running(owner: Service, node_id: str, count: int, first: int = 1000) -> list[Task]:
     return tasks_of(owner, count, first=first, state=TaskState.RUNNING, node_id=node_id)
 
@@ -58,8 +64,7 @@ def failed(owner: Service, node_id: str, count: int, when: float = NOW - 10) -> 
 
 def test_pending_tasks_are_assigned() -> None:
     rounds = start(node("a"), node("b"))
-    web = service("web")
-    rounds.put(web, *tasks_of(web, 1))
+    web = deploy(rounds, service("web"))
     [task] = rounds.tasks(web)
     assert task.node_id in ("a", "b")
     assert task.status.state == TaskState.ASSIGNED
@@ -69,8 +74,7 @@ def test_pending_tasks_are_assigned() -> None:
 
 def test_spreads_evenly() -> None:
     rounds = start(*(node(id) for id in "abcde"))
-    web = service("web")
-    rounds.put(web, *tasks_of(web, 13))
+    web = deploy(rounds, service("web"), tasks=13)
     assert sorted(rounds.per_node(web).values()) == [2, 2, 3, 3, 3]
 
 
@@ -116,8 +120,7 @@ def test_services_of_one_round_see_each_other() -> None:
 
 def test_binpack_fills_a_node_before_the_next() -> None:
     rounds = start(node("a", memory=3 * GIB), node("b", memory=3 * GIB), node("c", memory=3 * GIB))
-    web = service("web", memory=GIB, strategy="binpack")
-    rounds.put(web, *tasks_of(web, 4))
+    web = deploy(rounds, service("web", memory=GIB, strategy="binpack"), tasks=4)
     assert sorted(rounds.per_node(web).values()) == [1, 3]
     rounds.put(*tasks_of(web, 2, first=5))
     assert sorted(rounds.per_node(web).values()) == [3, 3]
@@ -138,15 +141,13 @@ def zones(rounds: Rounds, owner: Service, label: str = "az") -> dict[str, int]:
 def test_preferences_spread_over_label_values() -> None:
     machines = [node(f"a{i}", labels={"az": "1"}) for i in range(5)] + [node("b", labels={"az": "2"})]
     rounds = start(*machines)
-    web = service("web", preferences=["node.labels.az"])
-    rounds.put(web, *tasks_of(web, 8))
+    web = deploy(rounds, service("web", preferences=["node.labels.az"]), tasks=8)
     assert zones(rounds, web) == {"1": 4, "2": 4}
 
 
 def test_a_missing_label_is_a_branch_of_its_own() -> None:
     rounds = start(node("a", labels={"az": "1"}), node("b"), node("c"))
-    web = service("web", preferences=["node.labels.az"])
-    rounds.put(web, *tasks_of(web, 4))
+    web = deploy(rounds, service("web", preferences=["node.labels.az"]), tasks=4)
     assert zones(rounds, web) == {"1": 2, "": 2}
     assert sorted(rounds.per_node(web).values()) == [1, 1, 2]
 
@@ -159,8 +160,7 @@ def test_multiple_preferences_are_levels() -> None:
         node("d", labels={"az": "2", "rack": "1"}),
     ]
     rounds = start(*machines)
-    web = service("web", preferences=["node.labels.az", "node.labels.rack"])
-    rounds.put(web, *tasks_of(web, 8))
+    web = deploy(rounds, service("web", preferences=["node.labels.az", "node.labels.rack"]), tasks=8)
     assert rounds.per_node(web) == {"a": 2, "b": 1, "c": 1, "d": 4}
 
 
@@ -176,8 +176,7 @@ def test_scaling_up_balances_branches_counting_existing_tasks() -> None:
 def test_a_full_branch_leaves_the_rest_to_the_others() -> None:
     machines = [node("a", labels={"az": "1"}, memory=GIB), node("b", labels={"az": "2"}, memory=9 * GIB)]
     rounds = start(*machines)
-    web = service("web", preferences=["node.labels.az"], memory=GIB)
-    rounds.put(web, *tasks_of(web, 6))
+    web = deploy(rounds, service("web", preferences=["node.labels.az"], memory=GIB), tasks=6)
     assert rounds.per_node(web) == {"a": 1, "b": 5}
 
 
@@ -197,8 +196,7 @@ def test_tasks_on_unavailable_nodes_count_for_their_branch() -> None:
 def test_engine_labels_and_unknown_descriptors() -> None:
     machines = [node("a", engine_labels={"os": "x"}), node("b", engine_labels={"os": "x"}), node("c")]
     rounds = start(*machines)
-    web = service("web", preferences=["rack", "engine.labels.os"])
-    rounds.put(web, *tasks_of(web, 4))
+    web = deploy(rounds, service("web", preferences=["rack", "engine.labels.os"]), tasks=4)
     assert rounds.per_node(web) == {"a": 1, "b": 1, "c": 2}
 
 
@@ -254,8 +252,7 @@ def waiting(rounds: Rounds, owner: Service) -> list[str]:
 
 def test_without_nodes_tasks_wait_and_a_node_wakes_them() -> None:
     rounds = start()
-    web = service("web")
-    rounds.put(web, *tasks_of(web, 2))
+    web = deploy(rounds, service("web"), tasks=2)
     assert waiting(rounds, web) == ["no suitable node (the cluster has no nodes)"] * 2
     rounds.put(node("a", state=NodeState.DOWN))
     rounds.put(node("a"))
@@ -269,8 +266,7 @@ def test_the_reason_is_counted_per_filter() -> None:
         node("b", labels={"disk": "ssd"}, memory=GIB),
         node("c", memory=8 * GIB),
     )
-    web = service("web", memory=2 * GIB, constraints=["node.labels.disk==ssd"])
-    rounds.put(web, *tasks_of(web, 1))
+    web = deploy(rounds, service("web", memory=2 * GIB, constraints=["node.labels.disk==ssd"]))
     assert waiting(rounds, web) == [
         "no suitable node (3 nodes: 2 insufficient memory, 1 not matching node.labels.disk==ssd)"
     ]
@@ -278,8 +274,7 @@ def test_the_reason_is_counted_per_filter() -> None:
 
 def test_what_fits_is_placed_and_the_rest_waits() -> None:
     rounds = start(node("a", memory=2 * GIB), node("b", memory=GIB))
-    web = service("web", memory=GIB)
-    rounds.put(web, *tasks_of(web, 5))
+    web = deploy(rounds, service("web", memory=GIB), tasks=5)
     assert rounds.per_node(web) == {"a": 2, "b": 1}
     assert waiting(rounds, web) == ["no suitable node (2 nodes: 2 insufficient memory)"] * 2
     assert [t.slot for t in rounds.tasks(web) if not t.node_id] == [4, 5]
@@ -314,8 +309,7 @@ def test_max_replicas_wakes_when_a_task_is_no_longer_wanted() -> None:
 
 def test_max_replicas() -> None:
     rounds = start(node("a"), node("b"), node("c"))
-    web = service("web", max_replicas=2)
-    rounds.put(web, *tasks_of(web, 7))
+    web = deploy(rounds, service("web", max_replicas=2), tasks=7)
     assert rounds.per_node(web) == {"a": 2, "b": 2, "c": 2}
     assert waiting(rounds, web) == ["no suitable node (3 nodes: 3 at max_replicas_per_node (2))"]
 
@@ -323,8 +317,8 @@ def test_max_replicas() -> None:
 def test_host_ports() -> None:
     rounds = start(node("a"), node("b"))
     web, other = service("web", ports=[HTTP]), service("other", ports=[HTTP])
-    rounds.put(web, *tasks_of(web, 1))
-    rounds.put(other, *tasks_of(other, 2))
+    deploy(rounds, web)
+    deploy(rounds, other, tasks=2)
     assert sorted(rounds.per_node().values()) == [1, 1]
     assert waiting(rounds, other) == ["no suitable node (2 nodes: 2 host port 80/tcp in use)"]
     [task] = rounds.tasks(web)
@@ -334,8 +328,7 @@ def test_host_ports() -> None:
 
 def test_a_matching_label_wakes_pending_tasks() -> None:
     rounds = start(node("a"), node("b"))
-    web = service("web", constraints=["node.labels.disk==ssd"])
-    rounds.put(web, *tasks_of(web, 1))
+    web = deploy(rounds, service("web", constraints=["node.labels.disk==ssd"]))
     assert rounds.per_node(web) == {}
     rounds.put(node("b", labels={"disk": "ssd"}))
     assert rounds.per_node(web) == {"b": 1}
@@ -343,8 +336,7 @@ def test_a_matching_label_wakes_pending_tasks() -> None:
 
 def test_a_pending_reason_is_rewritten_only_after_a_delay() -> None:
     rounds = start(node("a", memory=GIB))
-    web = service("web", memory=2 * GIB)
-    rounds.put(web, *tasks_of(web, 1))
+    web = deploy(rounds, service("web", memory=2 * GIB))
     assert waiting(rounds, web) == ["no suitable node (1 node: 1 insufficient memory)"]
     rounds.put(node("b", memory=GIB))
     assert waiting(rounds, web) == ["no suitable node (1 node: 1 insufficient memory)"]
@@ -359,8 +351,7 @@ def test_a_pending_reason_is_updated_when_other_tasks_take_resources() -> None:
     first, web = service("first", ports=[HTTP]), service("web", memory=GIB, ports=[HTTP])
     rounds.put(first, *tasks_of(first, 1), web, *tasks_of(web, 1))
     assert waiting(rounds, web) == ["no suitable node (1 node: 1 host port 80/tcp in use)"]
-    big = service("big", memory=2 * GIB)
-    rounds.put(big, *tasks_of(big, 1))
+    deploy(rounds, service("big", memory=2 * GIB))
     rounds.advance(REASON_REFRESH)
     assert waiting(rounds, web) == ["no suitable node (1 node: 1 insufficient memory)"]
 
@@ -466,8 +457,7 @@ def test_a_preassigned_task_whose_node_is_gone() -> None:
 def test_generic_resources_are_claimed_once() -> None:
     names = [GenericResource(kind="gpu", string_value=name) for name in ("gpu0", "gpu1", "gpu2")]
     rounds = start(node("a", generic=names), node("b", generic=[GenericResource(kind="gpu", value=2)]))
-    ai = service("ai", generic=[GenericResource(kind="gpu", value=1)])
-    rounds.put(ai, *tasks_of(ai, 6))
+    ai = deploy(rounds, service("ai", generic=[GenericResource(kind="gpu", value=1)]), tasks=6)
     claimed = [task.assigned_generic for task in rounds.tasks(ai) if task.node_id == "a"]
     assert sorted(resource.string_value for [resource] in claimed) == ["gpu0", "gpu1", "gpu2"]
     counted = [task.assigned_generic for task in rounds.tasks(ai) if task.node_id == "b"]
@@ -490,13 +480,7 @@ def test_devices_are_shared_unless_reserved() -> None:
     rounds = start(node("a"), with_gpus)
 
     def put(name: str, **container: Any) -> Service:
-        asking = service(name)
-        asking = replace(
-            asking,
-            spec=replace(asking.spec, task=replace(asking.spec.task, container=ContainerSpec(**container))),
-        )
-        rounds.put(asking, *tasks_of(asking, 2))
-        return asking
+        return deploy(rounds, service(name, container=ContainerSpec(**container)), tasks=2)
 
     assert rounds.per_node(put("one", device_requests=(DeviceRequest(capabilities=("gpu",)),))) == {"b": 2}
     assert rounds.per_node(put("all", device_requests=(DeviceRequest(driver="nvidia", count=-1),))) == {
@@ -511,9 +495,7 @@ def test_devices_are_shared_unless_reserved() -> None:
 
 def test_a_task_that_shares_a_namespace_is_placed_with_its_owner() -> None:
     rounds = start(node("a"), node("b"), node("c"))
-    donor, guest = service("donor"), service("guest")
-    container = ContainerSpec(pids_mode="service:donor")
-    guest = replace(guest, spec=replace(guest.spec, task=replace(guest.spec.task, container=container)))
+    donor, guest = service("donor"), service("guest", container=ContainerSpec(pids_mode="service:donor"))
     rounds.put(donor, guest, *tasks_of(guest, 1))
     assert waiting(rounds, guest) == ["no suitable node (3 nodes: 3 not running donor)"]
     rounds.put(*running(donor, "b", 1))
@@ -532,8 +514,7 @@ def test_a_rolled_back_round_leaves_no_trace() -> None:
     assert rounds.per_node(web) == {"a": 1}
     rounds.rollback()
     rounds.sweep()
-    other = service("other", memory=GIB)
-    rounds.put(other, *tasks_of(other, 1))
+    deploy(rounds, service("other", memory=GIB))
     assert rounds.per_node() == {"a": 1}
 
 
@@ -632,16 +613,14 @@ def test_a_slot_never_leaves_a_volume_that_is_being_moved(snapshot: str) -> None
 def test_a_bound_volume_decides_the_node() -> None:
     rounds = start(node("a"), node("b"))
     rounds.put(Volume(id="v", spec=VolumeSpec(name="data"), node_id="b"))
-    db = service("db", container=MOUNTED)
-    rounds.put(db, *tasks_of(db, 3))
+    db = deploy(rounds, service("db", container=MOUNTED), tasks=3)
     assert rounds.per_node(db) == {"b": 3}
 
 
 def test_a_moved_volume_wakes_pending_tasks() -> None:
     rounds = start(node("a"), node("b", availability="drain", hostname="old"))
     rounds.put(Volume(id="v", spec=VolumeSpec(name="data"), node_id="b"))
-    db = service("db", container=ContainerSpec(mounts=(Mount(source="data", target="/data"),)))
-    rounds.put(db, *tasks_of(db, 1))
+    db = deploy(rounds, service("db", container=MOUNTED))
     assert waiting(rounds, db) == ["waiting for node old, which holds the volume data: drained"]
     rounds.put(Volume(id="v", spec=VolumeSpec(name="data"), node_id="a"))
     assert rounds.per_node(db) == {"a": 1}

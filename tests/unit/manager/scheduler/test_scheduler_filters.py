@@ -61,6 +61,11 @@ def with_arm_image(each: Service) -> Service:
     return replace(each, spec=replace(each.spec, task=replace(each.spec.task, placement=placement)))
 
 
+def with_volume_driver(name: str) -> Service:
+    mount = Mount(source="v", target="/v", volume_driver=Driver(name=name))
+    return service("s", container=ContainerSpec(mounts=(mount,)))
+
+
 CASES = [
     Case("ready", node("n"), service("s"), ""),
     Case("down", node("n", state=NodeState.DOWN), service("s"), "down"),
@@ -200,39 +205,14 @@ CASES = [
         service("s", container=MOUNTED),
         "not holding the volume data",
     ),
-    Case(
-        "local volumes need no plugin",
-        node("n", plugins=["Volume/x"]),
-        service(
-            "s",
-            container=ContainerSpec(
-                mounts=(Mount(source="v", target="/v", volume_driver=Driver(name="local")),)
-            ),
-        ),
-        "",
-    ),
+    Case("local volumes need no plugin", node("n", plugins=["Volume/x"]), with_volume_driver("local"), ""),
     Case(
         "volume plugin",
         node("n", plugins=["Volume/local", "Log/json-file"]),
-        service(
-            "s",
-            container=ContainerSpec(
-                mounts=(Mount(source="v", target="/v", volume_driver=Driver(name="nfs")),)
-            ),
-        ),
+        with_volume_driver("nfs"),
         "missing plugin Volume/nfs",
     ),
-    Case(
-        "volume plugin with a tag",
-        node("n", plugins=["Volume/nfs:latest"]),
-        service(
-            "s",
-            container=ContainerSpec(
-                mounts=(Mount(source="v", target="/v", volume_driver=Driver(name="nfs")),)
-            ),
-        ),
-        "",
-    ),
+    Case("volume plugin with a tag", node("n", plugins=["Volume/nfs:latest"]), with_volume_driver("nfs"), ""),
     Case(
         "log plugin",
         node("n", plugins=["Log/json-file"]),
@@ -265,8 +245,7 @@ def test_filter(case: Case) -> None:
 
 def test_an_encrypted_network_needs_wireguard_where_there_are_other_nodes() -> None:
     rounds = Rounds(Allocator())
-    secret = network("secret")
-    secret = replace(secret, spec=replace(secret.spec, driver=Driver(options={"encrypted": ""})))
+    secret = network("secret", driver=Driver(options={"encrypted": ""}))
     bare, owner = node("bare"), service("s", networks=["secret"])
     rounds.put(bare, secret, owner, *tasks_of(owner, 1, state=TaskState.NEW))
     [task] = rounds.tasks(owner)

@@ -98,12 +98,23 @@ class World:
             lambda tx: stack_changes.deploy(tx, self.factory, DeployRequest(stack="shop", **parts))
         )
 
+    def create(self, spec: ServiceSpec) -> Service:
+        return self.do(lambda tx: desired.create_service(tx, spec))
+
+    def update(self, old: Service, spec: ServiceSpec, *, force: bool = False) -> Service:
+        return self.do(lambda tx: desired.update_service(tx, old, spec, force=force))
+
     def all(self, cls: type[Any]) -> dict[str, Any]:
         kind: Kind = kind_of(cls(id="x"))
         return {display_name(o): o for o in query.objects(self.state.view, kind)}
 
     def remove(self, kind: Kind, ref: str, *, force: bool = False) -> None:
         self.do(lambda tx: removal.remove(tx, kind, ref, force=force))
+
+
+@pytest.fixture
+def world() -> World:
+    return World()
 
 
 def service(name: str = "shop_web", *, labels: bool = True, **container: Any) -> ServiceSpec:
@@ -137,8 +148,7 @@ def actions(response: DeployResponse) -> list[tuple[str, str, str]]:
     return [(a.kind, a.name, a.action) for a in response.actions]
 
 
-def test_a_stack_is_created_atomically_with_names_resolved() -> None:
-    world = World()
+def test_a_stack_is_created_atomically_with_names_resolved(world: World) -> None:
     response = world.deploy(
         networks=(NetworkSpec(name="shop_net", labels=LABELS),),
         volumes=(VolumeSpec(name="shop_data", labels=LABELS),),
@@ -152,8 +162,7 @@ def test_a_stack_is_created_atomically_with_names_resolved() -> None:
     assert world.all(Secret)["shop_pw"].spec.data == b"sealed:x"
 
 
-def test_one_invalid_object_prevents_the_whole_stack() -> None:
-    world = World()
+def test_one_invalid_object_prevents_the_whole_stack(world: World) -> None:
     with pytest.raises(Invalid) as error:
         world.deploy(
             networks=(NetworkSpec(name="shop_net", labels=LABELS),),
@@ -183,16 +192,14 @@ def test_an_invalid_network_is_reported_once_and_not_again_by_its_services() -> 
     assert "network shop_back not found" not in str(error.value)
 
 
-def test_two_services_of_a_stack_on_one_port_are_refused_and_swapped_ports_are_not() -> None:
-    world = World()
+def test_two_services_of_a_stack_on_one_port_are_refused_and_swapped_ports_are_not(world: World) -> None:
     with pytest.raises(Invalid, match="8080"):
         world.deploy(services=(with_port(service("shop_a"), 8080), with_port(service("shop_b"), 8080)))
     world.deploy(services=(with_port(service("shop_a"), 8080), with_port(service("shop_b"), 8081)))
     world.deploy(services=(with_port(service("shop_a"), 8081), with_port(service("shop_b"), 8080)))
 
 
-def test_deploying_the_same_stack_again_changes_nothing() -> None:
-    world = World()
+def test_deploying_the_same_stack_again_changes_nothing(world: World) -> None:
     parts: dict[str, Any] = {"secrets": (secret(b"x"),), "services": (service(secrets=files("shop_pw")),)}
     world.deploy(**parts)
     before = {name: o.meta for name, o in world.all(Service).items()}
@@ -207,8 +214,9 @@ def part(kind: str, spec: Any) -> dict[str, Any]:
 
 
 @pytest.mark.parametrize("make", [secret, config])
-def test_new_content_is_a_new_version_and_the_service_moves_to_it(make: Callable[[bytes], Any]) -> None:
-    world = World()
+def test_new_content_is_a_new_version_and_the_service_moves_to_it(
+    world: World, make: Callable[[bytes], Any]
+) -> None:
     kind = "secrets" if make is secret else "configs"
     cls = Secret if make is secret else Config
     name = make(b"").name
@@ -244,8 +252,7 @@ def test_a_version_name_does_not_reveal_the_secrets_content() -> None:
     assert len(names) == 2, "the same content gets different version names"
 
 
-def test_prune_removes_unlisted_objects_unless_other_stacks_use_them() -> None:
-    world = World()
+def test_prune_removes_unlisted_objects_unless_other_stacks_use_them(world: World) -> None:
     net = NetworkSpec(name="shop_net", labels=LABELS)
     world.deploy(
         networks=(net,),
@@ -253,11 +260,7 @@ def test_prune_removes_unlisted_objects_unless_other_stacks_use_them() -> None:
         configs=(config(b"x"),),
         services=(service("shop_old"), service("shop_web")),
     )
-    world.do(
-        lambda tx: desired.create_service(
-            tx, on(service("guest", labels=False, secrets=files("shop_lent")), "shop_net")
-        )
-    )
+    world.create(on(service("guest", labels=False, secrets=files("shop_lent")), "shop_net"))
     response = world.deploy(services=(service("shop_web"),), prune=True)
     assert set(actions(response)) == {
         ("service", "shop_web", "unchanged"),
@@ -273,15 +276,14 @@ def test_prune_removes_unlisted_objects_unless_other_stacks_use_them() -> None:
     ]
 
 
-def test_removing_a_stack_keeps_its_volumes_and_objects_that_others_use() -> None:
-    world = World()
+def test_removing_a_stack_keeps_its_volumes_and_objects_that_others_use(world: World) -> None:
     world.deploy(
         networks=(NetworkSpec(name="shop_net", labels=LABELS), NetworkSpec(name="shop_lent", labels=LABELS)),
         volumes=(VolumeSpec(name="shop_data", labels=LABELS),),
         secrets=(secret(b"x"),),
         services=(on(service(secrets=files("shop_pw")), "shop_net"),),
     )
-    world.do(lambda tx: desired.create_service(tx, on(service("guest", labels=False), "shop_lent")))
+    world.create(on(service("guest", labels=False), "shop_lent"))
     response = world.do(lambda tx: remove_stack(tx, "shop"))
     assert {(a.kind, a.name) for a in response.actions} == {
         ("service", "shop_web"),
@@ -294,8 +296,7 @@ def test_removing_a_stack_keeps_its_volumes_and_objects_that_others_use() -> Non
         world.do(lambda tx: remove_stack(tx, "other"))
 
 
-def test_a_deploy_updates_volume_options_and_network_labels() -> None:
-    world = World()
+def test_a_deploy_updates_volume_options_and_network_labels(world: World) -> None:
     volume, network = VolumeSpec(name="shop_data", labels=LABELS), NetworkSpec(name="shop_net", labels=LABELS)
     world.deploy(volumes=(volume,), networks=(network,))
     moved = replace(volume, driver=Driver(name="local", options={"type": "nfs", "device": "nas:/data"}))
@@ -311,15 +312,13 @@ def test_a_deploy_updates_volume_options_and_network_labels() -> None:
 
 
 @pytest.mark.parametrize("setting", [{"copies": 2}, {"backup": BackupSpec(to="/backups", secret="restic")}])
-def test_a_deploy_does_not_skip_the_protection_of_a_volume_outside_its_stack(setting) -> None:
-    world = World()
+def test_a_deploy_does_not_skip_the_protection_of_a_volume_outside_its_stack(world: World, setting) -> None:
     world.do(lambda tx: tx.put(Volume(id="v", spec=VolumeSpec(name="shop_data"))))
     with pytest.raises(Invalid, match=r"--label-add com\.docker\.stack\.namespace=shop shop_data"):
         world.deploy(volumes=(VolumeSpec(name="shop_data", labels=LABELS, **setting),))
 
 
-def test_a_network_with_different_settings_is_refused() -> None:
-    world = World()
+def test_a_network_with_different_settings_is_refused(world: World) -> None:
     world.deploy(networks=(NetworkSpec(name="shop_net", labels=LABELS),))
     assert (
         actions(world.deploy(networks=(NetworkSpec(name="shop_net", labels={"a": "b"}),)))[0][2]
@@ -340,46 +339,41 @@ REFUSED: list[tuple[Edit, type[Exception], str]] = [
 
 @pytest.mark.parametrize(("change", "error", "words"), REFUSED)
 def test_invalid_updates_are_refused(
-    change: Callable[[ServiceSpec], ServiceSpec], error: type[Exception], words: str
+    world: World, change: Callable[[ServiceSpec], ServiceSpec], error: type[Exception], words: str
 ) -> None:
-    world = World()
-    made = world.do(lambda tx: desired.create_service(tx, service()))
+    made = world.create(service())
     with pytest.raises(error, match=words):
-        world.do(lambda tx: desired.update_service(tx, made, change(service())))
+        world.update(made, change(service()))
 
 
-def test_a_standalone_container_can_be_renamed_only_to_a_free_name() -> None:
-    world = World()
-    world.do(lambda tx: desired.create_service(tx, service("taken")))
+def test_a_standalone_container_can_be_renamed_only_to_a_free_name(world: World) -> None:
+    world.create(service("taken"))
     alone = replace(service("c1"), standalone="keep")
-    made = world.do(lambda tx: desired.create_service(tx, alone))
+    made = world.create(alone)
     with pytest.raises(Conflict, match="taken"):
-        world.do(lambda tx: desired.update_service(tx, made, replace(alone, name="taken")))
-    world.do(lambda tx: desired.update_service(tx, made, replace(alone, name="c2")))
+        world.update(made, replace(alone, name="taken"))
+    world.update(made, replace(alone, name="c2"))
     assert set(world.all(Service)) == {"taken", "c2"}
 
 
-def test_a_service_without_networks_is_on_the_default_one() -> None:
-    world = World()
-    made = world.do(lambda tx: desired.create_service(tx, service()))
+def test_a_service_without_networks_is_on_the_default_one(world: World) -> None:
+    made = world.create(service())
     assert made.spec.task.networks == (NetworkAttachmentSpec(target="bridge"),)
 
 
-def test_a_rollback_to_a_removed_secret_is_refused() -> None:
-    world = World()
+def test_a_rollback_to_a_removed_secret_is_refused(world: World) -> None:
     world.deploy(secrets=(secret(b"x"),))
-    made = world.do(lambda tx: desired.create_service(tx, service(secrets=files("shop_pw"))))
-    changed = world.do(lambda tx: desired.update_service(tx, made, service()))
+    made = world.create(service(secrets=files("shop_pw")))
+    changed = world.update(made, service())
     world.remove("secret", "shop_pw")
     with pytest.raises(NotFound, match="shop_pw"):
         world.do(lambda tx: desired.rollback_service(tx, changed))
 
 
-def test_a_rollback_to_a_port_that_is_now_taken_is_refused() -> None:
-    world = World()
-    made = world.do(lambda tx: desired.create_service(tx, with_port(service(), 80)))
-    changed = world.do(lambda tx: desired.update_service(tx, made, service()))
-    world.do(lambda tx: desired.create_service(tx, with_port(service("other"), 80)))
+def test_a_rollback_to_a_port_that_is_now_taken_is_refused(world: World) -> None:
+    made = world.create(with_port(service(), 80))
+    changed = world.update(made, service())
+    world.create(with_port(service("other"), 80))
     with pytest.raises(Conflict, match="80"):
         world.do(lambda tx: desired.rollback_service(tx, changed))
 
@@ -388,16 +382,15 @@ def test_an_updated_job_runs_again_and_a_repeated_one_does_not() -> None:
     job = replace(service(), mode=ServiceMode(kind="replicated-job"))
     job = replace(job, task=replace(job.task, restart=replace(job.task.restart, condition="none")))
     world = World()
-    made = world.do(lambda tx: desired.create_service(tx, job))
+    made = world.create(job)
     assert made.job_status.iteration == 0
-    again = world.do(lambda tx: desired.update_service(tx, made, job, force=True))
+    again = world.update(made, job, force=True)
     assert again.job_status.iteration == 1
-    same = world.do(lambda tx: desired.update_service(tx, again, again.spec))
+    same = world.update(again, again.spec)
     assert (same.spec_version, same.job_status) == (again.spec_version, again.job_status)
 
 
-def test_objects_in_use_are_not_removed() -> None:
-    world = World()
+def test_objects_in_use_are_not_removed(world: World) -> None:
     world.deploy(
         networks=(NetworkSpec(name="shop_net", labels=LABELS),),
         volumes=(VolumeSpec(name="shop_data", labels=LABELS),),
@@ -430,7 +423,7 @@ def test_objects_in_use_are_not_removed() -> None:
 
 def test_built_in_networks_stay_while_they_are_needed() -> None:
     world = World(Network(id="i", spec=INGRESS))
-    world.do(lambda tx: desired.create_service(tx, with_port(service("web"), 80)))
+    world.create(with_port(service("web"), 80))
     with pytest.raises(Conflict, match="built in"):
         world.remove("network", "bridge")
     with pytest.raises(Conflict, match=r"in use by .*: web"):
@@ -467,11 +460,10 @@ def test_tasks_and_the_cluster_are_not_removed_by_name() -> None:
         world.remove("task", "t1")
 
 
-def test_a_name_that_is_taken_or_still_being_removed_is_refused() -> None:
-    world = World()
-    world.do(lambda tx: desired.create_service(tx, service()))
+def test_a_name_that_is_taken_or_still_being_removed_is_refused(world: World) -> None:
+    world.create(service())
     with pytest.raises(Conflict, match="already exists"):
-        world.do(lambda tx: desired.create_service(tx, service()))
+        world.create(service())
     world.remove("service", "shop_web")
     with pytest.raises(Conflict, match="still being removed"):
-        world.do(lambda tx: desired.create_service(tx, service()))
+        world.create(service())

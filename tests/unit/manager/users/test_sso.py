@@ -93,9 +93,12 @@ class Site:
         _, answer, cookie = await self.ask("POST", "/api/sso/begin")
         return cookie, self.provider.authorize(answer["url"], **claims)
 
+    async def finish(self, cookie, answer):
+        return await self.ask("POST", "/api/sso/finish", cookie, answer)
+
     async def sign_in(self, **claims):
         """Return the session's cookie, or ""."""
-        return (await self.ask("POST", "/api/sso/finish", *await self.begin(**claims)))[2]
+        return (await self.finish(*await self.begin(**claims)))[2]
 
     async def user(self, session):
         return (await self.ask("POST", "/api/visit", session))[1].get("user")
@@ -114,6 +117,10 @@ async def site(manager, provider):
         sign_in.add_routes(app, client)
         async with TestClient(TestServer(app), cookie_jar=DummyCookieJar()) as http:
             yield Site(http, provider, manager)
+
+
+def write_domains(project, domains, name="shop", **top):
+    write(project, {"web": service(**{"x-pyswarm": {"domains": domains}})}, name=name, **top)
 
 
 def verified(email):
@@ -152,7 +159,7 @@ async def test_a_person_gets_the_roles_of_her_groups_and_is_known_by_subject(sit
 
 async def test_roles_add_up_and_a_person_without_a_mapping_learns_what_was_reported(site):
     claims = {"groups": ["sales"], **verified("ann@a.test")}
-    _, answer, _ = await site.ask("POST", "/api/sso/finish", *await site.begin(**claims))
+    _, answer, _ = await site.finish(*await site.begin(**claims))
     assert "the groups sales and the verified address ann@a.test" in answer["error"]
     await site.cli(
         "user", "sso", "--group", "sales", "operator=crm", "--email", "ann@a.test", "operator=blog"
@@ -304,9 +311,7 @@ async def test_a_token_that_proves_nothing_gives_nothing(site, provider):
     }
     for name, claims in cases.items():
         provider.info = {"sub": "2" if "userinfo" in name else "1", "groups": ["admins"]}
-        status, _, session = await site.ask(
-            "POST", "/api/sso/finish", *await site.begin(**{"groups": ["admins"], **claims})
-        )
+        status, _, session = await site.finish(*await site.begin(**{"groups": ["admins"], **claims}))
         assert status in (400, 403) and not session, name
     assert await site.roles() == []
     assert await site.sign_in(sub="2")
@@ -330,7 +335,7 @@ async def test_a_sign_in_ends_the_browsers_previous_session(site):
     assert await site.user(first)
     *_, second = await site.ask("POST", "/api/session", first, {"name": "bob", "password": PASSWORD})
     cookie, answer = await site.begin(groups=["devs"])
-    *_, third = await site.ask("POST", "/api/sso/finish", f"{cookie}; {second}", answer)
+    *_, third = await site.finish(f"{cookie}; {second}", answer)
     assert [bool(await site.user(session)) for session in (first, second, third)] == [False, False, True]
 
 
@@ -390,7 +395,7 @@ async def test_the_hosts_of_the_providers_endpoints_are_reserved(site, provider,
 
     await site.cli("user", "create", "olga", "--role", "operator", "--password-stdin", input=PASSWORD)
     for stack, domain in (("auth", "id.test"), ("blog", "id.test/login")):
-        write(project, {"web": service(**{"x-pyswarm": {"domains": [domain]}})}, name=stack)
+        write_domains(project, [domain], name=stack)
         await site.cli("deploy")
     provider.metadata["authorization_endpoint"] = "https://id.test/login"
     assert "auth_web, blog_web share it" in (await site.cli("user", "sso", "--check", code=1)).stderr
@@ -407,17 +412,15 @@ async def test_a_code_works_once_and_only_in_its_browser(site):
         (cookie, answer),
         (cookie, answer),
     )
-    assert [(await site.ask("POST", "/api/sso/finish", *each))[0] for each in attempts] == [403] * 4 + [
-        200,
-        403,
-    ]
+    statuses = [(await site.finish(*each))[0] for each in attempts]
+    assert statuses == [403] * 4 + [200, 403]
 
 
 async def test_keys_can_rotate_and_passwords_work_without_the_provider(site, provider):
     assert await site.sign_in(groups=["devs"])
     stale = await site.begin(groups=["devs"])
     provider.key = new_key("2")
-    assert (await site.ask("POST", "/api/sso/finish", *stale))[0] == 403
+    assert (await site.finish(*stale))[0] == 403
     session = await site.sign_in(groups=["devs"])
     assert session
 
@@ -442,7 +445,7 @@ async def test_a_ticket_leads_only_to_a_private_domain_of_this_cluster(site, pro
         {"host": "*.wild.test", "sign_in": ["bob"]},
         "open.test",
     ]
-    write(project, {"web": service(**{"x-pyswarm": {"domains": domains}})}, name="shop")
+    write_domains(project, domains)
     await site.cli("deploy")
     session = await site.sign_in(**verified("ann@shop.test"))
 
@@ -516,11 +519,7 @@ def test_google_vouches_only_for_the_addresses_that_it_hosts():
     ],
 )
 def test_a_doubtful_setting_is_refused(manager, project, options, error):
-    write(
-        project,
-        {"web": service(**{"x-pyswarm": {"domains": [{"host": "app.test", **options}]}})},
-        name="shop",
-    )
+    write_domains(project, [{"host": "app.test", **options}])
     assert error in manager("deploy", code=1).stderr
 
 
@@ -534,8 +533,7 @@ def test_a_plan_warns_of_a_published_port_and_sign_in_needs_the_web_uis_domain(m
 
 def test_nothing_opens_or_closes_a_private_domain_unnoticed(manager, project):
     def deploy(**options):
-        domains = [{"host": "app.test", **options}]
-        write(project, {"web": service(**{"x-pyswarm": {"domains": domains}})}, name="shop")
+        write_domains(project, [{"host": "app.test", **options}])
         return manager("stack", "plan").output + manager("deploy").output
 
     def add(domain):
@@ -562,7 +560,7 @@ def test_a_branch_cannot_open_a_private_preview(manager, project):
     write_shop(project, sign_in=["group:devs"])
     manager("deploy")
     domain = {"host": "shop.test", "sign_in": True, "open_paths": ["/admin"]}
-    write(project, {"web": service(**{"x-pyswarm": {"domains": [domain]}})}, name="shop")
+    write_domains(project, [domain])
     deploy_preview(manager, "a")
     manager("service", "update", "-d", "--domain-add", "a-shop-x.try.test,port=80", "shop--a_web")
     table = manager.objects(lambda view: ProxyTracker(view).value)
@@ -575,8 +573,7 @@ def test_a_branch_cannot_open_a_private_preview(manager, project):
 
 def test_a_preview_has_its_branchs_guards_and_not_productions(manager, project):
     def write_guard(**guard):
-        domains = [{"host": "shop.test", **guard}]
-        write(project, {"web": service(**{"x-pyswarm": {"domains": domains}})}, name="shop", **PREVIEWS)
+        write_domains(project, [{"host": "shop.test", **guard}], **PREVIEWS)
 
     write_guard(sign_in=True)
     manager("deploy")

@@ -31,10 +31,6 @@ from tests.golden.stage import Stage
 from tests.unit.manager.volumes.staged_volumes import DATABASE, REPLICATED, home, record
 
 
-def run(stage, *lines):
-    stage.do(*lines)
-
-
 def running_on(stage):
     tasks = (
         task for task in stage.view.tasks() if task.desired_state == task.status.state == TaskState.RUNNING
@@ -47,7 +43,7 @@ def advice(stage, name="data"):
 
 
 def start_copy(stage):
-    run(stage, "volume old", "bind old n1", "freeze")
+    stage.do("volume old", "bind old n1", "freeze")
     stage._change(lambda tx: copy_volume(tx, record(stage, "old"), "data", lambda obj: True))
 
 
@@ -68,9 +64,9 @@ def test_replaced_data_gets_a_replica_at_once_and_does_not_fail_over_to_the_old_
     assert (volume.generation.origin, volume.generation.parent, volume.copies) == (origin, volume.id, ())
     assert [replication.node_id for replication in due(stage.view, stage.now).copies] == ["n2"]
 
-    run(stage, f"down {volume.node_id}", "tick 20m")
+    stage.do(f"down {volume.node_id}", "tick 20m")
     assert home(stage) == volume.node_id
-    run(stage, "bind data n2", "tick 10s")
+    stage.do("bind data n2", "tick 10s")
     assert (running_on(stage), record(stage).generation.parent) == (["n2"], volume.id)
 
 
@@ -97,7 +93,7 @@ def test_replaced_data_is_not_protected_until_its_own_backup(origin):
 @pytest.mark.parametrize(("chosen", "still_counting"), [("n3", ["n2"]), ("n2", [])])
 def test_after_a_failover_only_the_state_that_it_continued_counts(chosen, still_counting):
     stage = Stage("volume data copies=3", *DATABASE, "copied data n2", "tick 5s", "copied data n3", "down n1")
-    run(stage, f"bind data {chosen}", "tick 10s")
+    stage.do(f"bind data {chosen}", "tick 10s")
     assert [copy.node_id for copy in record(stage).copies] == still_counting
     assert due(stage.view, stage.now).copies
 
@@ -140,7 +136,7 @@ def test_a_volume_returns_to_its_former_home_with_its_replicas_and_backups(wrong
 def test_a_backup_that_is_newer_than_the_failovers_replica_is_named_and_never_pruned():
     stage = Stage(*REPLICATED, "tick 1m")
     stage._put(replace(record(stage), backups=VolumeBackups(at=stage.now, snapshot="1a", series="own")))
-    run(stage, "down n1", "tick 20m")
+    stage.do("down n1", "tick 20m")
     backups = record(stage).backups
     assert (backups.ahead_of_failover, "own" in own_ids(backups.series)) == ("1a", False)
     assert latest_series({"own": [1], backups.series: [2]}) == [backups.series]
@@ -159,7 +155,7 @@ async def test_a_disk_that_went_back_to_replaced_data_is_no_source(monkeypatch):
     monkeypatch.setattr("manager.volumes.stored_data.ask_node", ask_node)
     stage = Stage(*REPLICATED, "new-leader")
     await require_data(None, stage.view.node("n1"), [record(stage)])
-    run(stage, "restore data", "tick 10s")
+    stage.do("restore data", "tick 10s")
     with pytest.raises(Invalid, match="no longer on its home node"):
         await require_data(None, stage.view.node("n1"), [record(stage)])
 
@@ -172,7 +168,7 @@ def test_a_slot_that_leaves_its_node_starts_from_its_replica_or_says_so(replica)
         "create db image=a:1 volume=data volumes_per_slot=true volumes_move_after=1m",
         "node n2 n3",
     )
-    run(stage, *([f"copied data.1 {replica}"] if replica else ()), "down n1", "tick 5m")
+    stage.do(*([f"copied data.1 {replica}"] if replica else ()), "down n1", "tick 5m")
     if replica:
         assert (running_on(stage), record(stage, "data.1").generation.origin) == ([replica], "failover")
     else:
@@ -182,9 +178,9 @@ def test_a_slot_that_leaves_its_node_starts_from_its_replica_or_says_so(replica)
 def test_no_failover_to_a_node_that_may_not_run_the_service():
     stage = Stage(*REPLICATED, "freeze", "update db constraint=node.id==n1")
     assert replica_shortfall(stage.view, record(stage)).code == Code.COPIES_MISSING
-    run(stage, "thaw", "tick 1m", "down n1", "tick 20m")
+    stage.do("thaw", "tick 1m", "down n1", "tick 20m")
     assert home(stage) == "n1"
-    run(stage, "update db constraint=node.id!=n3", "tick 1m")
+    stage.do("update db constraint=node.id!=n3", "tick 1m")
     assert running_on(stage) == ["n2"]
 
 
@@ -201,7 +197,7 @@ def test_the_first_deploy_of_a_pinned_service_warns_that_it_gets_no_replica():
 def test_a_restore_takes_over_from_a_move_whose_source_has_died():
     stage = Stage(*DATABASE, "freeze")
     stage._change(lambda tx: move_volume(tx, record(stage), "n2"))
-    run(stage, "down n1", "restore data n3", "thaw", "tick 10s")
+    stage.do("down n1", "restore data n3", "thaw", "tick 10s")
     assert running_on(stage) == ["n3"]
 
 
@@ -222,7 +218,7 @@ def test_a_failover_passes_on_from_a_replica_that_is_gone():
     (task,) = stage.view.tasks_of_node("n3")
     missing = reason(Code.VOLUME_DATA_MISSING, volume="data")
     stage._put(replace(task, status=replace(task.status, state=TaskState.REJECTED, reason=missing)))
-    run(stage, "thaw", "tick 1m")
+    stage.do("thaw", "tick 1m")
     assert running_on(stage) == ["n2"]
 
 
@@ -230,7 +226,7 @@ def test_data_that_per_node_has_left_is_offered_once_the_volume_has_a_home_again
     stage = Stage(*DATABASE, "new-leader")
     spec = record(stage).spec
     stage._put(with_new_spec(record(stage), replace(spec, per_node=True)))
-    run(stage, "update db constraint=node.id==n2", "tick 1m")
+    stage.do("update db constraint=node.id==n2", "tick 1m")
     stage._put(with_new_spec(record(stage), spec))
     assert "stays on n1" in advice(stage)
 
@@ -238,7 +234,7 @@ def test_data_that_per_node_has_left_is_offered_once_the_volume_has_a_home_again
 def test_a_slot_does_not_take_its_replica_before_the_old_node_is_fenced():
     create = "create db image=a:1 volume=data volumes_per_slot=true volumes_move_after=1m"
     stage = Stage("volume data copies=2 failover=10m", "node n1", create, "node n2", "copied data.1 n2")
-    run(stage, "down n1", "tick 9m")
+    stage.do("down n1", "tick 9m")
     assert home(stage, "data.1") == "n1"
 
 
@@ -248,7 +244,7 @@ def test_the_source_of_a_copy_is_in_use():
     assert query.in_use(record(stage, "old"), stage.view)
     with pytest.raises(InUse, match="being copied"):
         stage._change(lambda tx: remove(tx, "volume", "old", force=True))
-    run(stage, "thaw", "tick 10s")
+    stage.do("thaw", "tick 10s")
     assert not query.in_use(record(stage, "old"), stage.view)
 
 
@@ -289,7 +285,7 @@ RESTORED = StoredData(generation=replace(FIRST, id="new", epoch=1, origin="resto
 def test_restored_state_waits_for_the_disks_and_follows_the_data(disks, expected_home, replicas):
     stage, nodes = Stage(*REPLICATED, "scale db 0", "tick 6m"), ("n1", "n2", "n3")
     stage._put(from_backup(record(stage), nodes))
-    run(stage, "scale db 1", "tick 10s")
+    stage.do("scale db 1", "tick 10s")
     assert (running_on(stage), due(stage.view, stage.now).copies) == ([], [])
     stage._put(with_disks(stage.view, record(stage), dict(zip(nodes, disks, strict=True)), stage.now))
     stage.do("tick 10s")
@@ -310,7 +306,7 @@ def test_newer_data_on_a_node_that_returns_late_is_the_users_choice():
 def test_a_late_nodes_data_is_offered_even_if_the_volume_was_recovered_without_it(choice, late_data):
     stage = Stage(*REPLICATED, "down n3")
     stage._put(from_backup(record(stage), ["n3"]))
-    run(stage, choice, "tick 10s", "up n3")
+    stage.do(choice, "tick 10s", "up n3")
     volume = record(stage)
     assert volume.unchecked_nodes == ("n3",)
     disks = {volume.node_id: StoredData(generation=volume.generation), "n3": late_data}

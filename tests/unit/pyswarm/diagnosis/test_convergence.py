@@ -58,6 +58,11 @@ def moved(node: str, state: NodeState = NodeState.READY, availability: Any = "ac
     return {**NODES, node: changed}
 
 
+def with_new_task(old: Service, **changes: Any) -> Service:
+    """Return version 2 of the service, with a changed task template."""
+    return replace(old, spec=replace(old.spec, task=replace(old.spec.task, **changes)), spec_version=2)
+
+
 def verdict(found: Progress) -> tuple[str, int, int]:
     return found.verdict, found.running, found.desired
 
@@ -169,29 +174,14 @@ def test_an_arriving_image_shows_its_amount_on_a_terminal_and_in_a_pipe(prefligh
 
 def test_tasks_of_the_old_spec_do_not_count() -> None:
     new = service(ServiceMode(replicas=1), spec_version=2)
-    changed = Service(
-        id="s",
-        spec=ServiceSpec(
-            name="web", mode=ServiceMode(replicas=1), task=TaskSpec(container=ContainerSpec(image="b"))
-        ),
-        spec_version=2,
-    )
+    changed = with_new_task(new, container=ContainerSpec(image="b"))
     assert assess(new, [task(1, RUNNING)], 100.0).verdict == "stable", "nothing but the scale changed"
     assert assess(changed, [task(1, RUNNING)], 100.0).verdict == "going"
 
 
 def test_a_change_of_constraints_leaves_fitting_tasks_alone() -> None:
-    moved = Service(
-        id="s",
-        spec=ServiceSpec(
-            name="web",
-            mode=ServiceMode(replicas=1),
-            task=TaskSpec(
-                container=ContainerSpec(image="a"), placement=Placement(constraints=("node.role==worker",))
-            ),
-        ),
-        spec_version=2,
-    )
+    placement = Placement(constraints=("node.role==worker",))
+    moved = with_new_task(service(ServiceMode(replicas=1)), placement=placement)
     assert assess(moved, [task(1, RUNNING, node="n1")], 100.0).verdict == "stable"
 
 
@@ -283,9 +273,7 @@ def test_tasks_on_a_down_node_are_not_waited_for() -> None:
 
 
 def test_a_paused_node_keeps_its_task_of_a_global_service() -> None:
-    everywhere = service(ServiceMode(kind="global"), spec_version=2)
-    spec = replace(everywhere.spec, task=TaskSpec(container=ContainerSpec(image="b")))
-    changed = replace(everywhere, spec=spec)
+    changed = with_new_task(service(ServiceMode(kind="global")), container=ContainerSpec(image="b"))
     tasks = [task(0, RUNNING, node="n1", of=changed, version=2), task(0, RUNNING, node="n2", age=9)]
     found = assess(changed, tasks, 100.0, moved("n2", availability="pause"))
     assert verdict(found) == ("stable", 2, 2)

@@ -7,7 +7,7 @@ import os
 import socket
 import time
 from collections.abc import AsyncGenerator, AsyncIterator, Mapping
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any
 
@@ -97,11 +97,19 @@ class Rig:
     mutual: int
     join: int
     local: str
+    channels: list[grpc.aio.Channel] = field(default_factory=list[grpc.aio.Channel])
 
-    def stub(self, certificate: str, port: int | None = None) -> tuple[Stub, grpc.aio.Channel]:
+    def open(self, target: str, tls: TLS | None = None) -> grpc.aio.Channel:
+        """Open a channel, which is closed when the test ends."""
+        self.channels.append(channel(target, tls=tls))
+        return self.channels[-1]
+
+    def open_as(self, certificate: str, port: int | None = None) -> grpc.aio.Channel:
         pair = CERTIFICATES[certificate]
-        opened = channel(f"ipv4:127.0.0.1:{port or self.mutual}", tls=TLS(ROOT.cert, pair.cert, pair.key))
-        return Stub(opened, DEADLINE), opened
+        return self.open(f"ipv4:127.0.0.1:{port or self.mutual}", TLS(ROOT.cert, pair.cert, pair.key))
+
+    def stub(self, certificate: str, port: int | None = None) -> Stub:
+        return Stub(self.open_as(certificate, port), DEADLINE)
 
 
 @pytest.fixture
@@ -126,7 +134,10 @@ async def rig(tmp_path: Any) -> AsyncGenerator[Rig]:
     servers.append(local)
     for server in servers:
         await server.start()
-    yield Rig(recorder, ports[0], ports[1], f"unix:{tmp_path}/sock")
+    rig = Rig(recorder, ports[0], ports[1], f"unix:{tmp_path}/sock")
+    yield rig
+    for opened in rig.channels:
+        await opened.close(None)
     for server in servers:
         await server.stop(None)
 
@@ -151,7 +162,7 @@ async def outcome(stub: Stub, method: Method) -> object:
 
 @pytest.mark.parametrize("role", ["worker", "manager", "admin", "user"])
 async def test_every_method_admits_only_the_roles_in_its_table_row(rig: Rig, role: Role) -> None:
-    stub, opened = rig.stub(role)
+    stub = rig.stub(role)
     for method in METHODS:
         rig.recorder.calls.clear()
         found = await outcome(stub, method)
@@ -163,12 +174,11 @@ async def test_every_method_admits_only_the_roles_in_its_table_row(rig: Rig, rol
         else:
             assert found is PermissionDenied, method.path
             assert rig.recorder.calls == [], method.path
-    await opened.close(None)
 
 
 async def test_a_client_that_is_refused_while_sending_gets_the_error(rig: Rig) -> None:
     rig.recorder.error = Conflict("no room for it")
-    stub, opened = rig.stub("admin")
+    stub = rig.stub("admin")
 
     async def pieces() -> AsyncIterator[NodeCommand]:
         for _ in range(64):
@@ -178,56 +188,49 @@ async def test_a_client_that_is_refused_while_sending_gets_the_error(rig: Rig) -
         with pytest.raises(Conflict, match="no room for it"):
             async for _ in stub.duplex(methods.COMMAND, pieces()):
                 pass
-    await opened.close(None)
 
 
 async def test_without_a_certificate_only_joining_is_open(rig: Rig) -> None:
-    stub, opened = rig.stub("none", rig.join)
+    stub = rig.stub("none", rig.join)
     for method in METHODS:
         found = await outcome(stub, method)
         assert (found is PermissionDenied) == ("anyone" not in method.roles), method.path
     assert {name for name, _ in rig.recorder.calls} == {"CA.GetRootCA", "CA.Issue"}
-    await opened.close(None)
 
 
 @pytest.mark.parametrize("certificate", ["none", "expired", "foreign"])
 async def test_an_invalid_certificate_can_call_nothing(rig: Rig, certificate: str) -> None:
-    stub, opened = rig.stub(certificate)
+    stub = rig.stub(certificate)
     for method in METHODS[:2]:
         with pytest.raises(Unavailable):
             await stub.unary(method, wire.from_bytes(method.request, b""), timeout=2)
     assert rig.recorder.calls == []
-    await opened.close(None)
 
 
 @pytest.mark.parametrize("certificate", ["expired", "foreign", "worker"])
 async def test_a_certificate_on_the_join_listener_gives_no_role(rig: Rig, certificate: str) -> None:
     """That listener does not request a client certificate, so it never verifies one that a client offers."""
-    stub, opened = rig.stub(certificate, rig.join)
+    stub = rig.stub(certificate, rig.join)
     with pytest.raises(PermissionDenied):
         await stub.unary(methods.INFO, Empty())
     with pytest.raises(PermissionDenied):
         await stub.unary(methods.RENEW, wire.from_bytes(METHODS_BY_NAME["CA.Renew"].request, b""))
-    await opened.close(None)
 
 
 METHODS_BY_NAME = {f"{m.service}.{m.name}": m for m in METHODS}
 
 
 async def test_the_local_socket_has_the_admin_role(rig: Rig) -> None:
-    opened = channel(rig.local)
-    stub = Stub(opened)
+    stub = Stub(rig.open(rig.local))
     for method in METHODS:
         assert (await outcome(stub, method) is PermissionDenied) == ("admin" not in method.roles), method.path
-    await opened.close(None)
 
 
 async def test_a_manager_forwards_the_end_of_a_limited_context(rig: Rig) -> None:
-    _, opened = rig.stub("manager")
+    opened = rig.open_as("manager")
     origin = Peer("user", "u1", "c1", limited_until=1234)
     await Stub(opened, forwards=True).unary(methods.INFO, Empty(), origin=origin)
     assert rig.recorder.calls[-1][1].limited_until == 1234
-    await opened.close(None)
 
 
 @pytest.mark.parametrize(
@@ -242,18 +245,14 @@ async def test_a_manager_forwards_the_end_of_a_limited_context(rig: Rig) -> None
 )
 async def test_a_manager_forwards_the_callers_identity(rig: Rig, origin: Peer) -> None:
     """This holds for calls and streams, and for the manager's own processes on their private socket."""
-    _, opened = rig.stub("manager")
-    stub = Stub(opened, forwards=True)
+    stub = Stub(rig.open_as("manager"), forwards=True)
     await stub.unary(methods.INFO, Empty(), origin=origin)
     async for _ in stub.stream(methods.EVENTS, EventsRequest(), origin=origin):
         pass
     for _, peer in rig.recorder.calls:
         assert replace(peer, forwarded=False, serial="") == origin and peer.forwarded
-    await opened.close(None)
-    opened = channel(rig.local)
-    await Stub(opened).speaking_for(origin).unary(methods.INFO, Empty())
+    await Stub(rig.open(rig.local)).speaking_for(origin).unary(methods.INFO, Empty())
     assert rig.recorder.calls[-1][1] == origin
-    await opened.close(None)
 
 
 @pytest.mark.root
@@ -270,16 +269,14 @@ async def test_users_on_the_local_socket_are_identified_by_the_kernel(rig: Rig, 
 
 
 async def test_a_user_cannot_impersonate_another(rig: Rig) -> None:
-    stub, opened = rig.stub("user")
+    stub = rig.stub("user")
     await stub.speaking_for(Peer("admin", by="root")).unary(methods.INFO, Empty())
     assert rig.recorder.calls[-1][1].role == "user"
-    await opened.close(None)
 
 
 async def test_a_worker_cannot_impersonate_another_node(rig: Rig) -> None:
     """The metadata with which managers forward calls is ignored when any other caller sends it."""
-    pair = CERTIFICATES["worker"]
-    opened = channel(f"ipv4:127.0.0.1:{rig.mutual}", tls=TLS(ROOT.cert, pair.cert, pair.key))
+    opened = rig.open_as("worker")
     method = METHODS_BY_NAME["Dispatcher.Heartbeat"]
     call: Any = opened.unary_unary(method.path, request_serializer=wire.to_bytes, response_deserializer=bytes)
     await call(
@@ -288,7 +285,6 @@ async def test_a_worker_cannot_impersonate_another_node(rig: Rig) -> None:
     )
     ((_, peer),) = rig.recorder.calls
     assert (peer.role, peer.node_id) == ("worker", "w1")
-    await opened.close(None)
 
 
 @pytest.mark.parametrize(
@@ -311,7 +307,7 @@ async def test_the_class_and_text_of_an_error_reach_the_caller(
     rig: Rig, raised: Exception, arrives: type[PyswarmError], caplog: pytest.LogCaptureFixture
 ) -> None:
     rig.recorder.error = raised
-    stub, opened = rig.stub("admin")
+    stub = rig.stub("admin")
     with pytest.raises(PyswarmError) as unary:
         await stub.unary(methods.GET, GetRequest(kind="service", ref="x"))
     with pytest.raises(PyswarmError) as stream:
@@ -320,25 +316,22 @@ async def test_the_class_and_text_of_an_error_reach_the_caller(
     for found in (unary.value, stream.value):
         assert type(found) is arrives
         assert str(raised) in str(found)
-    await opened.close(None)
 
 
 @pytest.mark.parametrize("text", ["x" * 100_000, "line\n" * 20_000, "\u6f22" * 30_000])
 async def test_a_long_error_is_truncated_and_not_lost(rig: Rig, text: str) -> None:
     rig.recorder.error = Invalid(text)
-    stub, opened = rig.stub("admin")
+    stub = rig.stub("admin")
     with pytest.raises(Invalid) as found:
         await stub.unary(methods.INFO, Empty())
     assert str(found.value).startswith(text[:MAX_TEXT])
     assert "characters more" in str(found.value)
-    await opened.close(None)
 
 
 async def test_an_unreachable_manager_is_unavailable(rig: Rig) -> None:
-    opened = channel("unix:/nonexistent/socket")
+    opened = rig.open("unix:/nonexistent/socket")
     with pytest.raises(Unavailable):
         await Stub(opened, DEADLINE).unary(methods.INFO, Empty())
-    await opened.close(None)
 
 
 async def test_a_malformed_request_is_a_client_error(rig: Rig, caplog: pytest.LogCaptureFixture) -> None:
@@ -349,7 +342,7 @@ async def test_a_malformed_request_is_a_client_error(rig: Rig, caplog: pytest.Lo
         ("admin", "Control.Events"),
         ("worker", "Control.Get"),
     ):
-        _, opened = rig.stub(certificate)
+        opened = rig.open_as(certificate)
         call: Any = opened.stream_stream(METHODS_BY_NAME[name].path, None, None)
 
         async def garbage() -> AsyncIterator[bytes]:
@@ -359,7 +352,6 @@ async def test_a_malformed_request_is_a_client_error(rig: Rig, caplog: pytest.Lo
         with pytest.raises(grpc.aio.AioRpcError) as refused:
             await anext(aiter(stream))
         codes.append(refused.value.code())
-        await opened.close(None)
     wrong, denied = grpc.StatusCode.INVALID_ARGUMENT, grpc.StatusCode.PERMISSION_DENIED
     assert codes == [wrong, wrong, denied]
     assert rig.recorder.calls == []
@@ -367,10 +359,9 @@ async def test_a_malformed_request_is_a_client_error(rig: Rig, caplog: pytest.Lo
 
 
 async def test_a_server_of_another_root_is_untrusted(rig: Rig) -> None:
-    opened = channel(f"ipv4:127.0.0.1:{rig.join}", tls=TLS(FOREIGN.cert))
+    opened = rig.open(f"ipv4:127.0.0.1:{rig.join}", tls=TLS(FOREIGN.cert))
     with pytest.raises(Untrusted):
         await Stub(opened, DEADLINE).unary(methods.GET_ROOT_CA, Empty())
-    await opened.close(None)
 
 
 async def test_a_reader_that_disconnects_ends_the_handlers_stream(rig: Rig) -> None:

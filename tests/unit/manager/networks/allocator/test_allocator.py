@@ -39,6 +39,12 @@ def new(owner: Service, count: int, first: int = 1, **fields: object) -> list[Ta
     return [replace(task, **fields) for task in tasks]  # type: ignore[arg-type]  # fields of Task
 
 
+def deploy(rounds: Rounds, owner: Service, tasks: int = 1) -> Service:
+    """Create the service and its new tasks in one round."""
+    rounds.put(owner, *new(owner, tasks))
+    return owner
+
+
 def addresses(rounds: Rounds, owner: Service, net: str = "net") -> list[str]:
     return [
         address
@@ -137,8 +143,7 @@ def test_the_older_network_wins_a_subnet_conflict_and_the_newer_reports_it() -> 
     rounds = start(second, first)
     assert rounds.get(first).pools[0].subnet == "10.9.0.0/24"
     assert rounds.get(second).pools == ()
-    web = service("web", networks=["second"])
-    rounds.put(web, *new(web, 1))
+    web = deploy(rounds, service("web", networks=["second"]))
     assert reasons(rounds, web) == [
         "network second has no subnet: network second: ipam[0].subnet: 10.9.0.0/16 overlaps 10.9.0.0/24 "
         "of network first: choose another subnet, or omit it to get one automatically"
@@ -155,8 +160,7 @@ def test_explicit_gateways_and_internal_networks() -> None:
     )
     assert rounds.get(network("given")).pools[0].gateway == "10.9.0.254"
     assert rounds.get(network("inside")).pools[0].gateway == ""
-    web = service("web", networks=["given"])
-    rounds.put(web, *new(web, 252))
+    web = deploy(rounds, service("web", networks=["given"]), tasks=252)
     found = addresses(rounds, web, "given")
     assert len(set(found)) == 252
     assert "10.9.0.254/24" not in found
@@ -172,8 +176,7 @@ def test_ipv6_subnets_are_unique_to_the_cluster() -> None:
     assert six.subnet.endswith("/64")
     [only] = rounds.get(network("six")).pools
     assert only.subnet != six.subnet
-    web = service("web", networks=["net", "six"])
-    rounds.put(web, *new(web, 1))
+    web = deploy(rounds, service("web", networks=["net", "six"]))
     [task] = rounds.tasks(web)
     assert [len(a.addresses) for a in task.networks] == [2, 1]
     assert task.networks[0].mac_address == "02:42:0a:00:00:03"
@@ -184,8 +187,7 @@ def test_host_networks_get_no_subnet_or_addresses() -> None:
     host = network("host", driver=Driver(name="host"))
     rounds = start(host)
     assert (rounds.get(host).pools, rounds.get(host).vni) == ((), 0)
-    web = service("web", networks=["host"])
-    rounds.put(web, *new(web, 1))
+    web = deploy(rounds, service("web", networks=["host"]))
     [task] = rounds.tasks(web)
     assert (task.networks, task.status.state) == ((), TaskState.PENDING)
 
@@ -193,8 +195,7 @@ def test_host_networks_get_no_subnet_or_addresses() -> None:
 @pytest.mark.parametrize("holder", ["service", "task", "neither"])
 def test_a_removed_network_is_deleted_once_it_is_unused(holder: str) -> None:
     rounds = start(network("net"))
-    web = service("web", networks=["net"])
-    rounds.put(web, *new(web, 1))
+    web = deploy(rounds, service("web", networks=["net"]))
     [task] = rounds.tasks(web)
     rounds.set_state(task, state=TaskState.RUNNING)
     rounds.update(network("net"), lambda n: replace(n, pending_delete=True))
@@ -217,8 +218,7 @@ def test_a_removed_network_is_deleted_once_it_is_unused(holder: str) -> None:
 def test_new_tasks_get_addresses_and_become_pending() -> None:
     rounds = start(network("net"))
     requested = NetworkAttachmentSpec(target="net", aliases=("api", "web1"))
-    web = service("web", networks=[requested])
-    rounds.put(web, *new(web, 2))
+    web = deploy(rounds, service("web", networks=[requested]), tasks=2)
     first, second = rounds.tasks(web)
     assert (first.status.state, first.status.message) == (TaskState.PENDING, PENDING_MESSAGE)
     [attachment] = first.networks
@@ -240,8 +240,7 @@ def test_a_task_is_not_allocated_until_its_service_exists() -> None:
 
 def test_a_missing_network_is_reported_and_waited_for() -> None:
     rounds = start()
-    web = service("web", networks=["net"])
-    rounds.put(web, *new(web, 1))
+    web = deploy(rounds, service("web", networks=["net"]))
     assert reasons(rounds, web) == ["network net does not exist"]
     rounds.put(network("net"))
     assert [t.status.state for t in rounds.tasks(web)] == [TaskState.PENDING]
@@ -251,24 +250,21 @@ def test_a_missing_network_is_reported_and_waited_for() -> None:
 
 def test_networks_can_be_referenced_by_name() -> None:
     rounds = start(replace(network("backend"), id="abc123"))
-    web = service("web", networks=["backend"])
-    rounds.put(web, *new(web, 1))
+    web = deploy(rounds, service("web", networks=["backend"]))
     assert addresses(rounds, web, "abc123") == ["10.0.0.3/24"]
 
 
 @pytest.mark.parametrize("mode", ["host", "none"])
 def test_tasks_without_networks_become_pending(mode: str) -> None:
     rounds = start(INGRESS, network("net"))
-    web = service("web", networks=["net"], container=ContainerSpec(network_mode=mode))
-    rounds.put(web, *new(web, 1))
+    web = deploy(rounds, service("web", networks=["net"], container=ContainerSpec(network_mode=mode)))
     [task] = rounds.tasks(web)
     assert (task.networks, task.status.state) == ((), TaskState.PENDING)
 
 
 def test_a_full_network_is_reported_and_allocation_resumes_when_an_address_is_freed() -> None:
     rounds = start(network("net", ipam=(IpamPool(subnet="10.9.0.0/29"),)))
-    web = service("web", networks=["net"])
-    rounds.put(web, *new(web, 5))
+    web = deploy(rounds, service("web", networks=["net"]), tasks=5)
     assert len(addresses(rounds, web)) == 4
     [reason] = reasons(rounds, web)
     assert reason == (
@@ -287,8 +283,8 @@ def test_a_full_network_is_reported_and_allocation_resumes_when_an_address_is_fr
 def test_a_service_waits_for_a_virtual_ip_on_a_full_network() -> None:
     rounds = start(network("net", ipam=(IpamPool(subnet="10.9.0.0/29"),)))
     web, late = service("web", networks=["net"]), service("late", networks=["net"], created=2)
-    rounds.put(web, *new(web, 4))
-    rounds.put(late, *new(late, 1))
+    deploy(rounds, web, tasks=4)
+    deploy(rounds, late)
     assert "network net is full" in reasons(rounds, late)[0]
     rounds.delete(*rounds.tasks(web)[:2])
     assert reasons(rounds, late) == []
@@ -297,8 +293,7 @@ def test_a_service_waits_for_a_virtual_ip_on_a_full_network() -> None:
 
 def test_freed_addresses_are_not_reused_immediately() -> None:
     rounds = start(network("net"))
-    web = service("web", networks=["net"])
-    rounds.put(web, *new(web, 3))
+    web = deploy(rounds, service("web", networks=["net"]), tasks=3)
     rounds.delete(*rounds.tasks(web))
     rounds.put(*new(web, 2, first=10))
     assert addresses(rounds, web) == ["10.0.0.6/24", "10.0.0.7/24"]
@@ -306,8 +301,7 @@ def test_freed_addresses_are_not_reused_immediately() -> None:
 
 def test_a_new_leader_continues_after_the_highest_allocated_address() -> None:
     rounds = start(network("net"))
-    web = service("web", networks=["net"])
-    rounds.put(web, *new(web, 3))
+    web = deploy(rounds, service("web", networks=["net"]), tasks=3)
     rounds.delete(rounds.tasks(web)[0])
     fresh = Rounds(Allocator())
     fresh.state = rounds.state
@@ -318,7 +312,7 @@ def test_a_new_leader_continues_after_the_highest_allocated_address() -> None:
 def test_requested_addresses_are_allocated() -> None:
     rounds = start(network("net"))
     db = service("db", networks=[NetworkAttachmentSpec(target="net", addresses=("10.0.0.77",))])
-    rounds.put(db, *new(db, 2))
+    deploy(rounds, db, tasks=2)
     assert addresses(rounds, db) == ["10.0.0.77/24"]
     [reason] = reasons(rounds, db)
     assert reason == f"address 10.0.0.77 of network net is in use by task {rounds.tasks(db)[0].name}"
@@ -342,8 +336,7 @@ def test_requested_addresses_are_allocated() -> None:
 def test_an_unavailable_requested_address_is_reported(asked: str, expected: str) -> None:
     rounds = start(network("net"))
     rounds.put(service("web", networks=[NetworkAttachmentSpec(target="net")]))
-    db = service("db", networks=[NetworkAttachmentSpec(target="net", addresses=(asked,))])
-    rounds.put(db, *new(db, 1))
+    db = deploy(rounds, service("db", networks=[NetworkAttachmentSpec(target="net", addresses=(asked,))]))
     assert reasons(rounds, db) == [expected]
 
 
@@ -360,8 +353,7 @@ def test_no_virtual_ip_or_task_takes_an_address_that_a_service_requests(asked: s
 def test_ranges_and_reserved_addresses() -> None:
     pool = IpamPool(subnet="10.9.0.0/24", ip_range="10.9.0.64/29", aux_addresses={"printer": "10.9.0.66"})
     rounds = start(network("net", ipam=(pool,)))
-    web = service("web", networks=["net"], mode="dnsrr")
-    rounds.put(web, *new(web, 8))
+    web = deploy(rounds, service("web", networks=["net"], mode="dnsrr"), tasks=8)
     assert addresses(rounds, web) == [f"10.9.0.{i}/24" for i in (64, 65, 67, 68, 69, 70, 71)]
     assert len(reasons(rounds, web)) == 1
 
@@ -369,15 +361,13 @@ def test_ranges_and_reserved_addresses() -> None:
 def test_a_requested_mac_address_is_used() -> None:
     rounds = start(network("net"))
     requested = NetworkAttachmentSpec(target="net", mac_address="02:00:00:00:00:07")
-    db = service("db", networks=[requested])
-    rounds.put(db, *new(db, 1))
+    db = deploy(rounds, service("db", networks=[requested]))
     assert rounds.tasks(db)[0].networks[0].mac_address == "02:00:00:00:00:07"
 
 
 def test_a_task_that_was_never_placed_gives_its_address_back() -> None:
     rounds = start(network("net", ipam=(IpamPool(subnet="10.9.0.0/29"),)))
-    web = service("web", networks=["net"])
-    rounds.put(web, *new(web, 5))
+    web = deploy(rounds, service("web", networks=["net"]), tasks=5)
     rounds.update(rounds.tasks(web)[0], lambda task: replace(task, desired_state=TaskState.SHUTDOWN))
     assert reasons(rounds, web) == []
 
@@ -394,8 +384,7 @@ def test_tasks_that_should_not_run_get_no_addresses() -> None:
 
 def test_published_ports_are_copied_to_the_tasks_and_put_them_on_the_ingress_network() -> None:
     rounds = start(INGRESS, network("net"))
-    web = service("web", networks=["net"], ports=[HTTP, PortConfig(target_port=9000)])
-    rounds.put(web, *new(web, 1))
+    web = deploy(rounds, service("web", networks=["net"], ports=[HTTP, PortConfig(target_port=9000)]))
     assert ports(rounds, web) == [80, 30000]
     assert set(vips(rounds, web)) == {"net", "ingress"}
     [task] = rounds.tasks(web)
@@ -405,8 +394,7 @@ def test_published_ports_are_copied_to_the_tasks_and_put_them_on_the_ingress_net
 
 def test_a_missing_ingress_network_is_reported_with_its_fix() -> None:
     rounds = start(network("net"))
-    web = service("web", networks=["net"], ports=[HTTP])
-    rounds.put(web, *new(web, 1))
+    web = deploy(rounds, service("web", networks=["net"], ports=[HTTP]))
     assert "pyswarm network create --ingress ingress" in reasons(rounds, web)[0]
     rounds.put(INGRESS)
     assert reasons(rounds, web) == []
@@ -414,8 +402,7 @@ def test_a_missing_ingress_network_is_reported_with_its_fix() -> None:
 
 def test_dnsrr_has_no_virtual_ips() -> None:
     rounds = start(network("net"))
-    web = service("web", networks=["net"], mode="dnsrr")
-    rounds.put(web, *new(web, 1))
+    web = deploy(rounds, service("web", networks=["net"], mode="dnsrr"))
     assert vips(rounds, web) == {}
     assert addresses(rounds, web) == ["10.0.0.2/24"]
     rounds.update(web, lambda s: replace(s, spec=replace(s.spec, endpoint=EndpointSpec(mode="vip"))))
@@ -428,8 +415,7 @@ def test_a_lan_network_has_no_virtual_ips() -> None:
     driver = Driver(name="macvlan", options={"parent": "eth0"})
     pool = IpamPool(subnet="192.168.7.0/24", ip_range="192.168.7.128/28")
     rounds = start(network("net", driver=driver, ipam=(pool,)))
-    web = service("web", networks=["net"])
-    rounds.put(web, *new(web, 1))
+    web = deploy(rounds, service("web", networks=["net"]))
     assert (vips(rounds, web), addresses(rounds, web)) == ({}, ["192.168.7.128/24"])
 
 
@@ -474,15 +460,14 @@ def test_a_published_port_belongs_to_one_service() -> None:
 def test_conflicts_between_published_ports(one: PortConfig, other: PortConfig, clash: bool) -> None:
     rounds = start(INGRESS)
     first, second = service("first", ports=[one]), service("second", ports=[other], created=2)
-    rounds.put(first, *new(first, 1))
-    rounds.put(second, *new(second, 1))
+    deploy(rounds, first)
+    deploy(rounds, second)
     assert bool(reasons(rounds, second)) == clash
 
 
 def test_a_port_that_a_service_publishes_twice_is_reported() -> None:
     rounds = start(INGRESS)
-    web = service("web", ports=[HTTP, replace(HTTP, target_port=9000)])
-    rounds.put(web, *new(web, 1))
+    web = deploy(rounds, service("web", ports=[HTTP, replace(HTTP, target_port=9000)]))
     assert reasons(rounds, web) == ["service web publishes port 80/tcp twice: remove one of the two entries"]
 
 
@@ -544,8 +529,7 @@ def test_automatic_ports_can_run_out() -> None:
     rounds = start(INGRESS)
     taken = [PortConfig(target_port=1, published_port=port) for port in range(30000, 32768)]
     rounds.put(service("greedy", ports=taken))
-    web = service("web", ports=[PortConfig(target_port=80)], created=2)
-    rounds.put(web, *new(web, 1))
+    web = deploy(rounds, service("web", ports=[PortConfig(target_port=80)], created=2))
     assert reasons(rounds, web) == [
         "every tcp port from 30000 to 32767 is published: specify a published port for target 80"
     ]
@@ -569,8 +553,7 @@ def test_a_rolled_back_round_leaves_no_trace() -> None:
     rounds.sweep()
     rounds.rollback()
     rounds.sweep()
-    other = service("other", networks=["net"], ports=[HTTP])
-    rounds.put(other, *new(other, 251))
+    other = deploy(rounds, service("other", networks=["net"], ports=[HTTP]), tasks=251)
     assert reasons(rounds, other) == []
     assert len(set(addresses(rounds, other)) | {vips(rounds, other)["net"]}) == 252
 
@@ -599,11 +582,9 @@ def test_a_partly_allocated_task_releases_its_addresses() -> None:
     rounds = start(
         network("net", created=1), network("tight", created=2, ipam=(IpamPool(subnet="10.9.0.0/29"),))
     )
-    web = service("web", networks=["net", "tight"])
-    rounds.put(web, *new(web, 6))
+    web = deploy(rounds, service("web", networks=["net", "tight"]), tasks=6)
     assert len(reasons(rounds, web)) == 2
-    late = service("late", networks=["net", "tight"], created=2)
-    rounds.put(late, *new(late, 1))
+    late = deploy(rounds, service("late", networks=["net", "tight"], created=2))
     assert len(reasons(rounds, late)) == 1
     filler = service("filler", networks=["net"], mode="dnsrr", created=3)
     rounds.put(filler, *new(filler, 253 - 5))
@@ -672,7 +653,7 @@ def test_only_the_first_replica_gets_the_requested_mac_address() -> None:
     rounds = start(network("net"))
     web = service("web", networks=[NetworkAttachmentSpec(target="net", mac_address="02-00-00-00-00-0A")])
     web = replace(web, spec=replace(web.spec, mode=replace(web.spec.mode, replicas=2)))
-    rounds.put(web, *new(web, 2))
+    deploy(rounds, web, tasks=2)
     assert [t.networks[0].mac_address for t in rounds.tasks(web)] == [
         "02:00:00:00:00:0a",
         "02:42:0a:00:00:04",

@@ -72,6 +72,13 @@ def wait_for_commit(git_manager, commit: str) -> GitSource:
     return source(git_manager)
 
 
+def deploy_commit(git_manager, repository, message: str, files: dict[str, str]) -> GitSource:
+    """Push a commit, announce it, and wait until its deploy has ended."""
+    commit = repository.push(message, files)
+    announce(git_manager)
+    return wait_for_commit(git_manager, commit)
+
+
 def checked_again(git_manager, repository) -> None:
     """Wait until one whole check has run. The second begins only after the first has ended."""
     for _ in range(3):
@@ -121,9 +128,7 @@ def moved_tag(swarm, repository):
 
 
 def edit_readme(swarm, repository, text: str) -> None:
-    commit = repository.push(text, {"README": text})
-    announce(swarm)
-    wait_for_commit(swarm, commit)
+    deploy_commit(swarm, repository, text, {"README": text})
 
 
 def test_a_commit_keeps_a_databases_image_and_names_the_command_that_updates_it(moved_tag, swarm, repository):
@@ -165,9 +170,7 @@ def test_a_database_without_tasks_keeps_its_image_under_a_new_name(swarm, reposi
 
 
 def set_mode(swarm, repository, mode: str) -> None:
-    commit = repository.push(mode, compose(1, image="app", environment={"MODE": mode}))
-    announce(swarm)
-    wait_for_commit(swarm, commit)
+    deploy_commit(swarm, repository, mode, compose(1, image="app", environment={"MODE": mode}))
 
 
 def test_a_digest_that_failed_with_new_settings_is_retried_when_they_change(
@@ -209,9 +212,7 @@ def test_a_commit_that_adds_a_variable_tries_a_failed_image_update(swarm, reposi
     failing.clear()
     edit_readme(swarm, repository, "Unrelated")
     assert image(swarm) == pinned(1)
-    commit = repository.push("Fix", compose(1, environment={"MODE": "right"}, **follows_tag))
-    announce(swarm)
-    wait_for_commit(swarm, commit)
+    deploy_commit(swarm, repository, "Fix", compose(1, environment={"MODE": "right"}, **follows_tag))
     assert image(swarm) == pinned(2)
 
 
@@ -219,9 +220,7 @@ def test_a_commit_that_edits_a_config_tries_the_failed_digest(moved_tag, swarm, 
     def set_config(text: str) -> None:
         services = {"web": service(image="app", configs=["site"])}
         file = {"services": services, "configs": {"site": {"content": text}}}
-        commit = repository.push(text, {"compose.yml": json.dumps(file)})
-        announce(swarm)
-        wait_for_commit(swarm, commit)
+        deploy_commit(swarm, repository, text, {"compose.yml": json.dumps(file)})
 
     failing = fail_pulls(monkeypatch, pinned(2), outage=False)
     set_config("wrong")
@@ -249,13 +248,17 @@ def test_a_commit_or_a_variable_skips_a_rolled_back_digest(moved_tag, swarm, rep
     assert image(swarm) == pinned(1)
 
 
-def test_an_unchanged_tag_is_looked_up_again_after_an_outage(moved_tag, swarm, repository, monkeypatch):
+def fail_next_lookup(swarm, monkeypatch) -> None:
     errors = [Unavailable("the registry answered 503")]
 
     async def resolve(*_, **__):
         return errors.pop() if errors else {"pinned": pinned(2)}
 
     monkeypatch.setattr(swarm.parts.images, "_resolve", resolve)
+
+
+def test_an_unchanged_tag_is_looked_up_again_after_an_outage(moved_tag, swarm, repository, monkeypatch):
+    fail_next_lookup(swarm, monkeypatch)
     monkeypatch.setattr(retries, "MISSING_IMAGE_DELAYS", (0.01,))
     edit_readme(swarm, repository, "One")
     eventually(lambda: image(swarm) == pinned(2))
@@ -277,12 +280,7 @@ def test_a_tag_that_the_registry_lacks_does_not_repeat_the_deploy(moved_tag, swa
 
 
 def test_a_commit_outlasts_outages_of_its_lookup_and_its_pull(moved_tag, swarm, repository, monkeypatch):
-    errors = [Unavailable("the registry answered 503")]
-
-    async def resolve(*_, **__):
-        return errors.pop() if errors else {"pinned": pinned(2)}
-
-    monkeypatch.setattr(swarm.parts.images, "_resolve", resolve)
+    fail_next_lookup(swarm, monkeypatch)
     monkeypatch.setattr("manager.images.lookup.MAX_FALLBACK_NODES", 0)
     monkeypatch.setattr(retries, "DELAYS", (0.5,))
     unreachable = fail_pulls(monkeypatch, pinned(2))
@@ -328,9 +326,7 @@ def test_the_timeout_ends_a_commits_hung_migration(swarm, repository):
 def test_a_rollback_pauses_following_and_resuming_does_not_repeat_the_commit(swarm, repository):
     repository.push("First", compose(1))
     connect(swarm, repository, "--poll", "0s")
-    second = repository.push("Second", compose(2))
-    announce(swarm)
-    wait_for_commit(swarm, second)
+    deploy_commit(swarm, repository, "Second", compose(2))
 
     assert "pyswarm stack git resume shop" in swarm("stack", "rollback", "shop").stderr
     assert swarm("stack", "git", "ls", "--format", "{{.State}}").stdout == "paused\n"
@@ -778,9 +774,7 @@ def test_git_deploys_outlive_revoked_credentials_and_stop_with_their_user(swarm,
         assert "ann connected are still deployed, to shop" in said
         with pytest.raises(PermissionDenied, match="contexts were revoked"):
             call(swarm, swarm.control.connect_git(request, ann))
-        commit = repository.push("Next", compose(version))
-        announce(swarm)
-        assert not wait_for_commit(swarm, commit).failure
+        assert not deploy_commit(swarm, repository, "Next", compose(version)).failure
         assert image(swarm) == pinned(version)
         # A manager of 0.8.0 compares a certificate only with this field.
         (user,) = swarm.objects(lambda view: view.cluster.users)
