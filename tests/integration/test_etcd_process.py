@@ -51,10 +51,11 @@ def alive(pid: int) -> bool:
         return False
 
 
-async def write_some(member: Member) -> int:
+async def start_with_tasks(member: Member) -> None:
+    await member.start()
     store = member.store()
     try:
-        return await store.commit([Put(task("t1")), Put(task("t2"))])
+        await store.commit([Put(task("t1")), Put(task("t2"))])
     finally:
         await store.close()
 
@@ -78,8 +79,7 @@ async def test_files_are_private(member: Member) -> None:
 
 
 async def test_killed_etcd_comes_back_with_its_data(member: Member) -> None:
-    await member.start()
-    await write_some(member)
+    await start_with_tasks(member)
     for kills in range(1, 4):
         pid = member.process.pid
         member.kill()
@@ -158,8 +158,7 @@ async def test_a_write_waits_for_a_stalled_only_member(member: Member) -> None:
 
 
 async def test_stop_leaves_nothing_and_start_finds_the_data(member: Member) -> None:
-    await member.start()
-    await write_some(member)
+    await start_with_tasks(member)
     pid = member.process.pid
     assert pid is not None
     await member.stop()
@@ -233,8 +232,7 @@ async def manager_running(member: Member) -> AsyncGenerator[tuple[asyncio.subpro
 
 
 async def test_killing_the_manager_also_kills_etcd(member: Member) -> None:
-    await member.start()
-    await write_some(member)
+    await start_with_tasks(member)
     await member.stop()
     for _ in range(2):
         async with manager_running(member) as (manager, pid):
@@ -246,8 +244,7 @@ async def test_killing_the_manager_also_kills_etcd(member: Member) -> None:
 
 
 async def test_next_manager_starts_at_once_after_a_kill(member: Member) -> None:
-    await member.start()
-    await write_some(member)
+    await start_with_tasks(member)
     await member.stop()
     async with manager_running(member) as (first, first_pid):
         first.kill()
@@ -260,8 +257,7 @@ async def test_next_manager_starts_at_once_after_a_kill(member: Member) -> None:
 
 async def test_an_orphaned_etcd_is_stopped_before_a_new_one_starts(member: Member) -> None:
     """An etcd that outlived its manager still holds the lock. This should be impossible, but depends on the kernel."""
-    await member.start()
-    await write_some(member)
+    await start_with_tasks(member)
     pid = member.process.pid
     assert pid is not None
     (member.config.directory / "pid").write_text(f"{pid} 999999999\n")
@@ -349,8 +345,7 @@ def remove_all(data: Path) -> None:
     ],
 )
 async def test_damaged_data_is_recognized(member: Member, damage: Callable[[Path], None]) -> None:
-    await member.start()
-    await write_some(member)
+    await start_with_tasks(member)
     await member.stop()
     damage(member.config.data_dir)
     with pytest.raises(Fatal, match="is damaged") as caught:
@@ -361,8 +356,7 @@ async def test_damaged_data_is_recognized(member: Member, damage: Callable[[Path
 
 
 async def test_damage_while_running_ends_the_supervision(member: Member) -> None:
-    await member.start()
-    await write_some(member)
+    await start_with_tasks(member)
     damage_database(member.config.data_dir)
     damage_log(member.config.data_dir)
     member.kill()
@@ -464,8 +458,7 @@ async def test_only_manager_certificates_are_accepted(member: Member, root: KeyP
 
 
 async def test_revoked_certificates_are_refused_across_restarts(member: Member, root: KeyPair) -> None:
-    await member.start()
-    await write_some(member)
+    await start_with_tasks(member)
     previous = manager_tls(root, "m2", "127.0.0.1")
 
     async def tries(tls: TLS, seconds: float = DEADLINE) -> bool:
@@ -504,9 +497,8 @@ async def test_renewed_certificate_is_used_without_a_restart(
 
     monkeypatch.setattr(etcd_lease._Stream, "renew", recording)
     monkeypatch.setattr(etcd_lease, "MAX_INTERVAL", 0.1)
-    await member.start()
+    await start_with_tasks(member)
     pid = member.process.pid
-    await write_some(member)
     pair = issue(root, Subject("m1", "manager", CLUSTER, ("127.0.0.1",)), time.time())
     renewed = TLS(root.cert, pair.cert, pair.key)
     client = member.client()

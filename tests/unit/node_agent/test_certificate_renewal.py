@@ -27,6 +27,7 @@ from pyswarm.errors import PermissionDenied, Unavailable
 from pyswarm.host.nodeconfig import NodeConfig, write_private
 from pyswarm.objects import ManagerStatus, Node, NodeDescription
 from pyswarm.plumbing.clock import SystemClock
+from pyswarm.plumbing.concurrency import run_concurrently
 from pyswarm.rules.nodes.root_rotation import settled
 from pyswarm.specs import NodeSpec
 from pyswarm.transport import pki
@@ -92,13 +93,9 @@ async def renewed(
         clock=SystemClock(),
     )
     identity.receive(node)
-    work = asyncio.ensure_future(identity.run())
-    try:
+    async with run_concurrently(identity.run()):
         with contextlib.suppress(TimeoutError):
             await asyncio.wait_for(changed.wait(), 5.0)
-    finally:
-        work.cancel()
-        await asyncio.gather(work, return_exceptions=True)
     return asked, config
 
 
@@ -216,14 +213,12 @@ async def test_a_node_follows_a_new_root(ca: Ca) -> None:
     identity = Identity(
         config=lambda: config, apply_role=lambda role: None, renew=renew, changed=changed, clock=SystemClock()
     )
-    work = asyncio.ensure_future(identity.run())
-    for roots in (both, new):
-        identity.receive(Node(id="n1", certificate_wanted=pki.key_id(new)), roots)
-        async with asyncio.timeout(5):
-            await reached[roots].wait()
-    identity.receive(None, "not a certificate")
-    work.cancel()
-    await asyncio.gather(work, return_exceptions=True)
+    async with run_concurrently(identity.run()):
+        for roots in (both, new):
+            identity.receive(Node(id="n1", certificate_wanted=pki.key_id(new)), roots)
+            async with asyncio.timeout(5):
+                await reached[roots].wait()
+        identity.receive(None, "not a certificate")
     assert config.cert("ca.pem").decode() == new
     pki.verify(config.cert("node.pem"), new, SystemClock().now())
 

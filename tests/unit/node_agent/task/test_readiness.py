@@ -10,7 +10,7 @@ from pyswarm.objects import Network, NetworkAttachment, NetworkTable, Task, Task
 from pyswarm.specs import EndpointSpec, Healthcheck, PortConfig, Route
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
-from tests.unit.node_agent.task.worker_bench import Bench, S, delta, full, task
+from tests.unit.node_agent.task.worker_bench import Bench, S, delta, task
 
 pytestmark = pytest.mark.virtual_time
 
@@ -38,6 +38,9 @@ def bench(tmp_path):
 
 def server(**changes):
     return replace(task(), networks=NETWORKS, **changes)
+
+
+PUBLISHED_RELEASE = server(endpoint=PUBLISHED, awaited_ports=(80, 81), patience=60.0)
 
 
 def on_trial():
@@ -186,11 +189,7 @@ async def test_an_open_port_counts_once_it_accepts_connections(bench):
 )
 async def test_a_release_that_moves_away_from_its_published_port_fails(bench, listening, state):
     bench.machine.listening["t1"] = frozenset(listening)
-    awaited = tuple(port.target_port for port in PUBLISHED.ports if port.protocol == "tcp")
-    async with bench.agent() as worker:
-        await worker.apply(
-            full(server(endpoint=PUBLISHED, awaited_ports=awaited, patience=60.0), networks=TABLES)
-        )
+    async with bench.agent_with(PUBLISHED_RELEASE, networks=TABLES):
         await asyncio.sleep(75)
         assert bench.last("t1").state == state
         assert ("but on port 3000" in bench.last("t1").err) == (state == S.FAILED)
@@ -198,18 +197,12 @@ async def test_a_release_that_moves_away_from_its_published_port_fails(bench, li
 
 @pytest.mark.parametrize("fault", ["accepts no connection", "127.0.0.1"])
 async def test_a_release_that_clients_of_its_published_port_cannot_reach_fails(bench, fault):
-    awaited = tuple(port.target_port for port in PUBLISHED.ports if port.protocol == "tcp")
     if fault == "127.0.0.1":
         bench.machine.listening["t1"] = frozenset()
-        bench.machine.closed_ports["t1"] = reason(
-            Code.LISTENS_ON_OTHER_ADDRESS, addresses=fault, port=awaited[0]
-        )
+        bench.machine.closed_ports["t1"] = reason(Code.LISTENS_ON_OTHER_ADDRESS, addresses=fault, port=80)
     else:
         bench.machine.loading["t1"] = asyncio.Event()
-    async with bench.agent() as worker:
-        await worker.apply(
-            full(server(endpoint=PUBLISHED, awaited_ports=awaited, patience=60.0), networks=TABLES)
-        )
+    async with bench.agent_with(PUBLISHED_RELEASE, networks=TABLES):
         await asyncio.sleep(75)
         assert bench.last("t1").state == S.FAILED and fault in bench.last("t1").err
 

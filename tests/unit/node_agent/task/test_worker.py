@@ -528,8 +528,7 @@ def broker(mounts=DATA, **fields):
 async def test_timeouts_do_not_stop_the_only_task_with_data(bench):
     bench.machine.probes["t1"] = [PASS, TIMEOUT, TIMEOUT, FAIL, TIMEOUT]
     for _ in range(2):  # the second agent takes over an unhealthy task
-        async with bench.agent() as worker:
-            await worker.apply(full(broker()))
+        async with bench.agent_with(broker()) as worker:
             await bench.until(lambda worker=worker: worker.controls.outcomes("t1")[1] > 4)
             status = bench.last("t1")
             assert (status.health, status.reason.code) == ("unhealthy", Code.HEALTH_CHECK_TIMES_OUT)
@@ -624,10 +623,9 @@ async def test_the_resolver_of_a_started_container_outlives_the_agent(bench: Ben
 
 
 async def test_hooks_run_and_a_failed_post_start_fails_the_task(bench: Bench) -> None:
-    async with bench.agent() as worker:
-        good = task("t1", post_start=(Hook(command=("setup",)),), pre_stop=(Hook(command=("bye",)),))
-        bad = task("t2", post_start=(Hook(command=("fail",)),))
-        await worker.apply(full(good, bad))
+    good = task("t1", post_start=(Hook(command=("setup",)),), pre_stop=(Hook(command=("bye",)),))
+    bad = task("t2", post_start=(Hook(command=("fail",)),))
+    async with bench.agent_with(good, bad):
         await bench.reaches("t1", S.RUNNING)
         status = await bench.reaches("t2", S.FAILED)
         assert status.err == "task: post_start[0] exited with code 3: it does not work"
@@ -804,15 +802,9 @@ async def test_after_a_reboot_running_tasks_are_failed_and_not_run_again(bench: 
     for path in (bench.paths.run / "agent").iterdir():
         path.unlink()
     bench.reports.clear()
-    async with bench.agent() as worker:
-        stale = TaskStatus(state=S.STARTING)
-        await worker.apply(
-            full(
-                replace(task("t1"), status=stale),
-                replace(task("t2", image="job"), status=stale),
-                task("t3", desired=S.READY),
-            )
-        )
+    stale = TaskStatus(state=S.STARTING)
+    web, job = replace(task("t1"), status=stale), replace(task("t2", image="job"), status=stale)
+    async with bench.agent_with(web, job, task("t3", desired=S.READY)):
         assert "restarted" in (await bench.reaches("t1", S.FAILED)).err
         await bench.reaches("t2", S.COMPLETE)
         await bench.reaches("t3", S.READY)
@@ -1011,10 +1003,8 @@ async def test_a_snapshot_fails_if_a_container_of_its_volume_runs_meanwhile(
     bench: Bench, tmp_path: Path, change: str
 ) -> None:
     users = ["t1"]
-    async with bench.agent() as worker:
+    async with bench.agent_running(task()) as worker:
         freezer = VolumeFreezer(tmp_path / "frozen", lambda name: users, worker.controls)
-        await worker.apply(full(task()))
-        await bench.reaches("t1", S.RUNNING)
         async with freezer.hold({"data": FreezeHooks()}):
             await bench.start(task("unrelated"))
 
