@@ -10,6 +10,7 @@ import time
 from collections.abc import AsyncIterator, Callable, Sequence
 from dataclasses import dataclass, field, replace
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any, TypeVar
 
 import click
@@ -263,6 +264,13 @@ def live_manager(run_dir: Path, *objects: Object) -> CliManager:
     run_dir.mkdir(exist_ok=True)
     nodes = [node for node in world(0.0) if isinstance(node, Node)]
     return CliManager(run_dir, live=True, node_id=NODE1, objects=[Cluster(id="c" * 25), *nodes, *objects])
+
+
+def at_terminal(monkeypatch) -> SimpleNamespace:
+    """Make commands ask their questions as on a terminal. Returns the fake terminal."""
+    terminal = SimpleNamespace(isatty=lambda: True)
+    monkeypatch.setattr("cli.consent.sys", SimpleNamespace(stdin=terminal, stderr=terminal))
+    return terminal
 
 
 class Program(click.Command):

@@ -6,7 +6,6 @@ is real. `test_risks.py` has the situations that the other rows find."""
 import json
 from contextlib import asynccontextmanager
 from pathlib import Path
-from types import SimpleNamespace
 
 import pytest
 from aiohttp.test_utils import TestClient, TestServer
@@ -26,6 +25,7 @@ from pyswarm.objects import Argument, Reason, Service
 from pyswarm.plumbing.clock import SystemClock
 from pyswarm.specs import with_container
 from pyswarm.status.risks import RISK_NAMES, VERDICTS, RiskCode, Verdict, risk_name
+from tests.unit.cli_manager import at_terminal
 from tests.unit.leader_parts import call, part
 from tests.unit.manager.releases.git.git_stacks import compose, connect, source
 from tests.unit.rest_client import Rest
@@ -157,8 +157,7 @@ def test_a_dry_run_ends_as_the_deploy_would(shop, risks):
 
 def test_a_terminal_asks_instead(shop, risks, monkeypatch):
     risks += REFUSING
-    terminal = SimpleNamespace(isatty=lambda: True)
-    monkeypatch.setattr("cli.consent.sys", SimpleNamespace(stdin=terminal, stderr=terminal))
+    at_terminal(monkeypatch)
     shown = shop("stack", "deploy", input="n\n", code=130).stderr
     assert all(f"<{code}>" in shown for code in REFUSING)
     assert image(shop) == pinned(1)

@@ -35,6 +35,7 @@ from pyswarm.status.risks import risk_id
 from pyswarm.transport.consent import Consent
 from pyswarm.transport.rpc import Peer
 from tests.golden.stage import Stage
+from tests.unit.cli_manager import at_terminal
 from tests.unit.leader_parts import call
 from tests.unit.manager.volumes.staged_volumes import DATABASE, REPLICATED
 from tests.unit.rest_client import Rest
@@ -266,8 +267,8 @@ async def run(world, row, *flags, **options):
 
 
 async def in_terminal(world, row, monkeypatch):
-    terminal, before = SimpleNamespace(isatty=lambda: True), desired(world.manager)
-    monkeypatch.setattr("cli.consent.sys", SimpleNamespace(stdin=terminal, stderr=terminal))
+    before = desired(world.manager)
+    at_terminal(monkeypatch)
     assert row.text in await run(world, row, input="n\n", code=130)
     assert desired(world.manager) == before
     shown = await run(world, row, input="y\n")
@@ -285,8 +286,7 @@ async def in_script(world, row, monkeypatch):
 
 
 async def with_yes(world, row, monkeypatch):
-    terminal = SimpleNamespace(isatty=lambda: True)
-    monkeypatch.setattr("cli.consent.sys", SimpleNamespace(stdin=terminal, stderr=terminal))
+    at_terminal(monkeypatch)
     shown = await run(world, row, "--yes")
     assert shown.count(row.text) == 1
     return shown
@@ -368,9 +368,8 @@ async def test_a_reboot_waits_for_consent_to_its_pauses(cluster, monkeypatch):
         manager.note(HOME, description=replace(HOME.description, engine_version=__version__))
 
     row = Row("shop_db", f"node reboot {HOME.id}", ("POST", f"/api/nodes/{HOME.id}/reboot"))
-    terminal = SimpleNamespace(isatty=lambda: True)
     async with cluster(prepare=upgrade) as world:
-        monkeypatch.setattr("cli.consent.sys", SimpleNamespace(stdin=terminal, stderr=terminal))
+        at_terminal(monkeypatch)
         assert row.text in await run(world, row, input="n\n", code=130)
         assert not world.manager.objects(lambda view: view.node(HOME.id).has_reboot_pending)
         assert row.text in await in_browser(world, row, monkeypatch)
@@ -443,9 +442,8 @@ def back_up_cluster(manager, project):
 
 
 async def test_the_user_is_asked_before_the_clusters_backups_are_reduced(cluster, monkeypatch):
-    terminal = SimpleNamespace(isatty=lambda: True)
     async with cluster(prepare=back_up_cluster) as world:
-        monkeypatch.setattr("cli.consent.sys", SimpleNamespace(stdin=terminal, stderr=terminal))
+        at_terminal(monkeypatch)
         before = (await world.client.cluster()).spec
         for row in (
             Row("from daily=7 to daily=1", "backup --to /all --secret restic --keep daily=1", ()),

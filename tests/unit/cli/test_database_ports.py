@@ -1,7 +1,6 @@
 """The warning about database ports on public addresses."""
 
 from dataclasses import replace
-from types import SimpleNamespace
 
 import pytest
 
@@ -9,7 +8,7 @@ from pyswarm.objects import Cluster, NodeAddresses
 from pyswarm.rules.databases.database_ports import database_warnings
 from pyswarm.specs import PortConfig
 from tests.unit import stack_releases
-from tests.unit.cli_manager import CliManager
+from tests.unit.cli_manager import CliManager, at_terminal
 from tests.unit.rounds import network, node, service
 
 PUBLIC, PRIVATE = "203.0.113.1", "10.0.0.2"
@@ -83,7 +82,6 @@ def test_newly_publishing_a_database_is_a_risk_on_any_network(
     stack_releases.write(project, {"db": stack_releases.service(ports=before)}, name="shop")
     swarm("deploy", "-d")
     stack_releases.write(project, {"db": stack_releases.service(ports=after)}, name="shop")
-    terminal = SimpleNamespace(isatty=lambda: True)
-    monkeypatch.setattr("cli.consent.sys", SimpleNamespace(stdin=terminal, stderr=terminal))
+    at_terminal(monkeypatch)
     shown = swarm("deploy", "-d", input="n\n", code=130 if is_risk else 0).stderr
     assert shown.count("(PostgreSQL) to other machines") == is_risk

@@ -1,10 +1,10 @@
 """Draining the last available node asks first, and `status` shows drained nodes."""
 
 import asyncio
-from types import SimpleNamespace
 
 from pyswarm.objects import Cluster, Task
 from pyswarm.rules.tasks.states import running
+from tests.unit.cli_manager import at_terminal
 from tests.unit.stack_releases import NODES, agents, pinned
 from tests.unit.web_client import web_client_over
 
@@ -29,8 +29,7 @@ async def test_only_the_last_drain_asks(tmp_path, monkeypatch):
             )
             assert answer["unconfirmed"]
             with monkeypatch.context() as patch:
-                terminal = SimpleNamespace(isatty=lambda: True)
-                patch.setattr("cli.consent.sys", SimpleNamespace(stdin=terminal, stderr=terminal))
+                at_terminal(patch)
                 assert WARNING in await cli(*drain, last.id, code=130)
             assert WARNING in await cli(*drain, last.id)
             assert f"node {last.hostname_or_id}: Drained." in await cli("status")

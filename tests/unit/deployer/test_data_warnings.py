@@ -1,10 +1,9 @@
 """What the commands say about data that stays behind, and about replaced bind sources."""
 
-from types import SimpleNamespace
-
 from node_agent.task.replaced_binds import replaced_sources
 from pyswarm.api.node_commands import ReplacedBinds
 from pyswarm.specs import Mount
+from tests.unit.cli_manager import at_terminal
 from tests.unit.stack_releases import service, specs, write
 
 
@@ -30,8 +29,7 @@ def test_every_report_names_the_volume_of_a_renamed_directory(swarm, project):
 
 
 def test_declining_changes_nothing(swarm, project, monkeypatch):
-    terminal = SimpleNamespace(isatty=lambda: True)
-    monkeypatch.setattr("cli.consent.sys", SimpleNamespace(stdin=terminal, stderr=terminal))
+    at_terminal(monkeypatch)
     deploy(swarm, project, "./data:/db")
     before = specs(swarm)
     deploy(swarm, project, "./pg:/db", code=None)

@@ -17,14 +17,8 @@ from deployer.file_watch import PolledTree, Tree
 from manager.releases import reading
 from pyswarm.host import statfs
 from tests.deploy_watch import watching
-from tests.unit.stack_releases import CRASH, history, running, service, specs, write
+from tests.unit.stack_releases import CRASH, history, service, specs, write
 from tests.unit.timing import DEADLINE
-
-
-@pytest.fixture
-def manager(tmp_path):
-    with running(tmp_path / "run") as manager:
-        yield manager
 
 
 @pytest.fixture
@@ -50,27 +44,27 @@ def save(project, version, **more):
     write(project, {"web": service(**{"environment": [f"V={version}"], **more})}, name="shop")
 
 
-def environment(manager):
-    return specs(manager)["shop_web"].task.container.env
+def environment(swarm):
+    return specs(swarm)["shop_web"].task.container.env
 
 
-def test_every_save_is_deployed_and_no_failure_ends_the_watch(manager, project, until_followed):
-    manager("swarm", "update", "--stack-history-limit", "2")
+def test_every_save_is_deployed_and_no_failure_ends_the_watch(swarm, project, until_followed):
+    swarm("swarm", "update", "--stack-history-limit", "2")
     for version in ("a", "b"):
         save(project, version)
-        manager("deploy")
+        swarm("deploy")
     (project / "compose.yml").write_text("services: [")
-    with watching({**os.environ, "PYSWARM_RUN_DIR": str(manager.run_dir)}) as until:
+    with watching({**os.environ, "PYSWARM_RUN_DIR": str(swarm.run_dir)}) as until:
         assert "compose.yml" in until("not deployed")
         for version in range(5):
             save(project, version)
             until(f"(revision {version + 3})")
-        assert [each.number for each in history(manager)] == [1, 2, 5, 6, 7]
-        assert history(manager)[-1].message == "Saved compose.yml"
+        assert [each.number for each in history(swarm)] == [1, 2, 5, 6, 7]
+        assert history(swarm)[-1].message == "Saved compose.yml"
 
         save(project, 5, env_file="late.env")
         assert "late.env" in until("not deployed")
-        assert environment(manager) == ("V=4",)
+        assert environment(swarm) == ("V=4",)
         (late := project.parent / "late.env").write_text("LATE=1\n")
         late.rename(project / "late.env")  # the creation and the write could each start a round
         until("(revision 8)")
@@ -83,7 +77,7 @@ def test_every_save_is_deployed_and_no_failure_ends_the_watch(manager, project, 
             save(project, version)
             time.sleep(0.01)
         assert "replaced by a newer save" in until("deployed in")
-        manager.wait_for(
+        swarm.wait_for(
             lambda view: view.service_named("shop_web").spec.task.container.env == ("V=19",) or None
         )
 
@@ -91,22 +85,22 @@ def test_every_save_is_deployed_and_no_failure_ends_the_watch(manager, project, 
         until("is now named sho")
     for version in "cde":
         save(project, version)
-        manager("deploy")
-    assert not any(each.from_watch for each in history(manager))
+        swarm("deploy")
+    assert not any(each.from_watch for each in history(swarm))
 
 
-def test_ctrl_c_says_that_an_accepted_round_continues(manager, project, until_followed):
+def test_ctrl_c_says_that_an_accepted_round_continues(swarm, project, until_followed):
     save(project, 1, **{"x-pyswarm": {"pre_deploy": "HANG"}})
-    with watching({**os.environ, "PYSWARM_RUN_DIR": str(manager.run_dir)}) as until:
+    with watching({**os.environ, "PYSWARM_RUN_DIR": str(swarm.run_dir)}) as until:
         until_followed(1)
     assert "pyswarm stack cancel shop" in until("Interrupted")
 
 
-def test_a_broken_file_that_compose_file_names_is_watched(manager, project):
+def test_a_broken_file_that_compose_file_names_is_watched(swarm, project):
     file = project / "stacks/shop.yml"
     file.parent.mkdir()
     file.write_text("services: [")
-    variables = {"PYSWARM_RUN_DIR": str(manager.run_dir), "COMPOSE_FILE": "stacks/shop.yml"}
+    variables = {"PYSWARM_RUN_DIR": str(swarm.run_dir), "COMPOSE_FILE": "stacks/shop.yml"}
     with watching(os.environ | variables) as until:
         until("not deployed")
         file.write_text("services: {web: {image: web, prots: []}}")
@@ -163,24 +157,24 @@ async def test_only_the_projects_own_files_count(project, kind):
         tree.close()
 
 
-def test_a_save_waits_for_a_running_migration_and_is_not_lost(manager, project, until_followed):
+def test_a_save_waits_for_a_running_migration_and_is_not_lost(swarm, project, until_followed):
     save(project, 0)
-    with watching({**os.environ, "PYSWARM_RUN_DIR": str(manager.run_dir)}) as until:
+    with watching({**os.environ, "PYSWARM_RUN_DIR": str(swarm.run_dir)}) as until:
         until("(revision 1)")
         save(project, 1, **{"x-pyswarm": {"pre_deploy": "HANG"}})
-        manager.wait_for(lambda view: view.revisions("shop")[-1].state == "pre_deploy" or None)
+        swarm.wait_for(lambda view: view.revisions("shop")[-1].state == "pre_deploy" or None)
         until_followed(2)
         save(project, 2)
         until("a newer save waits")
-        manager("stack", "cancel", "shop")
+        swarm("stack", "cancel", "shop")
         until("(revision 3)")
-    assert environment(manager) == ("V=2",)
+    assert environment(swarm) == ("V=2",)
 
 
-def test_options_that_end_at_once_are_refused(manager, project):
+def test_options_that_end_at_once_are_refused(swarm, project):
     save(project, 1)
     for option in ("--detach", "--dry-run", "-V"):
-        assert "cannot be combined with --watch" in manager("deploy", "--watch", option, code=2).stderr
+        assert "cannot be combined with --watch" in swarm("deploy", "--watch", option, code=2).stderr
 
 
 async def test_a_shared_file_system_is_polled_beside_a_local_one(tmp_path, monkeypatch):

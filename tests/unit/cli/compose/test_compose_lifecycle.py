@@ -2,7 +2,6 @@
 
 from dataclasses import replace
 from pathlib import Path
-from types import SimpleNamespace
 
 import pytest
 
@@ -10,6 +9,7 @@ from pyswarm.objects import TaskState
 from pyswarm.specs import Placement
 from tests.unit import docker_engine
 from tests.unit.cli.compose.shop_project import COMPOSE, container_spec, tasks, write_services
+from tests.unit.cli_manager import at_terminal
 from tests.unit.timing import DEADLINE
 
 pytestmark = pytest.mark.timeout(DEADLINE)
@@ -90,8 +90,7 @@ def test_orphans_are_gone_before_their_successor_starts(shop):
 
 
 def test_orphans_stay_if_a_risk_is_declined(shop, monkeypatch):
-    terminal = SimpleNamespace(isatty=lambda: True)
-    monkeypatch.setattr("cli.consent.sys", SimpleNamespace(stdin=terminal, stderr=terminal))
+    at_terminal(monkeypatch)
     writer = (
         "{image: postgres, scale: COUNT, volumes: ['data:/var/lib/postgresql/data']}\nvolumes: {data: {}}"
     )

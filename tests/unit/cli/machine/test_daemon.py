@@ -125,13 +125,10 @@ def test_join_chooses_listen_addresses_and_ports_like_init() -> None:
 
 
 def test_a_manager_that_cannot_reach_the_others_leaves_only_with_force(tmp_path: Path) -> None:
-    config = NodeConfig(
-        node_id="n1", cluster_id="c1", role="manager", state_dir=str(tmp_path), run_dir=str(tmp_path / "run")
-    )
-    nodeconfig.save(config)
+    nodeconfig.save(config(tmp_path))
     with pytest.raises(Conflict, match="use `--force` to leave anyway"):
         leaving.leave(tmp_path, tmp_path / "run", force=False)
-    assert nodeconfig.load(tmp_path) == config
+    assert nodeconfig.load(tmp_path) == config(tmp_path)
 
 
 def test_the_last_manager_waits_for_nobody_when_it_leaves(
@@ -143,16 +140,8 @@ def test_the_last_manager_waits_for_nobody_when_it_leaves(
     monkeypatch.setattr(leaving, "NOTIFY_TIMEOUT", 0.2)
     unreported: dict[tuple[str, ...], int] = {}
     for managers in ((), ("127.0.0.1:2378",), ("127.0.0.1:2378", "127.0.0.1:9")):
-        config = NodeConfig(
-            node_id="n1",
-            cluster_id="c1",
-            role="manager",
-            state_dir=str(tmp_path),
-            run_dir=str(tmp_path / "run"),
-            managers=managers,
-        )
         tmp_path.mkdir(exist_ok=True)
-        nodeconfig.save(config)
+        nodeconfig.save(config(tmp_path, managers=managers))
         unreported[managers] = len(leaving.leave(tmp_path, tmp_path / "run", force=True))
         assert not (tmp_path / "node.json").exists()
     assert list(unreported.values()) == [0, 0, 1]

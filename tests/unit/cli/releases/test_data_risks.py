@@ -5,7 +5,6 @@ from __future__ import annotations
 
 import json
 from dataclasses import replace
-from types import SimpleNamespace
 
 import pytest
 
@@ -15,6 +14,7 @@ from pyswarm.objects import DatabaseFiles, DatabaseUpgrade, TaskState, Volume
 from pyswarm.objects.anonymous_volumes import generated_name, mounts_of
 from pyswarm.rules.tasks.states import running
 from tests.unit import stack_releases
+from tests.unit.cli_manager import at_terminal
 from tests.unit.rest_client import rest_over
 from tests.unit.service_data import DATA, POSTGRES_16, image, postgres, report_content
 from tests.unit.stack_releases import history, hooked, service, specs, write
@@ -30,9 +30,7 @@ SWARM_FORM = "stack deploy -c compose.yml shop"
 
 @pytest.fixture(autouse=True)
 def terminal(monkeypatch):
-    stream = SimpleNamespace(isatty=lambda: True)
-    monkeypatch.setattr("cli.consent.sys", SimpleNamespace(stdin=stream, stderr=stream))
-    return stream
+    return at_terminal(monkeypatch)
 
 
 def write_shop(project, **services):
@@ -255,13 +253,9 @@ def test_a_rollback_to_a_version_that_cannot_open_converted_files_asks(swarm, pr
 @pytest.mark.parametrize("was_upgraded", [False, True])
 def test_an_older_version_is_sent_to_its_own_files(swarm, project, was_upgraded):
     deploy_postgres(swarm, project)
-
-    def record_upgrade(tx):
-        db = tx.view.service_named("shop_db")
-        tx.put(replace(db, last_upgrade=DatabaseUpgrade(previous=db.spec)))
-
     if was_upgraded:
-        swarm._call(record_upgrade)
+        db = swarm.objects(lambda view: view.service_named("shop_db"))
+        swarm.note(db, last_upgrade=DatabaseUpgrade(previous=db.spec))
     write_shop(project, db=postgres(15))
     question = run(swarm, "stack deploy -d", DECLINED)
     assert ("`pyswarm database upgrade --revert shop_db`" in question) is was_upgraded

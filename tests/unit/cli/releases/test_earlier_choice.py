@@ -3,10 +3,10 @@
 import json
 import shlex
 import shutil
-from types import SimpleNamespace
 
 import pytest
 
+from tests.unit.cli_manager import at_terminal
 from tests.unit.stack_releases import service, specs, write
 
 WARNING = "This deploy names none"
@@ -25,11 +25,6 @@ def files(project, monkeypatch):
 def add_override(directory):
     override = {"services": {"web": {"environment": ["DEBUG=1"]}}}
     (directory / "compose.override.yml").write_text(json.dumps(override))
-
-
-def at_terminal(monkeypatch):
-    terminal = SimpleNamespace(isatty=lambda: True)
-    monkeypatch.setattr("cli.consent.sys", SimpleNamespace(stdin=terminal, stderr=terminal))
 
 
 def env(swarm):

@@ -10,6 +10,7 @@ import pytest
 
 from pyswarm.objects import Channel, Cluster
 from pyswarm.specs import ClusterSpec
+from tests.unit.cli_manager import at_terminal
 from tests.unit.previews import running_with_domains
 from tests.unit.rest_client import rest_over
 from tests.unit.stack_releases import service, specs, write
@@ -23,8 +24,7 @@ PRIVATE = {"host": "a.test", "path": "/admin", "allow": "192.0.2.1"}
 @pytest.fixture
 def swarm(tmp_path, monkeypatch):
     """A cluster with a channel. Its commands run on a terminal that answers no question."""
-    terminal = SimpleNamespace(isatty=lambda: True)
-    monkeypatch.setattr("cli.consent.sys", SimpleNamespace(stdin=terminal, stderr=terminal))
+    at_terminal(monkeypatch)
     with running_with_domains(tmp_path / "run") as swarm:
         add_channel(swarm)
         yield swarm

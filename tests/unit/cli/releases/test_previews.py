@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 import json
 from dataclasses import replace
 from unittest.mock import AsyncMock
@@ -40,7 +39,6 @@ from tests import sops_files
 from tests.unit.manager.migrations.stores import upgrade_manager
 from tests.unit.previews import PREVIEWS, cleaning, deploy_preview, running_with_domains, write_shop
 from tests.unit.stack_releases import CRASH, NODES, service, specs, write
-from tests.unit.timing import DEADLINE
 
 
 @pytest.fixture
@@ -236,8 +234,7 @@ def test_a_removed_preview_leaves_its_acme_certificate(manager, project):
     issued = Certificate(
         id="a-shop.try.test", source=CertificateSource(kind="acme"), not_after=4e9, unused=True
     )
-    storing = manager._controller.submit(lambda tx: tx.put(issued))
-    asyncio.run_coroutine_threadsafe(storing, manager._loop).result(DEADLINE)
+    manager._call(lambda tx: tx.put(issued))
     with cleaning(manager):
         manager("preview", "rm", "shop", "a")
     assert manager.objects(lambda view: view.get(Certificate, issued.id))
@@ -254,6 +251,11 @@ def write_site(project, guards, **settings):
     )
 
 
+def store_spec(manager, spec):
+    """Replace a service's spec without the checks of an update."""
+    manager.note(manager.objects(lambda view: view.service_named(spec.name)), spec=spec)
+
+
 def test_labels_and_gpus_stay_behind(manager, project):
     gpu = {"generic_resources": [{"discrete_resource_spec": {"kind": "gpu", "value": 1}}]}
     deploy = {"labels": {"traefik.enable": "true"}, "resources": {"reservations": gpu}}
@@ -266,13 +268,9 @@ def test_labels_and_gpus_stay_behind(manager, project):
 
 
 def test_a_preview_from_earlier_rules_and_settings_stays_operable(manager, project):
-    def add_label(tx):
-        web = tx.view.service_named("shop--a_web")
-        tx.put(replace(web, spec=with_container(web.spec, labels={"team": "a"})))
-
     write_site(project, {})
     deploy_preview(manager, "a")
-    manager._call(add_label)
+    store_spec(manager, with_container(specs(manager)["shop--a_web"], labels={"team": "a"}))
     write_site(project, {}, domain="new.test", tls="cluster")
     manager("deploy")
     manager("service", "update", "-d", "--force", "shop--a_web")
@@ -408,14 +406,10 @@ def test_a_preview_keeps_its_own_settings_until_a_deploy_is_submitted(manager, p
 
 
 def test_an_earlier_build_of_production_is_refused(manager, project):
-    def mark_built(tx):
-        web = tx.view.service_named("shop_web")
-        tx.put(replace(web, spec=marked_as_built(web.spec, ["app:3"])))
-
     for tag in "123":
         write(project, {"web": service(image=f"app:{tag}")}, name="shop", **PREVIEWS)
         manager("deploy", "--resolve-image", "never")
-    manager._call(mark_built)
+    store_spec(manager, marked_as_built(specs(manager)["shop_web"], ["app:3"]))
     write(project, {"web": service(image="app:1")}, name="shop", **PREVIEWS)
     assert (
         "production's build" in deploy_preview(manager, "a", "-d", "--resolve-image", "never", code=1).stderr
@@ -458,25 +452,19 @@ def test_productions_name_for_a_build_means_the_previews(image):
 
 
 def test_an_image_that_only_production_builds_is_refused(manager, project):
-    def mark_built(tx):
-        web = tx.view.service_named("shop_web")
-        tx.put(replace(web, spec=replace(web.spec, task=replace(web.spec.task, built_image="sha256:1"))))
-
     write_site(project, {})
     manager("deploy")
-    manager._call(mark_built)
+    web = specs(manager)["shop_web"]
+    store_spec(manager, replace(web, task=replace(web.task, built_image="sha256:1")))
     assert "would use production's build" in deploy_preview(manager, "a", "-d", code=1).stderr
 
 
 def test_an_update_to_productions_build_is_refused_in_another_spelling(manager, project):
-    def mark_built(tx):
-        web = tx.view.service_named("shop_web")
-        tx.put(replace(web, spec=marked_as_built(with_container(web.spec, image="acme/web"), ["acme/web"])))
-
     write_site(project, {})
     manager("deploy")
     deploy_preview(manager, "a", "-d")
-    manager._call(mark_built)
+    web = with_container(specs(manager)["shop_web"], image="acme/web")
+    store_spec(manager, marked_as_built(web, ["acme/web"]))
     result = manager(
         "service",
         "update",

@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 import json
-from types import SimpleNamespace
 
 import pytest
 
+from tests.unit.cli_manager import at_terminal
 from tests.unit.rest_client import rest_over
 from tests.unit.stack_releases import QUICK, service, specs, with_database, write
 from tests.unit.web_client import web_client_over
@@ -63,8 +63,7 @@ def test_a_dry_run_and_a_deploy_warn_once(swarm, project, before, after, warns):
     ],
 )
 def test_a_terminal_asks_before_anything_changes(swarm, project, monkeypatch, command):
-    terminal = SimpleNamespace(isatty=lambda: True)
-    monkeypatch.setattr("cli.consent.sys", SimpleNamespace(stdin=terminal, stderr=terminal))
+    at_terminal(monkeypatch)
     write_shop(project, db=db(2), old=SIDECAR)
     assert "share the volume shop_data" in swarm(*DEPLOY).stderr
     write_shop(project, db={**db(), "environment": ["NEW=1"]})
