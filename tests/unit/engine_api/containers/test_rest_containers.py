@@ -133,7 +133,7 @@ async def test_a_build_is_printed_as_docker_prints_it(rest: Rest) -> None:
         {"stream": f"Successfully built {'f' * 12}\n"},
         {"stream": "Successfully tagged web:latest\n"},
     ]
-    assert rest.manager.played.received == context.getvalue()
+    assert rest.manager.played.received == context
     assert rest.manager.played.asked[-1] == (
         "image.build",
         {
