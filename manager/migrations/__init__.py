@@ -22,13 +22,13 @@ from manager.migrations import (
     authors,
     encodings,
     incidents,
-    mount_contents,
+    mounts,
     reasons,
     revisions,
     secrets,
     tasks,
-    volumes,
 )
+from manager.migrations.mounts import describe_databases
 from manager.migrations.old_state import OldState
 from manager.store import Change, Delete, Fence, Put, Records
 from manager.store.etcd import Seal
@@ -49,10 +49,10 @@ MIGRATIONS: Sequence[Migration] = (
     encodings.convert_credentials,  # 2
     encodings.convert_env_files,  # 3
     reasons.add_reasons,  # 4
-    volumes.complete_backups,  # 5
-    volumes.record_owners,  # 6
-    volumes.record_stacks,  # 7
-    mount_contents.describe_databases,  # 8
+    mounts.complete_backups,  # 5
+    mounts.record_owners,  # 6
+    mounts.record_stacks,  # 7
+    mounts.describe_databases,  # 8
     tasks.record_routes,  # 9
     incidents.merge_outages,  # 10
     incidents.record_subjects,  # 11

@@ -1,4 +1,4 @@
-"""Migrations of volumes."""
+"""Migrations of the records in `manager.mounts`: volumes' backups, owners and stacks, and what mounts hold."""
 
 from __future__ import annotations
 
@@ -11,14 +11,25 @@ from manager.mounts import replica_volumes
 from manager.mounts.mounted_volumes import is_only_for
 from manager.scheduler.usage import volumes_of
 from pyswarm.identity.stack_names import has_stack_label, stack_labels, stack_of
-from pyswarm.objects import SLOT_OF_LABEL, Service, Task, Volume, VolumeOwner, volume_name
+from pyswarm.objects import (
+    SLOT_OF_LABEL,
+    DatabaseFiles,
+    MountContent,
+    Service,
+    Task,
+    Volume,
+    VolumeOwner,
+    volume_name,
+)
 from pyswarm.objects.anonymous_volumes import (
     GENERATED_NAME,
     OWNER_REPLICA_LABEL,
     OWNER_SERVICE_LABEL,
     PATH_LABEL,
+    clean_path,
     renewal_count,
 )
+from pyswarm.rules.data.contents import declared_place
 from pyswarm.rules.volumes.volume_owners import with_owner
 from pyswarm.specs import Driver
 
@@ -96,3 +107,28 @@ def _was_recorded_for(volume: Volume, task: Task) -> bool:
         and volume.spec.driver == (mount.volume_driver or Driver(name="local"))
         for mount in mounts
     )
+
+
+def describe_databases(old: OldState) -> Iterator[Task | Volume]:
+    """Before 0.9.0, tasks and volumes only listed the paths with a database. 0.9.0 keeps such lists up to date too."""
+    for task in old.view.tasks():
+        if task.status.database_paths and not task.status.contents:
+            mounts = task.spec.container.mounts
+            places = (declared_place(mounts, clean_path(path)) for path in task.status.database_paths)
+            contents = tuple(map(_with_unidentified_database, places))
+            yield replace(task, status=replace(task.status, contents=contents, database_paths=()))
+    for volume in old.view.volumes():
+        described = {content.subpath for content in volume.contents}
+        targets = {use.subpath: use.path for use in volume.uses}
+        source = "" if volume.owner else volume.spec.name
+        places = (
+            MountContent(target=targets.get(subpath, ""), source=source, subpath=subpath)
+            for subpath in volume.database_subpaths
+            if subpath not in described
+        )
+        contents = (*volume.contents, *map(_with_unidentified_database, places))
+        yield replace(volume, contents=contents, database_subpaths=())
+
+
+def _with_unidentified_database(place: MountContent) -> MountContent:
+    return replace(place, has_content=True, database=DatabaseFiles())
