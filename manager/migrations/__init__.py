@@ -28,7 +28,6 @@ from manager.migrations import (
     secrets,
     tasks,
 )
-from manager.migrations.mounts import describe_databases
 from manager.migrations.old_state import OldState
 from manager.store import Change, Delete, Fence, Put, Records
 from manager.store.etcd import Seal
