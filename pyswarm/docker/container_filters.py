@@ -179,12 +179,15 @@ class Between:
 
     def __init__(self, pairs: Sequence[tuple[str, str]]) -> None:
         self.named = [pair for pair in pairs if pair[0] in PLACES]
-        self._positions: dict[str, Place] = {}
+        self._by_name: dict[str, Place] = {}
+        self._by_id: dict[str, Place] = {}
 
     def see(self, found: Traits, place: Place) -> None:
         for _, ref in self.named:
-            if found.id.startswith(ref) or ref.removeprefix("/") in (found.name, *found.aliases):
-                self._positions[ref] = min(place, self._positions.get(ref, place))
+            if ref.removeprefix("/") in (found.name, *found.aliases):
+                self._by_name[ref] = min(place, self._by_name.get(ref, place))
+            elif found.id.startswith(ref):
+                self._by_id[ref] = min(place, self._by_id.get(ref, place))
 
     def bounds(self) -> tuple[Place, Place]:
         """Return the two list positions between which the selected containers lie, both exclusive.
@@ -192,8 +195,9 @@ class Between:
         Raises NotFound if a `before` or `since` filter names a container that was never passed to `see`.
         """
         first, last = (-math.inf, ""), (math.inf, "")
+        positions = self._by_id | self._by_name  # a name such as `db` may also begin another container's id
         for key, ref in self.named:
-            if (position := self._positions.get(ref)) is None:
+            if (position := positions.get(ref)) is None:
                 raise NotFound(f"No such container: {ref}")
             first, last = (max(first, position), last) if key == "before" else (first, min(last, position))
         return first, last

@@ -93,6 +93,15 @@ def test_before_and_since_filters() -> None:
         _chosen(tasks, ("since", "t9"))
 
 
+def test_a_name_outranks_the_same_prefix_of_an_id() -> None:
+    names = {"db17": "web", "41ab": "db", "9c02": "cache"}
+
+    def traits(id):
+        return container_filters.Traits(id=id, name=names[id], state="running")
+
+    assert container_filters.chosen(list(names), traits, [("before", "db")]) == ["9c02"]
+
+
 def test_unknown_filters_are_refused() -> None:
     with pytest.raises(Invalid, match="invalid filter 'colour': use one of ancestor"):
         container_filters.check([("colour", "red")])
