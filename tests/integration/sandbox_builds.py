@@ -19,6 +19,7 @@ from node_agent.sandbox.limits import BuildCgroups, Limits
 from node_agent.storage import mounts
 from pyswarm.api import NodeCommand
 from pyswarm.api.node_commands import BuildImage, BuildInSandbox, read
+from pyswarm.images.build_lines import BuildText
 from pyswarm.images.dockerfiles import PACKED
 from pyswarm.plumbing.clock import SystemClock
 from tests.integration.empty_network import EmptyNetwork
@@ -70,7 +71,11 @@ async def build_in_sandbox(
     exchange = Exchange(NodeCommand(data=packed or _pack_default_context(lab), eof=True), streamed())
     build = asyncio.ensure_future(builds.handlers()[BuildInSandbox](request, exchange))
     try:
-        output = [reply.text async for reply in exchange.replies(build)]
+        text, events = (
+            BuildText(),
+            [event async for reply in exchange.replies(build) for event in reply.events],
+        )
+        output = [line for event in events for line in text.format(event)]
         assert not [path for top in layout.directories(parent) for path in Path(top).glob("*/")]
     finally:
         assert cgroups.remove(layout, parent)

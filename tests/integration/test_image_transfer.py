@@ -28,6 +28,7 @@ from pyswarm.api.node_commands import (
 )
 from pyswarm.errors import Invalid, NotFound, Unavailable
 from pyswarm.remote.node_client import ask, named_pieces
+from pyswarm.transport.compression import unpack
 from tests.integration.image_lab import Lab, LocalRegistry, another, built, link_to
 from tests.integration.transfer_pair import Pair
 from tests.unit.build_events import as_lines
@@ -217,7 +218,7 @@ async def test_a_large_image_goes_directly_to_the_node_or_else_through_the_manag
         )
         try:
             async for piece in named_pieces(link.client, asked):
-                yield piece
+                yield unpack(*piece)
         finally:
             may_accept.set()
 
@@ -253,11 +254,13 @@ async def test_concurrent_transfers_bring_a_shared_layer_once(
     link, direct = link_to(images, lab.paths, DirectImages(pair.ends["one"])), DirectImages(pair.ends["two"])
     web_started, worker_withdrew, received = asyncio.Event(), asyncio.Event(), Counter()
 
-    def relay(reference: str, have: Sequence[str], token: str) -> AsyncGenerator[Piece]:
+    async def relay(reference: str, have: Sequence[str], token: str) -> AsyncGenerator[Piece]:
         assert token, "a withdrawn transfer does not count as a broken connection"
         at = f"127.0.0.1:{pair.port}"
         asked = SendImage(reference=reference, have=tuple(have), to="two", at=at, token=token)
-        return named_pieces(link.client, asked)
+        async with aclosing(named_pieces(link.client, asked)) as pieces:
+            async for piece in pieces:
+                yield unpack(*piece)
 
     async def fetch(reference: str, have: Sequence[str]) -> AsyncGenerator[Piece]:
         if reference == worker:

@@ -228,7 +228,7 @@ async def test_a_translated_node_is_relayed_repaired_and_never_sent_plain_packet
         assert lab.in_outside(lambda: send_text(one.addr, SECRET * 1000, 8080)) == b"m2 " + SECRET * 1000
 
 
-async def test_an_upgrade_keeps_the_devices_of_the_previous_release(lab: Lab) -> None:
+async def test_the_first_peer_table_keeps_the_devices(lab: Lab) -> None:
     one, two, _ = lab.machines
     cluster = Cluster((one, two))
     peers = await cluster.peers(OFF)
@@ -243,6 +243,6 @@ async def test_an_upgrade_keeps_the_devices_of_the_previous_release(lab: Lab) ->
         _in_fabric(one, f"ip link set {name} alias kept; bridge link set dev {name} isolated off")
     await one.start()
     await cluster.apply(peers, one)
-    devices = _in_fabric(one, "ip -details link show type vxlan")
+    devices = _in_fabric(one, "ip -details link show wx4097; ip -details link show vx4096")
     assert [devices.count(text) for text in ("alias kept", "isolated on", f"local {one.addr}")] == [2, 2, 1]
     eventually(lambda: _arrives(one, two) and _arrives(two, one))

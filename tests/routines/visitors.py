@@ -142,8 +142,15 @@ class Browser:
                 raise VisitFailed(f"{response.status} for {url}")
             return body
 
+    async def _close(self) -> None:
+        await self.session.close()
+        # aiohttp forgets a TLS connection that still awaits its peer's goodbye, which would then outlive the loop.
+        for transport in list(self.loop._transports.values()):
+            transport.abort()
+        await asyncio.sleep(0)
+
     def close(self) -> None:
-        self.call(self.session.close())
+        self.call(self._close())
         self.loop.call_soon_threadsafe(self.loop.stop)
         self._thread.join()
         self.loop.close()
