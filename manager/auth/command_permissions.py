@@ -142,7 +142,9 @@ RULES: Mapping[str, Rule] = {
         ("image.pull", "image.resolve", "image.describe", "image.tags", "image.search", "image.login"),
         _role_in_any_stack("operator"),
     ),
-    **dict.fromkeys(("image.push", "image.archive", "image.rm", "image.prune"), _role_in_cluster("operator")),
+    **dict.fromkeys(
+        ("image.push", "image.archive", "image.save", "image.rm", "image.prune"), _role_in_cluster("operator")
+    ),
     **dict.fromkeys(
         ("container.forget", "container.prune", "container.update"), _role_in_cluster("operator")
     ),

@@ -374,6 +374,11 @@ class DeployResponse(Message):
         """Return the `risks` with the `left_data`, which a script is told only after the rollout."""
         return (*self.left_data, *self.risks)
 
+    @property
+    def other_warnings(self) -> tuple[str, ...]:
+        """Return the `plain_warnings`. Public in 0.9.0."""
+        return self.plain_warnings or ()
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RemoveStackRequest(Message):

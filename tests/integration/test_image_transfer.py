@@ -21,6 +21,7 @@ from node_agent.images.transfer.wire_format import Piece
 from pyswarm.api.node_commands import (
     BuildImage,
     CollectImages,
+    CopyImage,
     EnsureImage,
     LocateImages,
     SendImage,
@@ -356,3 +357,12 @@ async def test_only_the_obsolete_images_of_deploys_are_collected(lab: Lab, image
     output.clear()
     await build("app:4", "hi")
     assert sum("Using cache" in line for line in output) == 1
+
+
+@pytest.mark.parametrize("compress", [False, True])
+async def test_a_program_copies_an_images_files(lab: Lab, images: Images, compress: bool) -> None:
+    await built(lab, images)
+    request = CopyImage(reference="demo:1", compress=compress)
+    received = [piece async for piece in named_pieces(link_to(images, lab.paths).client, request)]
+    pieces = [unpack(*piece) for piece in received] if compress else received
+    assert pieces == [piece async for piece in images.transfer.copies.export("demo:1", ())]

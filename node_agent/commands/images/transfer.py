@@ -20,6 +20,7 @@ from node_agent.images.transfer.wire_format import CHUNK
 from node_agent.threads import entered
 from node_agent.volumes.peer_transfer import Target
 from pyswarm.api import node_commands as ask
+from pyswarm.transport.compression import pack_pieces
 
 MIN_DIRECT_SIZE = 8 * 1024 * 1024
 """Minimum size in bytes for sending an image directly to another node. Smaller images go through the manager,
@@ -39,11 +40,18 @@ class TransferCommands:
 
     def handlers(self) -> Handlers:
         return {
+            **on(ask.CopyImage, self._copy),
             **on(ask.SendImage, self._send),
             **on(ask.PrefetchLayers, self._prefetch),
             **on(ask.SaveImages, self._save),
             **on(ask.LoadImages, self._load),
         }
+
+    async def _copy(self, request: ask.CopyImage, exchange: Exchange) -> ask.Nothing:
+        async with aclosing(self._copies.export(request.reference, frozenset(request.have))) as copy:
+            async for name, data in pack_pieces(copy) if request.compress else copy:
+                await exchange.send(data, name)
+        return {}
 
     async def _send(self, request: ask.SendImage, exchange: Exchange) -> ask.Nothing:
         if request.arriving:

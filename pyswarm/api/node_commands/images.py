@@ -246,6 +246,18 @@ class SearchImages(NodeRequest[Sequence[Struct]]):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class CopyImage(NodeRequest[Nothing]):
+    """Stream the files of a stored image to the caller, in chunks that each carry the name of their file."""
+
+    verb = "image.save"
+    reference: str
+    have: tuple[str, ...] = ()
+    """Digests of uncompressed layers to leave out."""
+    compress: bool = False
+    """Whether the receiver can unpack compressed chunks."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class SendImage(NodeRequest[Nothing]):
     """Send an image directly to another node, and reply with one progress line when the transfer starts. If that node
     cannot be reached, stream the image to the caller instead, in chunks that each carry the name of their file."""

@@ -61,3 +61,6 @@ class ConfirmUpgrade(NodeRequest[Nothing]):
     verb = "node.judge"
     good: bool
     text: str = ""
+
+
+Judge = ConfirmUpgrade  # public in 0.9.0

@@ -238,6 +238,7 @@ VERBS = (
     Verb("- + + + + - -", "image.login"),
     Verb("- - - + + - -", "image.push"),
     Verb("- - - + + - -", "image.archive"),
+    Verb("- - - + + - -", "image.save"),
     Verb("- - - + + - -", "image.rm", {"references": ["unused:1"]}),
     Verb("- - - + + - -", "image.prune"),
     Verb("- + - - + - -", "image.build", {"context": "-", "tags": ["shop-web"]}),

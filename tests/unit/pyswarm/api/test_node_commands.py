@@ -45,6 +45,7 @@ REQUESTS = sorted(
 )
 RELEASED = {
     "image.archive": "references",
+    "image.save": "reference",
     "image.build": "context dockerfile dockerfile_inline tags args target labels no_cache pull network extra_hosts "
     "secrets ssh cache_from additional_contexts platforms shm_size ulimits limits auths",
     "image.describe": "reference auth",
