@@ -1,0 +1,1 @@
+"""Secrets: which fields hold values, and how they are kept from readers."""
