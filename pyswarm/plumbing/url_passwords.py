@@ -28,6 +28,13 @@ def mask_passwords(text: str) -> str:
     return text
 
 
+def find_passwords(text: str) -> list[str]:
+    """Return the password of each URL in the text, as it is written there."""
+    if "@" not in text and "=" not in text:
+        return []
+    return [password for pattern in _PATTERNS for _, password in pattern.findall(text)]
+
+
 def _mask(match: re.Match[str]) -> str:
     before, password = match.groups()
     return match[0] if _VARIABLE.fullmatch(password) else before + _MASK

@@ -1,0 +1,115 @@
+"""Masks known values in the output of containers and builds. Does no I/O.
+
+Only exact values are masked, and nothing is guessed from names. This guards against a program that prints its settings,
+not against one that means to leak them: any other encoding passes."""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import suppress
+from functools import cached_property
+from urllib.parse import quote, quote_plus, unquote
+
+from pyswarm.plumbing.url_passwords import find_passwords
+
+MASK = b"***"
+MIN_SECRET_LENGTH, MIN_VARIABLE_LENGTH = 6, 8
+"""A shorter value, such as `true` or `8080`, occurs in other text by chance. Many variables are plain settings."""
+ORDINARY_VALUES = frozenset(
+    {
+        *("production", "development", "staging", "testing", "default", "enabled", "disabled"),
+        *("warning", "critical", "localhost", "127.0.0.1", "0.0.0.0", "postgres", "password"),
+    }
+)
+"""These are never masked: every log has them, so the gaps would only tell the reader the value."""
+
+_PIECE_LENGTH = 128
+"""A longer line is masked in pieces. That bounds what a stream holds back, and covers most of a shortened value."""
+_MAX_ESCAPED_LENGTH = 16 << 10
+"""A longer value is a file, which programs do not put into a URL or a message."""
+_ASSIGNED = (
+    re.compile(r'[=:][ \t]*"([^"\n]*)"'),
+    re.compile(r"[=:][ \t]*'([^'\n]*)'"),
+    re.compile(r"""^[^=:\n]*[=:][ \t]*([^\s"'].*)""", re.MULTILINE),
+)
+"""The value in `"name": "value"`, `NAME='value'`, `NAME=value` or `name: value`."""
+_GO_ESCAPES = {ord(character): f"\\u{ord(character):04x}" for character in "<>&"}
+
+
+class Masker:
+    """Replaces values with `***`, in time that is linear in the text however many values there are.
+
+    It masks each line of a value without the space around it, the password of a URL in it, and the URL- and
+    JSON-escaped forms of these. A secret is often a file of settings, so the value of each setting is masked too."""
+
+    def __init__(self, secrets: Iterable[bytes] = (), variables: Iterable[str] = ()) -> None:
+        forms: set[bytes] = set()
+        for secret in set(secrets):
+            forms.update(_list_forms(secret.decode(errors="surrogateescape"), is_secret=True))
+        for variable in set(variables):
+            forms.update(_list_forms(variable, is_secret=False))
+        self._forms = sorted(forms)
+
+    def __bool__(self) -> bool:
+        """Return whether there is anything to mask."""
+        return bool(self._forms)
+
+    def mask(self, data: bytes) -> bytes:
+        return self._substitute(MASK, data) if self._forms else data
+
+    def mask_text(self, text: str) -> str:
+        return self.mask(text.encode(errors="surrogateescape")).decode(errors="surrogateescape")
+
+    @cached_property
+    def _substitute(self) -> Callable[[bytes, bytes], bytes]:
+        import re2  # only here, because most commands never need it
+
+        pattern = b"(?:%s)+" % b"|".join(map(re2.escape, self._forms))
+        options = re2.Options()
+        options.encoding = re2.Options.Encoding.LATIN1
+        options.longest_match = True
+        options.log_errors = False  # they would quote the pattern
+        options.max_mem += 256 * len(pattern)  # a limit, of which RE2 uses what the text needs
+        return re2.compile(pattern, options).sub
+
+
+def _list_forms(value: str, *, is_secret: bool) -> Iterator[bytes]:
+    """Yield the byte strings that give away a value or a part of it."""
+    is_escapable = len(value) <= _MAX_ESCAPED_LENGTH
+    for part in _list_parts(value, is_secret=is_secret):
+        for piece in _split_evenly(part):
+            yield piece.encode(errors="surrogateescape")
+            if is_escapable:
+                with suppress(UnicodeEncodeError):  # binary data has no escaped form
+                    yield from (form.encode() for form in _escape(piece))
+
+
+def _list_parts(value: str, *, is_secret: bool) -> set[str]:
+    lines = [line.strip() for line in value.splitlines()]
+    if len(value) <= _PIECE_LENGTH:
+        lines.append(value.strip())  # its lines may each be too short
+    confidential = [form for password in find_passwords(value) for form in (password, unquote(password))]
+    if is_secret:
+        confidential += lines
+        confidential += (setting.strip() for pattern in _ASSIGNED for setting in pattern.findall(value))
+    parts = {part for part in confidential if len(part) >= MIN_SECRET_LENGTH}
+    parts.update(line for line in lines if len(line) >= MIN_VARIABLE_LENGTH)
+    return parts - ORDINARY_VALUES
+
+
+def _split_evenly(text: str) -> Iterator[str]:
+    count = -(-len(text) // _PIECE_LENGTH)
+    for index in range(count):
+        yield text[index * len(text) // count : (index + 1) * len(text) // count]
+
+
+def _escape(text: str) -> Iterator[str]:
+    """Yield the text as the usual libraries write it in a URL and in a JSON string."""
+    yield from (quote(text), quote(text, safe=""), quote_plus(text))
+    yield quote(text, safe="!'()*")  # JavaScript
+    in_ascii, in_unicode = json.dumps(text)[1:-1], json.dumps(text, ensure_ascii=False)[1:-1]
+    yield from (in_ascii, in_unicode)
+    yield in_ascii.replace("/", "\\/")  # PHP
+    yield in_unicode.translate(_GO_ESCAPES)
