@@ -11,20 +11,16 @@ from typing import TYPE_CHECKING
 from cli.backups import images as image_backup
 from cli.backups import volumes as volume_backup
 from cli.machine import state_backups
-from manager.keys.identity import node_tls
 from manager.keys.lock import Vault
 from manager.keys.sealer import Sealer
 from manager.main import vault_socket
-from manager.startup.voting import etcd_config
 from manager.store import backup
 from manager.store.backup_images import adding
-from manager.store.etcd import EtcdStore
 from pyswarm.api import Empty, methods
 from pyswarm.errors import Locked, Unavailable
 from pyswarm.host import durable, manager_findings
 from pyswarm.host.nodeconfig import NodeConfig
 from pyswarm.operations.backups.events import OnEvent, OnNotice
-from pyswarm.plumbing.clock import SystemClock
 from pyswarm.transport.rpc import Stub, channel
 
 if TYPE_CHECKING:
@@ -71,13 +67,10 @@ async def append_data(
 async def _save_state(
     config: NodeConfig, sealer: Sealer, file: Path, passphrase: str, on_notice: OnNotice
 ) -> int:
-    store = EtcdStore.connect([etcd_config(config).local_endpoint], node_tls(config), seal=sealer)
     try:
-        snapshot = await backup.take(store, SystemClock().now(), sealer.keys)
+        snapshot = await state_backups.take(config, sealer)
     except Unavailable as error:
         snapshot = state_backups.newest(config.state, sealer, error, on_notice)
-    finally:
-        await store.close()
     backup.save(snapshot, file, passphrase)
     return len(snapshot.objects)
 

@@ -10,7 +10,7 @@ from typing import Any
 
 import click
 
-from cli.app import current_app, show_warning
+from cli.app import current_app
 from cli.backups.selection import at_option, parse_time
 from cli.commands.backup import PASSPHRASE, read_passphrase
 from cli.commands.cluster import cgroup_parent_option, insecure_registry_option
@@ -142,10 +142,6 @@ def restore(
                 ask_unlock_key=read_unlock_key,
                 force=force,
             )
-        show_warning(
-            "users, domains and join tokens are as in the backup, so access that was withdrawn since is back: check "
-            "`pyswarm user ls` and `pyswarm domain ls`, and rotate any leaked join token again"
-        )
         click.echo(f"Swarm restored: current node ({config.node_id}) is now its manager.")
         return
     ports = Ports(api=api_port, etcd_client=etcd_client_port, etcd_peer=etcd_peer_port)

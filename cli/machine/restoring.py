@@ -12,21 +12,34 @@ from pathlib import Path
 
 from cli.machine import initializing, state_backups
 from cli.machine.initializing import InitOptions, InitResult
+from manager.backups import files
 from manager.keys.identity import node_tls
 from manager.keys.lock import Vault
 from manager.keys.sealer import Sealer
 from manager.startup import bootstrap, recovery
+from manager.startup.kept_access import keep_access
 from manager.startup.repair import lacking_space
 from manager.startup.voting import etcd_config, other_managers
+from manager.store.backup import Backup
 from manager.store.etcd_client import EtcdClient
 from pyswarm.client import Client
 from pyswarm.docker import human
 from pyswarm.errors import Conflict, Fatal, Invalid, PyswarmError
 from pyswarm.host import daemons, manager_findings, nodeconfig, tmpfs
 from pyswarm.host.nodeconfig import FORCE_NEW_CLUSTER, SEAL_KEY, NodeConfig
+from pyswarm.objects import Cluster
 from pyswarm.operations.backups.events import Notice, OnNotice
 from pyswarm.plumbing import hostport
 from pyswarm.plumbing.clock import SystemClock
+
+ACCESS_KEPT = (
+    "Users, join tokens, the web UI's settings and the domains' guards are as before this restore, and removed nodes "
+    "stay out. A repository that was no longer connected is paused."
+)
+ACCESS_RESTORED = (
+    "this manager has no newer state, so access that was withdrawn after the backup is back: check `pyswarm user ls` "
+    "and `pyswarm domain ls`, and rotate any leaked join token again"
+)
 
 
 def force_new_cluster(
@@ -81,7 +94,11 @@ def restore_in_place(
     with suppress(Fatal):  # a backup that has the key replaces a lost one
         sealer = sealer or Vault(config.state, config.run).load()
     backup = state_backups.load(file, passphrase, sealer, on_notice)
-    records = bootstrap.records_in_place(config, backup, unlock_key, SystemClock().now())
+    now = SystemClock().now()
+    current = asyncio.run(_read_current(config, sealer, backup)) if sealer is not None else None
+    if current is not None:
+        backup = replace(backup, objects=keep_access(backup.objects, current.objects, now))
+    records = bootstrap.records_in_place(config, backup, unlock_key, now)
     _, quorums = asyncio.run(_leaders(config))
     if quorums:
         raise Conflict(
@@ -98,6 +115,21 @@ def restore_in_place(
         sealer.save(config.state / SEAL_KEY)
     state_backups.copy_chunks(file, backup, config.state)
     _start_with(config, recovery.RESTORE, bootstrap.sealed_records(records, sealer), unlock_key, on_notice)
+    on_notice(Notice(ACCESS_KEPT, "note") if current is not None else Notice(ACCESS_RESTORED))
+
+
+async def _read_current(config: NodeConfig, sealer: Sealer, restored: Backup) -> Backup | None:
+    """Return the state that the restore replaces: the store's, or else the newest automatic backup, unless `restored`
+    is newer."""
+    with suppress(PyswarmError):
+        stored = await state_backups.take(config, sealer)
+        if any(
+            isinstance(obj, Cluster) for obj in stored.objects
+        ):  # an interrupted restore may have left none
+            return stored
+    newest = files.newest_intact(config.state / files.DIRECTORY, sealer)
+    current = files.load(newest.path, sealer) if newest else None
+    return current if current and current.created_at >= restored.created_at else None
 
 
 def _open_keys(config: NodeConfig, ask_unlock_key: Callable[[], str]) -> tuple[str, Sealer | None]:

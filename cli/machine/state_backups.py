@@ -7,16 +7,28 @@ from dataclasses import replace
 from pathlib import Path
 
 from manager.backups import files
+from manager.keys.identity import node_tls
 from manager.keys.sealer import Sealer
+from manager.startup.voting import etcd_config
 from manager.store import backup
 from manager.store.backup import Backup
+from manager.store.etcd import EtcdStore
 from pyswarm.docker import human
 from pyswarm.errors import Invalid, Unavailable
 from pyswarm.host import durable
-from pyswarm.host.nodeconfig import SEAL_KEY
+from pyswarm.host.nodeconfig import SEAL_KEY, NodeConfig
 from pyswarm.objects import StoredBundle
 from pyswarm.operations.backups.events import Notice, OnNotice
 from pyswarm.plumbing.clock import SystemClock
+
+
+async def take(config: NodeConfig, sealer: Sealer) -> Backup:
+    """Read the state from this manager's etcd. Raises Unavailable."""
+    store = EtcdStore.connect([etcd_config(config).local_endpoint], node_tls(config), seal=sealer)
+    try:
+        return await backup.take(store, SystemClock().now(), sealer.keys)
+    finally:
+        await store.close()
 
 
 def keep_replaced(state: Path, sealer: Sealer, restored: Path) -> Path | None:

@@ -82,6 +82,11 @@ def remove_node(tx: Transaction, node: Node, *, force: bool) -> None:
         check_quorum_without(tx.view, node)
     if node.status.state == NodeState.READY and not force:
         raise Conflict(f"node {name} is not down: run `pyswarm leave` on it, or remove it with --force")
+    forget_node(tx, node)
+
+
+def forget_node(tx: Transaction, node: Node) -> None:
+    """Delete a node's record, give up its tasks and revoke its certificates."""
     for task in tx.view.tasks_of_node(node.id):
         if task.status.state < TaskState.COMPLETE:
             status = replace(task.status, state=TaskState.ORPHANED, timestamp=tx.now, message="node removed")

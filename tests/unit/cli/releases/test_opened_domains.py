@@ -3,8 +3,6 @@
 import asyncio
 import json
 from dataclasses import replace
-from types import SimpleNamespace
-from unittest.mock import Mock
 
 import pytest
 
@@ -85,17 +83,6 @@ def test_the_channels_hear_of_a_removed_stack(swarm, project):
         swarm("stack", "deploy")
     assert WARNING in swarm("stack", "rm", "--yes", "admin").stderr
     assert WARNING in read_notice(swarm)
-
-
-def test_a_restore_in_place_warns_that_withdrawn_access_is_back(swarm, tmp_path, monkeypatch):
-    """The restore's own steps are replaced, because they restart this machine's daemons."""
-    (backup := tmp_path / "backup").write_text("state")
-    node = SimpleNamespace(state=tmp_path, node_id="m1")
-    monkeypatch.setattr("cli.backups.journal.existing_node", lambda _: node)
-    monkeypatch.setattr("cli.backups.new_machine.is_repeated", Mock(return_value=False))
-    monkeypatch.setattr("cli.machine.state_backups.needs_passphrase", Mock(return_value=False))
-    monkeypatch.setattr("cli.machine.restoring.restore_in_place", Mock())
-    assert "access that was withdrawn since is back" in swarm("restore", str(backup)).stderr
 
 
 def test_domain_ls_shows_the_guard_of_a_moving_domain_as_it_is_served(swarm, project):
