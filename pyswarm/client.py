@@ -775,12 +775,12 @@ class Client:
         await self._stub.unary(methods.UNLOCK, api.UnlockRequest(key=key))
 
     async def issue_client(
-        self, name: str, csr: str, user: str = "", lifetime: float | None = None
+        self, name: str, csr: str, user: str = "", lifetime: float | None = None, *, admin: bool = False
     ) -> api.IssueClientResponse:
-        """Issue a client certificate for a context on another machine, for `user` or else for the caller."""
-        return await self._stub.unary(
-            methods.ISSUE_CLIENT, api.IssueClientRequest(name=name, csr=csr, user=user, lifetime=lifetime)
-        )
+        """Issue a client certificate for a context on another machine, for `user` or else for the caller. An
+        administrator passes on her own rights only with `admin`."""
+        request = api.IssueClientRequest(name=name, csr=csr, user=user, lifetime=lifetime, admin=admin)
+        return await self._stub.unary(methods.ISSUE_CLIENT, request)
 
     async def paths(self, node_id: str = "") -> api.PathsResponse:
         """Return the encryption mode and the tunnel paths between all nodes, or those from and to one node."""

@@ -36,7 +36,7 @@ if TYPE_CHECKING:
 
 JOIN_HINT = """To add a {role} to this swarm, run the following command:
 
-    pyswarm join --token {token} {address}
+    {join_command}
 
 If pyswarm is not installed on that machine yet, install it first:
 
@@ -47,8 +47,10 @@ If pyswarm is not installed on that machine yet, install it first:
 def join_hint(role: str, token: str, address: str) -> str:
     """Return the instructions for joining another machine to the cluster."""
     from cli.machine import source
+    from pyswarm.rules.nodes.joining import join_command
 
-    return JOIN_HINT.format(role=role, token=token, address=address, install_command=source.install_command())
+    command = join_command(token, address)
+    return JOIN_HINT.format(role=role, join_command=command, install_command=source.install_command())
 
 
 cgroup_parent_option = click.option(

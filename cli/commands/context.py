@@ -78,7 +78,8 @@ def _context_from_options(
     if missing or not host:
         raise Invalid(
             f"a context needs {', '.join(missing if host else ['--host', *missing])}: use --host ssh://user@host, or "
-            f"run `pyswarm context export {name}` on a manager, and `pyswarm context import {name} FILE` here"
+            f"run `pyswarm context export --user USER {name}` on a manager, and "
+            f"`pyswarm context import {name} FILE` here"
         )
     if not host.startswith(("tcp://", ssh_address.SCHEME)):
         raise Invalid(f"invalid host {host!r}: use ssh://user@host or tcp://address:port")
@@ -126,21 +127,26 @@ def update(name: str, **options: Any) -> None:
 @click.option(
     "--user", default="", metavar="USER", help="User that the context signs in as (see `pyswarm user`)."
 )
+@click.option("--admin", is_flag=True, help="Grant your own full access, instead of a user's.")
 @click.option(
     "--lifetime",
     type=DURATION,
     help="How long the context is valid, such as 8760h (default 90 days). A shorter one cannot renew itself.",
 )
 @connected
-async def export(client: Client, name: str, file: str, user: str, lifetime: float | None) -> None:
+async def export(
+    client: Client, name: str, file: str, user: str, admin: bool, lifetime: float | None
+) -> None:
     """Export a context file for access to this cluster from another machine. The file contains a new client
-    certificate; load it there with `pyswarm context import`. Anyone who has the file has the user's permissions, or
-    full access if no user is given."""
+    certificate; load it there with `pyswarm context import`. Anyone who has the file has the user's permissions.
+
+    An administrator must pass --user or --admin. Other users export only their own permissions."""
     from pyswarm.rules.networks.node_addresses import api_addresses
     from pyswarm.transport import pki
 
     key = pki.new_key()
-    response = await client.issue_client(name, pki.create_request(key, name).decode(), user, lifetime)
+    csr = pki.create_request(key, name).decode()
+    response = await client.issue_client(name, csr, user, lifetime, admin=admin)
     issued = context_expiry.of_certificate(name, response.cert)
     if issued and (lifetime or pki.identity(response.cert).is_short_lived):
         # The caller's own context or an external CA may have decided the lifetime.

@@ -141,17 +141,19 @@ async def remove(client: Client, names: tuple[str, ...]) -> None:
 @click.argument("name", metavar="[USER]", default="")
 @_stdin_option
 def password(name: str, password_stdin: bool) -> None:
-    """Set a user's password, or your own. This signs the user out of all web UI sessions."""
+    """Set a user's password, or your own. This signs the user out of all web UI sessions.
+
+    Your own needs the current one, which --password-stdin reads from the first of two lines."""
     app = current_app()
     current_user = app.run(lambda client: client.info()).user
     if not name and current_user is None:
         raise click.UsageError("specify whose password to set: this connection is not signed in as a user")
     current = ""
-    if current_user is not None and not any(grant.role == "admin" for grant in current_user.grants):
+    if current_user is not None and name in ("", current_user.name):
         current = (
             text_input.read_stdin_line()
             if password_stdin
-            else click.prompt("Current password", hide_input=True, err=True)
+            else click.prompt("Current password", default="", show_default=False, hide_input=True, err=True)
         )
     new = _password(password_stdin, f"New password for {name or (current_user.name if current_user else '')}")
     app.run(lambda client: client.set_password(new, name=name, current=current))

@@ -34,7 +34,7 @@ from pyswarm.api import (
     UnlockKeyResponse,
 )
 from pyswarm.docker.container_state import is_up
-from pyswarm.errors import Conflict, PermissionDenied
+from pyswarm.errors import Conflict, Invalid, PermissionDenied
 from pyswarm.objects import Cluster, User
 from pyswarm.rules import validate
 from pyswarm.rules.backups.image_rules import service_images
@@ -110,12 +110,11 @@ class ClusterService:
 
     async def issue_client(self, request: IssueClientRequest, peer: Peer) -> IssueClientResponse:
         """Issue a client certificate. Users can request one only for themselves; administrators can request one for any
-        user. If the request names no user and the caller has no user account (for example root on the local socket),
-        the certificate grants unrestricted access."""
+        user. A caller without a user account, such as root on the local socket, can request one that names no user."""
         cluster, user, access = await self.controller.read_latest(
             lambda view: (
                 cluster_of(view),
-                self._client_of(view, request.user, peer),
+                self._client_of(view, request, peer),
                 self.permissions.access(view, peer),
             )
         )
@@ -135,9 +134,16 @@ class ClusterService:
             cert=cert, ca=self.manager.trust(cluster), managers=tuple(self.manager.managers())
         )
 
-    def _client_of(self, view: View, name: str, peer: Peer) -> User | None:
+    def _client_of(self, view: View, request: IssueClientRequest, peer: Peer) -> User | None:
         access = self.permissions.access(view, peer)
-        wanted = name or (access.name if access.user_id else "")
+        if request.admin and not access.everything:
+            raise PermissionDenied(f"{access.name} may not use --admin: this requires the admin role")
+        if access.everything and request.admin == bool(request.user):
+            raise Invalid(
+                "say whose rights the context grants: either --user USER (see `pyswarm user ls`), or --admin for "
+                "full access to the cluster"
+            )
+        wanted = request.user or (access.name if access.user_id else "")
         if not access.everything and wanted != access.name:
             raise PermissionDenied(
                 f"{access.name} may not export a context for {wanted}: this requires the admin role"

@@ -90,15 +90,19 @@ class UserService:
         return Empty()
 
     async def set_password(self, request: SetPasswordRequest, peer: Peer) -> Empty:
-        """Set a password and end all of that user's sessions. Users can change their own password by giving the current
-        one; administrators can change anyone's."""
-        access = await self._controller.read_latest(lambda view: access_of(view, peer, self._clock.now()))
+        """Set a password and end all of that user's sessions. Administrators can set other users' passwords. One's own
+        needs the current one, so that a stolen session or context does not take over the account."""
+        access, users = await self._controller.read_latest(
+            lambda view: (access_of(view, peer, self._clock.now()), users_of(view))
+        )
         name = request.name or access.name
-        if not access.everything:
-            if name != access.name:
-                raise PermissionDenied(
-                    f"{access.name} may not set the password of {name}: this requires the admin role"
-                )
+        if not (access.everything or name == access.name):
+            raise PermissionDenied(
+                f"{access.name} may not set the password of {name}: this requires the admin role"
+            )
+        user = named(users, name)
+        _refuse_sso(user)
+        if user.identity == access.user_id and (user.password or not access.everything):
             await self._authenticate(name, request.current, f"user {access.user_id}")
         passwords.check(request.password)
         digest = await self._digest(request.password)
@@ -211,6 +215,10 @@ def stage_save(tx: Transaction, request: SaveUserRequest, digest: bytes = b"") -
     else:
         if request.grants or request.guest or digest:
             _refuse_sso(known)
+        if digest and known.password and known.name == tx.by:
+            raise PermissionDenied(
+                "your own password changes only with the current one: use `pyswarm user password`"
+            )
         saved = replace(known, grants=request.grants or (() if request.guest else known.grants))
     if request.renew:
         saved = replace(saved, id=tx.view.new_id(), first_id=saved.identity, sessions=(), contexts=())

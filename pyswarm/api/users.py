@@ -18,11 +18,12 @@ class IssueClientRequest(Message):
     csr: str
     """The certificate request in PEM. The key stays with the requester."""
     user: str = ""
-    """The user that the certificate is for; "" means the caller. An administrator without a user record gets a
-    certificate that names no user and has full access."""
+    """The user that the certificate is for; "" means the caller, who must set `admin` if she is an administrator."""
     lifetime: float | None = None
     """Seconds for which the certificate is valid; None means 90 days, or until the caller's context expires if
     that was issued for less."""
+    admin: bool = False
+    """Whether the certificate is meant to have the caller's full access. It names no user if the caller is none."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

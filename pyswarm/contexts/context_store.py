@@ -164,7 +164,7 @@ def unpacked(data: bytes) -> Stored:
         return Stored(context, found["ca"].encode(), found["cert"].encode(), found["key"].encode())
     except (ValueError, KeyError, TypeError, AttributeError):
         raise Invalid(
-            "the file is not a pyswarm context: create one with `pyswarm context export NAME` on a manager"
+            "the file is not a pyswarm context: create one with `pyswarm context export` on a manager"
         ) from None
 
 

@@ -98,6 +98,7 @@ class Endpoint:
         if self._tls is None:
             return
         from pyswarm.rules.users import context_expiry
+        from pyswarm.transport import pki
 
         context, now = (
             context_expiry.of_certificate(self._certificate_of, self._tls.cert),
@@ -110,7 +111,8 @@ class Endpoint:
             raise Unavailable(
                 f"{text}: have an administrator run `pyswarm context export`, and import the new file"
             )
-        warn(f"{text}. {context_expiry.remedy(context.name)}")
+        flags = () if pki.identity(self._tls.cert).role == "user" else ("--admin",)
+        warn(f"{text}. {context_expiry.remedy(context.name, *flags)}")
 
     async def connect(self, *, synchronous: bool = False) -> Client:
         """Return a client, which is valid until `close`. For `synchronous`, see `Client.local`."""

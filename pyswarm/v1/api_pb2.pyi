@@ -1033,16 +1033,18 @@ class ChannelsResponse(_message.Message):
     def __init__(self, channels: _Optional[_Iterable[_Union[_objects_pb2.Channel, _Mapping]]] = ...) -> None: ...
 
 class IssueClientRequest(_message.Message):
-    __slots__ = ("name", "csr", "user", "lifetime")
+    __slots__ = ("name", "csr", "user", "lifetime", "admin")
     NAME_FIELD_NUMBER: _ClassVar[int]
     CSR_FIELD_NUMBER: _ClassVar[int]
     USER_FIELD_NUMBER: _ClassVar[int]
     LIFETIME_FIELD_NUMBER: _ClassVar[int]
+    ADMIN_FIELD_NUMBER: _ClassVar[int]
     name: str
     csr: str
     user: str
     lifetime: float
-    def __init__(self, name: _Optional[str] = ..., csr: _Optional[str] = ..., user: _Optional[str] = ..., lifetime: _Optional[float] = ...) -> None: ...
+    admin: bool
+    def __init__(self, name: _Optional[str] = ..., csr: _Optional[str] = ..., user: _Optional[str] = ..., lifetime: _Optional[float] = ..., admin: _Optional[bool] = ...) -> None: ...
 
 class IssueClientResponse(_message.Message):
     __slots__ = ("cert", "ca", "managers")

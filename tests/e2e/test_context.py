@@ -21,7 +21,7 @@ pytestmark = [pytest.mark.e2e, pytest.mark.root]
 
 def test_a_context_reaches_the_cluster(shared: Cluster, tmp_path: Path) -> None:
     file = tmp_path / "laptop.pyswarmcontext"
-    shared.cli("context", "export", "laptop", str(file))
+    shared.cli("context", "export", "laptop", str(file), "--admin")
     assert file.stat().st_mode & 0o777 == 0o600
     imported = remote_cli(tmp_path / "home", "context", "import", "prod", str(file))
     assert imported.returncode == 0, imported.stderr

@@ -43,7 +43,7 @@ def test_a_debian_package_installs_runs_and_uninstalls(tmp_path: Path) -> None:
         assert f"apt install ./pyswarm_{version('pyswarm')}*.deb" in output, (
             "the output explains how to install the next machine"
         )
-        assert "pyswarm node add ssh://" in output and "\n    pyswarm join --token " in output
+        assert "pyswarm node add ssh://" in output and " | pyswarm join --token - " in output
         assert f"{PACKAGED}/bin/python" in machine.unit("pyswarm-manager.service", "ExecStart")
         machine.run("pyswarm", "image", "build", "-t", "bb", "/var/lib/pyswarm/image")
         machine.run("pyswarm", "service", "create", "--name", "s", "bb", *SLEEPER)

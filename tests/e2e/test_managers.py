@@ -48,7 +48,7 @@ def swarm(early_context: Path) -> Iterator[LabCluster]:
     with LabCluster("m", 3, 1) as cluster:
         cluster.init()
         write(cluster.first, KNOWN)
-        cluster.first.pyswarm("context", "export", "early", str(early_context))
+        cluster.first.pyswarm("context", "export", "early", str(early_context), "--admin")
         cluster.lab.join_all()
         yield cluster
     assert cluster.traces() == []

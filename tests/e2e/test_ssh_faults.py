@@ -94,7 +94,7 @@ def test_init_continues_after_a_cut_connection(site: Site, step: str) -> None:
 def test_managers_are_added_once_and_the_context_fails_over_to_them(site: Site) -> None:
     site.start(servers=3)
     site.pyswarm("init ssh://root@server1")
-    site.pyswarm("context export direct direct.context")
+    site.pyswarm("context export direct direct.context --admin")
     add = "node add --role manager ssh://ann@server2 ssh://root@server3 --sudo-password-stdin"
     site.cut_at("Joining", add)
     assert "already in the cluster" in site.pyswarm(add, input=PASSWORD)

@@ -104,7 +104,7 @@ def cluster(lan: Lan, laptop: Laptop, tmp_path_factory: pytest.TempPathFactory) 
         arm64.Arm64Guest(lan, 1, arm64.bare_server(), directory) as worker,
         native_manager(lan, *lane.lab("t")) as manager,
     ):
-        manager.pyswarm("context", "export", "mixed", str(laptop.home / "mixed.context"))
+        manager.pyswarm("context", "export", "--admin", "mixed", str(laptop.home / "mixed.context"))
         laptop.pyswarm("context import mixed mixed.context")
         laptop.pyswarm("context use mixed")
         worker.wait_for_boot()

@@ -16,6 +16,7 @@ from pyswarm.operations.rebooting import request_reboots
 from pyswarm.remote.node_client import ask
 from pyswarm.remote.peer_paths import fetch_paths
 from pyswarm.rules.networks.peer_paths import PathMap
+from pyswarm.rules.nodes.joining import join_command
 from pyswarm.status.wording import advice
 from web.consent import describe_risks
 from web.request import Call, Route, json_response
@@ -142,7 +143,7 @@ def _path_row(paths: PathMap, node_id: str, peer_id: str) -> dict[str, object]:
 def _join_commands_response(tokens: JoinTokensResponse) -> web.Response:
     address = tokens.addresses[0] if tokens.addresses else "MANAGER:2377"
     roles = {"worker": tokens.worker, "manager": tokens.manager}
-    return json_response({role: f"pyswarm join --token {token} {address}" for role, token in roles.items()})
+    return json_response({role: join_command(token, address) for role, token in roles.items()})
 
 
 ROUTES = (

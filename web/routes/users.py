@@ -42,9 +42,7 @@ async def remove(call: Call) -> web.StreamResponse:
 
 
 async def set_password(call: Call) -> web.StreamResponse:
-    """Set a user's password and end that user's sessions. Non-administrators can change only their own password, and
-    must give the current one.
-    """
+    """Set a user's password and end that user's sessions. One's own needs the current one."""
     given = await call.body()
     await call.client.set_password(
         _text(given, "password"), name=_text(given, "name"), current=_text(given, "current")

@@ -6,6 +6,7 @@ import { icon } from "./icons.js";
 import { confirm, form } from "./notices.js";
 import { empty, listTable, since } from "./parts.js";
 import { roleFields, withRoles } from "./role-fields.js";
+import { session } from "./session.js";
 import { View } from "./view.js";
 
 const PASSWORD = { name: "password", label: "Password", type: "password", hint: "At least 15 characters." };
@@ -55,7 +56,7 @@ customElements.define(
         h("td", { class: "break" }, h("strong", {}, name), sso && h("span", { class: "muted" }, " (single sign-on)")),
         h("td", { "data-label": "Roles", class: "break" }, roles),
         h("td", { "data-label": "Created", class: "muted nowrap" }, since(created_at), " ago"),
-        h("td", { class: "end" }, h("span", { class: "tools" }, !sso && tool("Change roles", "users", () => change(name, roles)), !sso && tool("Set password", "secrets", () => reset(name)), tool("Remove", "remove", () => remove(name)))),
+        h("td", { class: "end" }, h("span", { class: "tools" }, !sso && tool("Change roles", "users", () => change(name, roles)), !sso && name !== session.user?.name && tool("Set password", "secrets", () => reset(name)), tool("Remove", "remove", () => remove(name)))),
       );
     }
 

@@ -64,6 +64,6 @@ def context_alarms(view: View, now: float) -> Iterator[Alarm]:
                     topic="certificate",
                     level="warning",
                     title=title,
-                    body=context_expiry.remedy(context.name, user),
+                    body=context_expiry.remedy(context.name, *(("--user", user) if user else ("--admin",))),
                 )
                 yield Alarm(f"context/{user}/{context.name}", notice)

@@ -31,6 +31,6 @@ def state(context: IssuedContext, now: float) -> str:
     return f"{'expires' if now < context.expires_at else 'expired'} on {utc(context.expires_at)}"
 
 
-def remedy(name: str, user: str = "") -> str:
-    command = shlex.join(("pyswarm", "context", "export", *(("--user", user) if user else ()), name))
+def remedy(name: str, *flags: str) -> str:
+    command = shlex.join(("pyswarm", "context", "export", *flags, name))
     return f"Export a new one with `{command}`, and import it in place of the old one."

@@ -722,7 +722,7 @@ def test_info_and_version(swarm: CliManager) -> None:
     assert result.stdout.startswith("Client:") and "cannot connect" in result.stderr
     assert swarm("join-token", "-q", "worker").stdout == "SWMTKN-1-a-worker\n"
     assert (
-        "pyswarm join --token SWMTKN-1-a-manager 10.0.0.1:2377"
+        "    echo SWMTKN-1-a-manager | pyswarm join --token - 10.0.0.1:2377\n"
         in swarm("swarm", "join-token", "manager").stdout
     )
 

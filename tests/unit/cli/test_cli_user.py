@@ -61,5 +61,5 @@ def test_an_exported_context_has_the_managers_external_addresses(tmp_path):
     status = ManagerStatus(api="172.31.1.10:2378")
     manager = replace(node("m1"), role="manager", manager_status=status, external_addrs=("203.0.113.1",))
     with CliManager(tmp_path, objects=[Cluster(id="c1"), manager]) as swarm:
-        swarm("context", "export", "laptop", str(tmp_path / "file"))
+        swarm("context", "export", "laptop", str(tmp_path / "file"), "--admin")
     assert "203.0.113.1:2378" in context_store.unpacked((tmp_path / "file").read_bytes()).context.host

@@ -438,22 +438,45 @@ async def test_a_context_is_issued_for_the_requesting_user():
     async with cluster() as c:
         ann, boss = await c.user("ann", SHOP), await c.user("boss", Grant(role="admin"))
 
-        async def issued(peer, user=""):
-            request = IssueClientRequest(name="laptop", csr="CSR", user=user)
+        async def issued(peer, user="", admin=False):
+            request = IssueClientRequest(name="laptop", csr="CSR", user=user, admin=admin)
             return (await c.api.issue_client(request, peer)).cert
 
-        assert await issued(ROOT) == "certificate of laptop"
+        assert await issued(ROOT, admin=True) == "certificate of laptop"
         assert (
             await issued(ROOT, "ann")
             == await issued(ann)
             == await issued(boss, "ann")
             == f"certificate of user {ann.node_id}"
         )
-        assert await issued(boss) == f"certificate of user {boss.node_id}"
+        assert await issued(boss, admin=True) == f"certificate of user {boss.node_id}"
+        for peer, user, admin in ((ROOT, "", False), (boss, "", False), (ROOT, "ann", True)):
+            with pytest.raises(Invalid, match="say whose rights"):
+                await issued(peer, user, admin)
+        with pytest.raises(PermissionDenied):
+            await issued(ann, admin=True)
         with pytest.raises(PermissionDenied):
             await issued(ann, "boss")
         with pytest.raises(NotFound, match="did you mean ann"):
             await issued(ROOT, "anm")
+
+
+async def test_an_administrators_own_password_changes_only_with_the_current_one():
+    old, new = "correct horse battery", "battery staple horse"
+    async with cluster() as c:
+        boss = await c.user("boss", Grant(role="admin"), password=old)
+        for name in ("", "boss"):
+            with pytest.raises(PermissionDenied, match="incorrect"):
+                await c.api.set_password(SetPasswordRequest(name=name, password=new), boss)
+        with pytest.raises(PermissionDenied, match="only with the current one"):
+            await c.api.save_user(SaveUserRequest(name="boss", password=new), boss)
+        await c.sign_in("boss", old)
+        await c.api.set_password(SetPasswordRequest(password=new, current=old), boss)
+        await c.sign_in("boss", new)
+
+        newcomer = await c.user("newcomer", Grant(role="admin"))
+        await c.api.set_password(SetPasswordRequest(password=new), newcomer)
+        await c.api.set_password(SetPasswordRequest(name="boss", password=old), newcomer)
 
 
 async def test_a_password_change_ends_sessions_permanently():
