@@ -257,4 +257,9 @@ async def operating(publish=lambda revision: None) -> AsyncGenerator[Operator]:
         user = User(id=OPERATOR.node_id, name="olga", grants=(Grant(role="operator", stack=STACK),))
         await leader.put(replace(leader.controller.state.view.cluster, users=(user,)))
         _track_assignments(leader)
-        yield Operator(leader, Authorizer(leader.control.servicer, leader.controller, leader.parts.clock))
+        yield Operator(
+            leader,
+            Authorizer(
+                leader.control.servicer, leader.controller, leader.parts.clock, leader.parts.withholding
+            ),
+        )

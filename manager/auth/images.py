@@ -19,6 +19,12 @@ def sees(access: Access, image: Struct) -> bool:
     return access.may("viewer") or is_visible(_labels(image), access.stacks("viewer"))
 
 
+def may_run(access: Access, image: Struct) -> bool:
+    """Return whether the user is an operator of a stack that may use the image."""
+    stacks = access.stacks("operator")
+    return bool(stacks) and is_visible(_labels(image), stacks)
+
+
 def find_unchecked(access: Access, view: View, spec: ServiceSpec) -> set[str]:
     """Return the spec's images that `check_use` must admit. Raises PermissionDenied if they cannot be looked up.
 

@@ -123,8 +123,9 @@ class Access:
                     f"{self.name} may not deploy {spec.name}: names in stack {request.stack} must begin "
                     f"with {request.stack}_ (to use an object that is shared with the stack, declare it `external`)"
                 )
-        for found in filter(None, (view.by_name(Secret, spec.name) for spec in request.secrets)):
-            self.authorize_owner(found)
+        for kind, files in ((Secret, request.secrets), (Config, request.configs)):
+            for found in filter(None, (view.by_name(kind, spec.name) for spec in files)):
+                self.authorize_owner(found)
 
     def authorize(self, view: View, changes: Sequence[Changed]) -> None:
         """Raise PermissionDenied unless the user may make all of these changes, or Invalid if they exceed a quota.

@@ -16,6 +16,7 @@ from manager import query
 from manager.auth import command_permissions, counts
 from manager.auth.rbac import Access, access_of
 from manager.auth.visibility import filter_error, filter_response
+from manager.auth.withholding import Withholding
 from manager.core.controller import Controller, requested_by
 from manager.core.names import display_name
 from manager.core.state import Changed, View
@@ -39,8 +40,11 @@ class Authorizer:
     """Wraps the Control service, and checks that the user's role allows each method call. Access to individual objects
     is checked by the Control service itself."""
 
-    def __init__(self, control: Servicer, controller: Controller, clock: Clock) -> None:
+    def __init__(
+        self, control: Servicer, controller: Controller, clock: Clock, withholding: Withholding
+    ) -> None:
         self._control = control
+        self._withholding = withholding
         self._controller = controller
         self._clock = clock
         self._streams: dict[tuple[Peer, Access], set[asyncio.Task[None]]] = {}
@@ -52,7 +56,7 @@ class Authorizer:
         author = "" if method in _SESSION_METHODS else access.name
         with requested_by(author), self._filtering_errors(access, request):
             response = await self._control.unary(method, request, peer)
-        return filter_response(access, self._controller.state.view, request, response)
+        return self._for_reader(access, request, response)
 
     def stream(
         self, method: ServerStream[RequestT, ResponseT], request: RequestT, peer: Peer
@@ -85,6 +89,11 @@ class Authorizer:
         async with aclosing(messages):
             async for message in messages:
                 yield message
+
+    def _for_reader(self, access: Access, request: object, reply: ResponseT) -> ResponseT:
+        """Return a response or a stream's item as the caller may read it. All of them pass here."""
+        view = self._controller.state.view
+        return self._withholding.reply(access, view, request, filter_response(access, view, request, reply))
 
     @contextmanager
     def _filtering_errors(self, access: Access, request: object) -> Generator[None]:
@@ -172,8 +181,8 @@ class Authorizer:
                 async with aclosing(until_cut(stream, tasks, _access_changed_error)) as messages:
                     async for message in messages:
                         # A role for one stack also covers the previews that were opened since the stream began.
-                        reader = access if access.may("viewer") else self._current_access(peer) or access
-                        yield filter_response(reader, self._controller.state.view, request, message)
+                        reader = access if access.may("operator") else self._current_access(peer) or access
+                        yield self._for_reader(reader, request, message)
         finally:
             self._stream_counts -= Counter([access.user_id])
             if end is not None:

@@ -11,6 +11,7 @@ from typing import Generic, TypeVar
 from manager import query
 from manager.auth.permissions import Permissions
 from manager.auth.redaction import box, redacted
+from manager.auth.withholding import Withholding
 from manager.bundles.references import claim_bundles
 from manager.cluster.settings import change_settings
 from manager.core.controller import Controller
@@ -88,13 +89,14 @@ class ObjectService:
     pinning: ImagePinning
     inventory: Inventory
     disk_survey: DiskSurvey
+    withholding: Withholding
 
     async def list(self, request: ListRequest, peer: Peer) -> ListResponse:
         kind = query.kind_named(request.kind)
         filters = query.resolve_self(request.filters, self.manager.node_id)
 
         def listed(view: View) -> ListResponse:
-            visible = self.permissions.access(view, peer).sees
+            visible = self.withholding.selector(self.permissions.access(view, peer), view, filters)
             selected = [o for o in query.select(view, kind, filters) if visible(o) and not query.removed(o)]
             if request.by_stack:
                 return ListResponse(

@@ -15,6 +15,7 @@ from itertools import islice
 from manager import query
 from manager.auth.rbac import Access, access_of
 from manager.auth.redaction import box, redacted
+from manager.auth.withholding import Withholding
 from manager.core.controller import Controller
 from manager.core.names import display_name
 from manager.core.state import Changed, View
@@ -57,6 +58,7 @@ Commit = tuple[int, float, tuple[Changed, ...]]
 """One committed transaction: its store revision, its Unix time and the changed objects."""
 Entry = tuple[int, float, tuple[Changed, ...] | EventMessage]
 """A commit, or the event of a command on a node in place of the changes."""
+Visible = Callable[[Object], bool]
 SNAPSHOT_BATCH = 250
 """The number of objects per message when the existing objects are sent to a new subscriber."""
 _NO_SPEC = TaskSpec()
@@ -78,7 +80,10 @@ _RECORD_KINDS = frozenset(KINDS) - frozenset(_EVENT_KINDS)
 class Events:
     """Sends each subscriber the changes that it may see."""
 
-    def __init__(self, controller: Controller, clock: Clock, stored: EventHistory) -> None:
+    def __init__(
+        self, controller: Controller, clock: Clock, stored: EventHistory, withholding: Withholding
+    ) -> None:
+        self._withholding = withholding
         self._stored = stored
         self._controller = controller
         self._clock = clock
@@ -152,13 +157,14 @@ class Events:
         def passed(*entries: Entry) -> Callable[[View], list[EventMessage]]:
             def select(view: View) -> list[EventMessage]:
                 access = access_of(view, peer, self._clock.now())
+                visible = self._withholding.selector(access, view, filters)
                 reported: list[EventMessage] = []
                 for revision, time, content in entries:
                     if isinstance(content, EventMessage):
                         events = [content]
                     else:
                         commit = (revision, time, content)
-                        reported += matching(commit, kinds, filters, view, access, request.brief)
+                        reported += matching(commit, kinds, filters, view, visible, request.brief)
                         events = _other_events(commit)
                     reported += (e for e in events if e.kind in others and _may_see(access, e))
                 return reported
@@ -212,13 +218,14 @@ class Events:
         view: View,
     ) -> list[EventMessage]:
         access = access_of(view, peer, self._clock.now())
+        visible = self._withholding.selector(access, view, filters)
         return [
             event
             for event in events
             if (
                 event.kind in others and _may_see(access, event)
                 if event.kind not in _EVENT_KINDS
-                else _passes(unbox(event.object), kinds, filters, view, access)
+                else _passes(unbox(event.object), kinds, filters, view, visible)
             )
         ]
 
@@ -226,16 +233,17 @@ class Events:
         self, view: View, kinds: Sequence[Kind], filters: Sequence[Filter], access: Access, brief: bool
     ) -> list[EventMessage]:
         now, revision = self._clock.now(), self._controller.state.revision
+        visible = self._withholding.selector(access, view, filters)
         synced = EventMessage(action="synced", time=now, revision=revision)
         if brief:
             exists = EventMessage(action="exists", time=now, revision=revision)
             parts = [
                 part
                 for kind in kinds
-                for part in in_batches(view, kind, filter(access.sees, query.select(view, kind, filters)))
+                for part in in_batches(view, kind, filter(visible, query.select(view, kind, filters)))
             ]
             return [*(replace(exists, found=part) for part in parts), synced]
-        found = [o for kind in kinds for o in query.select(view, kind, filters) if access.sees(o)]
+        found = [o for kind in kinds for o in query.select(view, kind, filters) if visible(o)]
         messages = [
             EventMessage(
                 action="exists",
@@ -293,22 +301,27 @@ def in_batches(view: View, kind: Kind, found: Iterable[Object]) -> Iterable[List
 
 
 def matching(
-    entry: Commit, kinds: Collection[Kind], filters: Sequence[Filter], view: View, access: Access, brief: bool
+    entry: Commit,
+    kinds: Collection[Kind],
+    filters: Sequence[Filter],
+    view: View,
+    visible: Visible,
+    brief: bool,
 ) -> list[EventMessage]:
     """Return the events of one commit that match the filters and that the user may see."""
     revision, time, changes = entry
     passed = [
         changed
         for changed in changes
-        if _passes(changed.obj, kinds, filters, view, access) and not _only_users_changed(changed)
+        if _passes(changed.obj, kinds, filters, view, visible) and not _only_users_changed(changed)
     ]
     return [event_of(changed, revision, time, view if brief else None) for changed in passed]
 
 
 def _passes(
-    obj: Object, kinds: Collection[Kind], filters: Sequence[Filter], view: View, access: Access
+    obj: Object, kinds: Collection[Kind], filters: Sequence[Filter], view: View, visible: Visible
 ) -> bool:
-    return kind_of(obj) in kinds and access.sees(obj) and query.matches(obj, kind_of(obj), filters, view)
+    return kind_of(obj) in kinds and visible(obj) and query.matches(obj, kind_of(obj), filters, view)
 
 
 def events_of_change(changed: Changed, revision: int, time: float) -> list[EventMessage]:

@@ -47,7 +47,15 @@ def control_handlers(parts: LeaderParts) -> Handlers:
     cluster = ClusterService(controller, permissions, factory, parts.info)
     disk_survey = DiskSurvey(controller, parts.inventory, dispatcher.usage_history)
     objects = ObjectService(
-        controller, clock, permissions, factory, parts.info, pinning, parts.inventory, disk_survey
+        controller,
+        clock,
+        permissions,
+        factory,
+        parts.info,
+        pinning,
+        parts.inventory,
+        disk_survey,
+        parts.withholding,
     )
     deploys = DeployService(
         controller, clock, permissions, factory, pinning, supervisor, dispatcher.broker, parts.info.node_id

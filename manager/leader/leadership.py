@@ -149,7 +149,7 @@ async def lead(context: LeaderContext, leadership: Leadership) -> bool:
     roles = _role_manager(context, controller, leadership)
     services = {
         "Dispatcher": api.dispatcher_handlers(parts),
-        "Control": Authorizer(api.control_handlers(parts), controller, context.clock),
+        "Control": Authorizer(api.control_handlers(parts), controller, context.clock, parts.withholding),
         "CA": api.ca_handlers(CAService(records, context.authority, context.clock, info.managers)),
         "Raft": api.raft_handlers(roles),
     }

@@ -7,6 +7,7 @@ from pathlib import Path
 
 from manager import risks
 from manager.auth.permissions import Permissions
+from manager.auth.withholding import Withholding
 from manager.bundles.storage import BundleStorage
 from manager.control.streams import AgentStreams
 from manager.core.controller import Controller
@@ -30,6 +31,7 @@ from manager.releases.git.follower import GitFollower, Workspace
 from manager.releases.history import trim_histories
 from manager.releases.supervisor import RevisionSupervisor
 from manager.scheduler.scheduler import Scheduler
+from manager.secrets.status_maskers import StatusMaskers
 from pyswarm.host import clones
 from pyswarm.host.spans import timed
 from pyswarm.objects import ProxyReport
@@ -85,7 +87,10 @@ class LeaderParts:
         self.reports = reports
         self.permissions = Permissions(controller, clock, factory, risks.find, report_openings)
         self.history = HistoryService(controller, dispatcher.broker, factory, clock, dispatcher.usage_history)
-        self.events = Events(controller, clock, self.history.events)
+        maskers = StatusMaskers(factory)
+        controller.observe(maskers.observe)
+        self.withholding = Withholding(maskers)
+        self.events = Events(controller, clock, self.history.events, self.withholding)
         self.builds = BuildTracker(controller, clock)
         self.streams = streams(
             controller,

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import hashlib
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import replace
 
@@ -252,7 +251,8 @@ def _deploy_file(
         return DeployAction(kind=kind, name=current.spec.name, id=current.id, action=action)
     name, action = spec.name, "create"
     if named is not None:
-        name = f"{spec.name}-{_version_suffix(tx.view, spec)}"
+        # Viewers see the name, and could guess a short password from a digest of the content.
+        name = f"{spec.name}-{tx.view.new_id()[:10]}"
         spec = replace(spec, name=name, labels={**spec.labels, VERSION_OF_LABEL: spec.name})
         action = "update"
     created = factory.secret(tx, spec) if isinstance(spec, SecretSpec) else factory.config(tx, spec)
@@ -317,14 +317,6 @@ def _labels_of_version(spec: SecretSpec | ConfigSpec, version: Secret | Config) 
     name that all its versions share."""
     base = version.spec.labels.get(VERSION_OF_LABEL)
     return spec.labels if base is None else {**spec.labels, VERSION_OF_LABEL: base}
-
-
-def _version_suffix(view: View, spec: SecretSpec | ConfigSpec) -> str:
-    """Return the name suffix for a new version of a secret or config. A secret's suffix is random and not a digest,
-    because names are visible and a short password could be guessed from its digest."""
-    if isinstance(spec, SecretSpec):
-        return view.new_id()[:10]
-    return hashlib.sha256(spec.data).hexdigest()[:10]
 
 
 def _referenced(view: View) -> set[str]:

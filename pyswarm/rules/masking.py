@@ -56,6 +56,13 @@ class Masker:
         """Return whether there is anything to mask."""
         return bool(self._forms)
 
+    def without(self, texts: Iterable[str]) -> Masker:
+        """Return a masker that leaves these texts whole, wherever they or their parts occur."""
+        public = "\0".join(texts).encode(errors="surrogateescape")
+        narrowed = Masker()
+        narrowed._forms = [form for form in self._forms if form not in public]
+        return narrowed
+
     def mask(self, data: bytes) -> bytes:
         return self._substitute(MASK, data) if self._forms else data
 

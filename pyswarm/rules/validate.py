@@ -15,6 +15,7 @@ from pyswarm.errors import FieldPath, FieldProblem, Invalid, InvalidFields
 from pyswarm.identity.stack_names import member_name, stack_of
 from pyswarm.identity.workloads import RUN, workload_of
 from pyswarm.plumbing.hostport import parse_ip
+from pyswarm.plumbing.message import Message
 from pyswarm.rules.bundles.bundle_format import DIGEST
 from pyswarm.rules.bundles.names import MAX_OWNERS
 from pyswarm.rules.containers import templating
@@ -26,6 +27,7 @@ from pyswarm.rules.domains import syntax as domain_syntax
 from pyswarm.rules.domains.acme import acme_problems
 from pyswarm.rules.domains.syntax import ui_domain_problems
 from pyswarm.rules.networks import lan_networks
+from pyswarm.rules.secrets.values import HIDDEN, find_placeholders
 from pyswarm.rules.services.schedules import parse as parse_schedule
 from pyswarm.rules.tasks.constraints import parse_all
 from pyswarm.specs import (
@@ -125,6 +127,7 @@ def network(spec: NetworkSpec) -> None:
     if spec.driver.name not in ("overlay", "bridge", *lan_networks.MODES):
         text = f"{spec.driver.name!r} is not supported: use overlay, bridge, macvlan or ipvlan"
         _refuse(subject, [FieldProblem(("driver",), text)])
+    _refuse(subject, _placeholders(spec))
     _refuse(subject, lan_networks.invalid_fields(spec))
     _refuse(subject, _unenforced_restrictions(spec.driver.options))
 
@@ -147,6 +150,7 @@ def volume(spec: VolumeSpec) -> None:
         _refuse(subject, [FieldProblem(("driver",), f"{spec.driver.name!r} is not installed: use local")])
     if "size" in spec.driver.options:
         _refuse(subject, [FieldProblem(("driver", "options", "size"), NO_SIZE, names_field=True)])
+    _refuse(subject, _placeholders(spec))
     _refuse(subject, _protection(spec))
 
 
@@ -318,13 +322,22 @@ def _named(name: str, max_length: int = _OBJECT_NAME_MAX) -> Problems:
 
 def _payload(spec: SecretSpec | ConfigSpec, limit: int, subject: str) -> Problems:
     yield from _named(spec.name)
+    yield from _placeholders(spec)
     if not 0 < len(spec.data) <= limit:
         yield FieldProblem(
             ("data",), f"a {subject} must have 1 to {limit} bytes, but this one has {len(spec.data)}"
         )
 
 
+def _placeholders(spec: Message) -> Problems:
+    for path in find_placeholders(spec):
+        yield FieldProblem(
+            path, f"has the placeholder {HIDDEN}, which viewers get instead of a value: give the real value"
+        )
+
+
 def _service(spec: ServiceSpec) -> Problems:
+    yield from _placeholders(spec)
     if workload_of(spec) is RUN:  # a container's name need not be a valid DNS name
         yield from _named(re.sub(r"[-_.]\Z", "0", spec.name))
     else:

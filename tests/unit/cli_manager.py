@@ -192,7 +192,9 @@ class CliManager:
         self.control = Calls(control)
         server = grpc.aio.server(options=SERVER_OPTIONS)
         server.add_insecure_port(f"unix:{self.run_dir / 'pyswarm.sock'}")
-        add_servicer(server, "Control", Authorizer(control, controller, clock), identify_local)
+        add_servicer(
+            server, "Control", Authorizer(control, controller, clock, self.parts.withholding), identify_local
+        )
         loop = asyncio.create_task(controller.run())
         await controller.loaded.wait()
         supervisor = asyncio.create_task(self.workers["releases"]() if self._live else asyncio.sleep(0))

@@ -6,7 +6,7 @@ Each text field of a spec is in `SHOWN` or in `VALUES`; one that is in neither i
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from dataclasses import replace
 from functools import cache
 from typing import Any, TypeVar
@@ -75,6 +75,13 @@ SHOWN: Mapping[type, str] = {
 }
 """The text fields that name, address or configure something, and that readers need."""
 
+_FREE_TEXT = frozenset(
+    {"hostname", "domainname", "dir", "working_dir", "user", "hosts", "sysctls", "path", "open_paths"}
+)
+"""The fields in `SHOWN` that no reader parses, so that any known secret can be masked in them."""
+
+_SHOWN_VARIABLES = frozenset({"PGDATA"})
+"""Clients need these to explain a database's failure."""
 _PROGRAM = re.compile(r"(?:[\w.-]*/)*[a-z][a-z0-9._+-]{0,29}")
 _MOUNT_FLAGS = frozenset({"bind", "rbind", "ro", "rw"})
 _SHOWN_OPTIONS = frozenset(
@@ -92,7 +99,8 @@ def hide_text(text: str) -> str:
 def hide_variables(env: tuple[str, ...]) -> tuple[str, ...]:
     """Return `NAME=value` entries with only their names."""
     return tuple(
-        name + equals + hide_text(value) for name, equals, value in (entry.partition("=") for entry in env)
+        name + equals + (value if name in _SHOWN_VARIABLES else hide_text(value))
+        for name, equals, value in (entry.partition("=") for entry in env)
     )
 
 
@@ -102,13 +110,17 @@ def hide_command(words: tuple[str, ...]) -> tuple[str, ...]:
     return words[:kept] + _hide_words(words[kept:])
 
 
+def hide_command_line(line: str) -> str:
+    return " ".join(hide_command(tuple(line.split())))
+
+
 def hide_test(test: tuple[str, ...]) -> tuple[str, ...]:
     """Return a health check's test with only its form and program."""
     match test:
         case ("CMD", *words):
             return ("CMD", *hide_command(tuple(words)))
         case ("CMD-SHELL", *script):
-            return ("CMD-SHELL", " ".join(hide_command(tuple(" ".join(script).split()))))
+            return ("CMD-SHELL", hide_command_line(" ".join(script)))
         case _:
             return test if test == ("NONE",) else _hide_words(test)
 
@@ -211,6 +223,44 @@ def without_values(spec: M) -> M:
     if isinstance(spec, specs.ContainerSpec) and spec.command and spec.args:
         changes["args"] = _hide_words(spec.args)  # the entrypoint is the program
     return replace(spec, **changes) if changes else spec
+
+
+def find_placeholders(spec: Message) -> Iterator[tuple[str, ...]]:
+    """Yield the path of each field that has `HIDDEN` where a value belongs, as in a copy of what a viewer gets."""
+    values = VALUES.get(type(spec), {})
+    for name, hide in _hiders(type(spec)):
+        value = getattr(spec, name)
+        if not value or hide is hide_labels:  # any label may have that text
+            continue
+        if name not in values:
+            yield from ((name, *path) for part in _list_parts(value) for path in find_placeholders(part))
+        elif suspects := [text for text in _list_texts(value) if HIDDEN in text]:
+            placeholders = tuple(text for text in _list_texts(hide(value)) if HIDDEN in text)
+            if any(text.startswith(placeholders) for text in suspects):  # a revision's end with a tag
+                yield (name,)
+
+
+def list_settings(spec: Message) -> Iterator[str]:
+    """Yield the shown texts that readers act on, such as names, images, domains and schedules."""
+    shown = SHOWN.get(type(spec), "").split()
+    for field in own_fields(spec):
+        value = getattr(spec, field.name)
+        if field.name not in shown:
+            yield from (text for part in _list_parts(value) for text in list_settings(part))
+        elif value and field.name not in _FREE_TEXT:
+            yield from _list_texts(value)
+
+
+def _list_parts(value: object) -> list[Message]:
+    return [part for part in (value if isinstance(value, tuple) else (value,)) if isinstance(part, Message)]
+
+
+def _list_texts(value: Any) -> list[str]:  # Any: the type of a text field
+    if isinstance(value, bytes):
+        return [value.decode("latin-1")]
+    return (
+        [value] if isinstance(value, str) else list(value.values() if isinstance(value, Mapping) else value)
+    )
 
 
 @cache

@@ -83,7 +83,9 @@ class _Manager(Manager):
         # The managers share one API, which a leader that was deposed while it loaded must leave to its successor.
         if cluster.server.leader == self.name:
             cluster.api.resigned()
-            cluster.api.leader_is_self(Authorizer(control_handlers(parts), parts.controller, parts.clock))
+            cluster.api.leader_is_self(
+                Authorizer(control_handlers(parts), parts.controller, parts.clock, parts.withholding)
+            )
             cluster.serving = parts
         try:
             async with asyncio.TaskGroup() as group:

@@ -50,7 +50,10 @@ async def engine_of(directory) -> AsyncGenerator[Engine]:
         server = grpc.aio.server()
         server.add_insecure_port(target)
         add_servicer(
-            server, "Control", Authorizer(leader.control.servicer, leader.controller, SystemClock()), counted
+            server,
+            "Control",
+            Authorizer(leader.control.servicer, leader.controller, SystemClock(), leader.parts.withholding),
+            counted,
         )
         await server.start()
         try:

@@ -57,7 +57,14 @@ class Cluster:
 @asynccontextmanager
 async def cluster(*objects):
     async with leading(objects=objects) as leader:
-        yield Cluster(leader, Calls(Authorizer(leader.control.servicer, leader.controller, SystemClock())))
+        yield Cluster(
+            leader,
+            Calls(
+                Authorizer(
+                    leader.control.servicer, leader.controller, SystemClock(), leader.parts.withholding
+                )
+            ),
+        )
 
 
 SHOP = Grant(role="operator", stack="shop")

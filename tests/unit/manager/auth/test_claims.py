@@ -73,7 +73,9 @@ def carrying(place, labels, name="shop_new", stack="shop"):
 
 class Cluster:
     def __init__(self, leader):
-        self.api = Calls(Authorizer(leader.control.servicer, leader.controller, SystemClock()))
+        self.api = Calls(
+            Authorizer(leader.control.servicer, leader.controller, SystemClock(), leader.parts.withholding)
+        )
         self.view = leader.controller.state.view
 
     async def create(self, peer, kind, spec):

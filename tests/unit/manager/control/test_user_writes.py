@@ -47,7 +47,9 @@ async def past(stream, peer, **options):
 async def write_as(c, peer, obj, method=methods.CREATE):
     """Store an object through a handler that knows nothing about users or events."""
     handlers = SimpleNamespace(unary=lambda *args: c.leader.put(obj))
-    await Authorizer(handlers, c.leader.controller, SystemClock()).unary(method, Empty(), peer)
+    await Authorizer(handlers, c.leader.controller, SystemClock(), c.leader.parts.withholding).unary(
+        method, Empty(), peer
+    )
 
 
 @pytest.mark.parametrize("kind", KINDS)
@@ -70,7 +72,7 @@ async def test_a_record_event_has_no_values_and_follows_the_roles(stored):
         stream, history = c.api.events, c.leader.parts.history.events
         if stored:  # a new leader has only the history
             await history.end_batch()
-            stream = Events(c.leader.controller, SystemClock(), history).stream
+            stream = Events(c.leader.controller, SystemClock(), history, c.leader.parts.withholding).stream
 
         async def seen(peer, **options):
             events = await past(stream, peer, since=1.0, **options)
@@ -138,7 +140,7 @@ async def test_a_command_on_a_node_names_its_user_and_no_argument(stored):
                 await anext(method(only(message), peer))
             await history.end_batch()
         if stored:
-            stream = Events(c.leader.controller, SystemClock(), history).stream
+            stream = Events(c.leader.controller, SystemClock(), history, c.leader.parts.withholding).stream
 
         async def seen(peer, **options):
             events = await past(stream, peer, since=1.0, **options)
