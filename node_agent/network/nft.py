@@ -17,6 +17,7 @@ from node_agent.network.plan.rules import TO_HOST, TRANSIT, TRANSIT_MARK, Rulese
 from node_agent.network.resets import MARK
 from pyswarm.errors import MissingProgram, PyswarmError
 from pyswarm.rules.domains.syntax import HTTP_PORT, HTTPS_PORT
+from pyswarm.rules.networks.address_pools import PROXY_SUBNET
 
 
 class NftError(PyswarmError):
@@ -46,6 +47,8 @@ def fabric_base(node: Node) -> str:
     - Only connections to a published port may come in through the transit.
     - If an external client's address lies in the subnet of the task that it connects to, it is masqueraded as the
       bridge's address, because the task's replies would not reach the client otherwise.
+    - This node's tasks see every node's HTTP proxy come from `PROXY_SUBNET`. Between nodes, a proxy's connections have
+      their node's key as the source. An external client with either address appears as the host instead.
     - This node's tasks see a single replica's connections come from the address that its name resolves to.
     - A network's gateway address leads to the host, as with Docker's bridges.
     - Only a current backend keeps a published UDP port as the source port of an outbound flow. The peer's packets to
@@ -54,7 +57,7 @@ def fabric_base(node: Node) -> str:
     The rules that most packets match come first, because each rule that a packet has to pass lowers the request
     rate of a keep-alive connection.
     """
-    from_proxy = f"oifname @ingress ct original ip daddr {node.proxy_address}"
+    from_proxy = f"ct original ip daddr {node.proxy_address}"
     return f"""
 table ip {FABRIC_TABLE} {{
   map vips {{ type ifname . ipv4_addr : verdict; }}
@@ -65,6 +68,8 @@ table ip {FABRIC_TABLE} {{
   map arrivals {{ type ipv4_addr : ipv4_addr; }}
   set subnets {{ type ifname . ipv4_addr; flags interval; }}
   set lan_clients {{ type ipv4_addr . ipv4_addr . inet_proto; flags interval; }}
+  set proxies {{ type mark . ipv4_addr; }}
+  set near_proxies {{ type ipv4_addr; }}
   set own {{ type ifname . ipv4_addr . ipv4_addr; }}
   set lost {{ type ifname . ipv4_addr; }}
   set same {{ type ifname . ifname; }}
@@ -109,10 +114,17 @@ table ip {FABRIC_TABLE} {{
     iifname @ingress ct mark != 0 ct status dnat accept
     reject with icmp type admin-prohibited
   }}
+  chain as_proxy {{
+    ip daddr @near_proxies masquerade
+    snat to {PROXY_SUBNET[1]}-{PROXY_SUBNET[-2]} persistent
+  }}
   chain hide {{
     type nat hook postrouting priority 100; policy accept;
     ct status dnat oifname . ip saddr . ip daddr @own masquerade
-    {from_proxy} oifname . ip daddr . ip daddr != @own snat to {node.proxy_source}
+    {from_proxy} oifname @ingress oifname . ip daddr . ip daddr != @own snat to {node.proxy_source}
+    {from_proxy} goto as_proxy
+    ct mark . ip saddr @proxies goto as_proxy
+    ct mark {TRANSIT_MARK} ip saddr {{ {PROXY_SUBNET}, {node.proxy_source} }} snat to {node.host_address}
     ct mark != 0 oifname . ip saddr @subnets masquerade
     ct mark != 0 ip daddr . ip saddr . ip protocol @lan_clients masquerade
     oifname . ip daddr . ip daddr @own snat to oifname . ip saddr map @sources

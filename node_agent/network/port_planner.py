@@ -12,7 +12,12 @@ from node_agent.network.listening import ListeningPorts
 from node_agent.network.network_planner import NetworkPlanner
 from node_agent.network.plan import addresses, published_ports
 from node_agent.network.plan.managers import ManagerPorts, block_manager_ports
-from node_agent.network.plan.proxy_ports import Endpoint, with_proxy_ports
+from node_agent.network.plan.proxy_ports import (
+    Endpoint,
+    find_near_proxies,
+    with_near_proxies,
+    with_proxy_ports,
+)
 from node_agent.network.port_claims import PortClaims
 from node_agent.network.proxy_ports import ProxyPorts
 from pyswarm.objects import IngressPort, Task, single_ports
@@ -31,6 +36,7 @@ class _PortInputs:
     answers: Mapping[str, str]
     outgoing: Sequence[str]
     lan_clients: Sequence[str]
+    near_proxies: Sequence[str]
     open6: Sequence[published_ports.Server]
     managers: ManagerPorts
     proxied: Mapping[Endpoint, int]
@@ -71,6 +77,7 @@ class PortPlanner:
             answers=published_ports.answer_addresses(tasks, tables),
             outgoing=published_ports.outgoing_addresses(tasks, tables),
             lan_clients=[key for task in tasks for key in published_ports.find_lan_clients(task, tables)],
+            near_proxies=list(find_near_proxies(tasks, tables)),
             open6=await asyncio.to_thread(self._listening.at_ipv6, servers) if servers else (),
             managers=self.managers,
             proxied=self.proxy_ports.ports,
@@ -104,6 +111,7 @@ class PortPlanner:
             ingress, published, inputs.node, inputs.answers, inputs.outgoing, inputs.open6, inputs.lan_clients
         )
         ports = with_proxy_ports(ports, inputs.proxied, inputs.node, inputs.answers, inputs.reachable)
+        ports = with_near_proxies(ports, inputs.near_proxies)
         return block_manager_ports(ports, inputs.managers)
 
     async def reserve(

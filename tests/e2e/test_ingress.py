@@ -13,6 +13,7 @@ import subprocess
 import time
 from collections.abc import Iterator
 from contextlib import suppress
+from ipaddress import ip_address
 from pathlib import Path
 
 import pytest
@@ -22,6 +23,7 @@ from pyswarm.api import Domain
 from pyswarm.docker.time_parsing import duration
 from pyswarm.host import supervisor
 from pyswarm.objects import NodeState
+from pyswarm.rules.networks.address_pools import PROXY_SUBNET
 from tests.e2e import ingress_app
 from tests.e2e.cluster import busybox_context, containers_of, until
 from tests.e2e.ingress_traffic import Traffic
@@ -146,7 +148,7 @@ def test_every_node_reaches_every_task_and_names_the_client(swarm: LabCluster) -
 
         until(reached_all, f"{machine.name} reaches all tasks")
         assert {each["client"] for each in seen.values()} == {swarm.lab.gateway}
-        assert {each["peer"] for node, each in seen.items() if node != machine.name} == {machine.address}
+        assert all(ip_address(each["peer"]) in PROXY_SUBNET for each in seen.values())
     names = {machine.name for machine in swarm.lab.machines}
 
     def logged() -> list[dict[str, object]]:

@@ -14,7 +14,7 @@ from manager.core.state import View
 from manager.networks.allocator.addresses import IPNetwork
 from pyswarm.errors import Conflict, Invalid
 from pyswarm.objects import AllocatedPool, Network
-from pyswarm.rules.networks.address_pools import checked_pools
+from pyswarm.rules.networks.address_pools import PROXY_SUBNET, checked_pools
 from pyswarm.rules.networks.lan_networks import lan_of
 from pyswarm.specs import ClusterSpec, NetworkSpec
 
@@ -188,7 +188,7 @@ class SubnetAllocator:
                 if version == 6:
                     sources, prefix, wide = (*sources, _unique_local(cluster_id)), IPV6_PREFIX, 0
                 try:
-                    clear = [*avoid, *machines, *connected]
+                    clear = [*avoid, *machines, *connected, UsedSubnet(PROXY_SUBNET, "the proxies")]
                     subnet = self._choose(sources, version, prefix, clear, others, wide)
                 except Conflict:  # a host route to all of 10.0.0.0/8 must not prevent creating networks
                     subnet = self._choose(sources, version, prefix, avoid, others, wide)

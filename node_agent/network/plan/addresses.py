@@ -61,7 +61,8 @@ class Node:
 
         Without SNAT, every node's proxy would have the same source address: that of the veth pair between the host and
         the overlay networks' namespace. Connections from two nodes to one task could then be mistaken for each other.
-        So this address is derived from the node's key.
+        So this address is derived from the node's key. The task's node
+        recognizes it, and translates it into `PROXY_SUBNET`.
         """
         return str(ipaddress.IPv4Address(node_key(self.addr)))
 

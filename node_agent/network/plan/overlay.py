@@ -51,7 +51,7 @@ class Peer:
     routing table that sends their replies back to that node.
     """
     gateway: str
-    """A placeholder address for the node in the routing table."""
+    """A placeholder address for the node in the routing table. It is also that node's `proxy_source`."""
     mac: str
 
 
@@ -213,6 +213,7 @@ def plan_network(
             ingress={f'"{name}"': ""} if network.spec.ingress else {},
             subnets={} if network.spec.ingress else _subnets(network, name),
             peers={f'"{name}" . {peer.mac}': f"{peer.mark:#x}" for peer in sorted_peers(peers)},
+            proxies={f"{peer.mark:#x} . {peer.gateway}": "" for peer in sorted_peers(peers)},
         ),
     )
     return _with_outbound6(plan, node)

@@ -8,12 +8,16 @@ published port.
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import replace
+from functools import lru_cache
+from ipaddress import ip_network
 
-from node_agent.network.plan.addresses import Node
+from node_agent.network.plan.addresses import Node, v4_addresses
 from node_agent.network.plan.published_ports import PortPlan
 from pyswarm.errors import Unavailable
+from pyswarm.objects import NetworkTable, Task
+from pyswarm.rules.networks.address_pools import PROXY_SUBNET
 
 Endpoint = tuple[str, int]
 """A task's address on the ingress network, and one of its ports."""
@@ -65,3 +69,23 @@ def with_proxy_ports(
     }
     aliases = plan.aliases | {f"{node.proxy_address}/32"}
     return replace(plan, fabric=plan.fabric.with_elements(proxied=proxied), aliases=aliases)
+
+
+def find_near_proxies(tasks: Iterable[Task], tables: Mapping[str, NetworkTable]) -> Iterator[str]:
+    """Yield the addresses of the tasks that have a network which overlaps `PROXY_SUBNET`.
+
+    Such a task would look for a proxy on that network, so it must see proxies come from its gateway."""
+    for task in tasks:
+        networks = [tables[a.network_id].network for a in task.networks if a.network_id in tables]
+        if any(_overlaps_proxies(pool.subnet) for network in networks for pool in network.pools):
+            yield from v4_addresses(cidr for attachment in task.networks for cidr in attachment.addresses)
+
+
+@lru_cache(maxsize=4096)
+def _overlaps_proxies(subnet: str) -> bool:
+    return ip_network(subnet).overlaps(PROXY_SUBNET)
+
+
+def with_near_proxies(plan: PortPlan, addresses: Iterable[str]) -> PortPlan:
+    """Return `plan` with the result of `find_near_proxies`, which a node needs even if it runs no proxy."""
+    return replace(plan, fabric=plan.fabric.with_elements(near_proxies=dict.fromkeys(addresses, "")))

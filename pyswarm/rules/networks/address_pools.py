@@ -13,6 +13,9 @@ from pyswarm.specs import ClusterSpec, IpamPool, NetworkSpec
 
 IPNetwork = ipaddress.IPv4Network | ipaddress.IPv6Network
 
+PROXY_SUBNET = ipaddress.IPv4Network("172.31.255.0/24")
+"""The addresses from which tasks see the HTTP proxies connect. Many apps trust a proxy only from RFC 1918's ranges, or
+only from Docker's 172.16.0.0/12."""
 _NEW_CLUSTER_POOLS = ("10.56.0.0/13", "10.64.0.0/10", "10.128.0.0/9")
 """The first pool holds 1,536 networks besides the built-in ones. It avoids the usual ranges of clouds (10.0, 10.128),
 VPNs (10.8, 10.64) and Kubernetes (10.32 to 10.47, 10.96, 10.244). The others are used only when it is full."""

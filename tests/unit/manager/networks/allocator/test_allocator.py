@@ -106,6 +106,11 @@ def test_subnets_come_from_the_clusters_address_pools() -> None:
     assert rounds.get(network("n3")).pools[0].subnet == "172.20.1.0/24"
 
 
+def test_the_proxies_subnet_is_avoided() -> None:
+    spec = ClusterSpec(default_address_pool=("172.31.255.0/24", "172.30.0.0/24"), subnet_size=24)
+    assert start(network("a"), cluster=spec).get(network("a")).pools[0].subnet == "172.30.0.0/24"
+
+
 def test_excluded_and_requested_subnets_are_avoided() -> None:
     asked = network("asked", created=5, ipam=(IpamPool(subnet="10.0.1.0/25"),))
     rounds = start(network("a", created=1), network("b", created=2), asked, exclude=("10.0.0.0/25",))
