@@ -409,7 +409,17 @@ class _Converter:
             pre_stop=tuple(convert_fields.hook(hook) for hook in service.pre_stop),
             mac_address=service.mac_address,
             network_mode=self._network_mode(name, service),
+            cloud_metadata=self._cloud_metadata(name, service),
         )
+
+    def _cloud_metadata(self, name: str, service: model.Service) -> bool:
+        wanted = service.pyswarm is not None and service.pyswarm.cloud_metadata
+        if wanted and service.network_mode.startswith(JOINING):
+            self._report.error(
+                f'the service shares the network of "{service.network_mode}": set cloud_metadata on that service',
+                *self._at(name, "x-pyswarm", "cloud_metadata"),
+            )
+        return wanted
 
     def _namespace(self, name: str, key: str, value: str) -> str:
         """Resolve a namespace setting such as `pid: service:db` to the full name of the service that owns the

@@ -507,6 +507,9 @@ class Pyswarm(Part, extensions=False):
     """Deploys the image's tag again when it points to a new digest. Only in stacks."""
     dump = BOOL
     """Adds a dump of the service's PostgreSQL, MySQL, MariaDB or MongoDB to each backup. Default: `false`."""
+    cloud_metadata = BOOL
+    """Lets the service reach the [cloud's metadata service](../concepts/security.md#a-clouds-metadata-service), and so
+    use its node's instance role. Only for administrators. Default: `false`."""
 
 
 class VolumeBackup(Part, extensions=False):

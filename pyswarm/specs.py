@@ -297,6 +297,8 @@ class ContainerSpec(Message):
     shared_with: tuple[str, ...] = ()
     """The names of the services that may list this one in `volume_sources`."""
     pre_start: tuple[PreStartHook, ...] = ()
+    cloud_metadata: bool = False
+    """Whether the container's own network namespace reaches a cloud's metadata service."""
 
     @property
     def images(self) -> tuple[str, ...]:

@@ -125,6 +125,7 @@ _CONTAINER_EXTRA = (
     ("stdin_once", "StdinOnce"),
     ("volume_sources", "VolumeSources"),
     ("shared_with", "SharedWith"),
+    ("cloud_metadata", "CloudMetadata"),
 )
 
 

@@ -21,6 +21,7 @@ from urllib.parse import urlsplit
 
 from node_agent.interfaces import LogLine
 from node_agent.logs.joining import Part
+from pyswarm.host.cloud_metadata import refuse_metadata
 from pyswarm.rules.containers.log_drivers import facility_number
 from pyswarm.transport.tls_trust import create_client_context
 
@@ -84,9 +85,19 @@ def _connect(address: str, port: int) -> socket.socket:
         )
         return _unix(where.path, kinds)
     host, number = where.hostname or "localhost", where.port or port
-    if where.scheme != "udp":
-        return socket.create_connection((host, number), TIMEOUT)
-    family, kind, protocol, _, target = socket.getaddrinfo(host, number, type=socket.SOCK_DGRAM)[0]
+    connection = (
+        _udp(host, number) if where.scheme == "udp" else socket.create_connection((host, number), TIMEOUT)
+    )
+    try:
+        refuse_metadata(connection.getpeername()[0])  # an operator chooses both the server and the text
+    except OSError:
+        connection.close()
+        raise
+    return connection
+
+
+def _udp(host: str, port: int) -> socket.socket:
+    family, kind, protocol, _, target = socket.getaddrinfo(host, port, type=socket.SOCK_DGRAM)[0]
     connection = socket.socket(family, kind, protocol)
     connection.connect(target)
     return connection

@@ -29,11 +29,13 @@ from node_agent.network.fabric_changes import (
     rule_changes,
     tunnel_ends,
     whole_ruleset,
+    write_metadata_exceptions,
 )
 from node_agent.network.fabric_reading import Actual, read_actual
 from node_agent.network.host import load_bridge_filter, raise_neighbour_limits
 from node_agent.network.host_side import HostSide
 from node_agent.network.plan.addresses import Node
+from node_agent.network.plan.cloud_metadata import EXCEPTIONS_TABLE
 from node_agent.network.plan.data_path import NO_PEER_TABLE, DataPath, plan_tunnel
 from node_agent.network.plan.overlay import NetworkPlan, local_plan, sorted_peers
 from node_agent.network.plan.published_ports import PortPlan
@@ -370,6 +372,9 @@ class Fabric:
             self._open_handles.nft.run(
                 nft.replace(table, fixed, parts) + nft.reject_chain_commands(table, False, any_lost(state))
             )
+        # Without exceptions, the kernel need not have the bridge family.
+        if state.ports.metadata_exceptions or self._open_handles.nft.listing(EXCEPTIONS_TABLE):
+            self._open_handles.nft.run(write_metadata_exceptions(state))
         had_nat = self._host.has_nat()
         self._host.write(state.ports)
         if not had_nat:
@@ -413,7 +418,9 @@ class Fabric:
 
     def _list_tables(self) -> tuple[Sequence[str], Sequence[str]]:
         inner = self._open_handles.nft
-        fabric = [*inner.listing(FAMILY_TABLE), *inner.listing(FAMILY_TABLE6)]
+        fabric = [
+            line for table in (FAMILY_TABLE, FAMILY_TABLE6, EXCEPTIONS_TABLE) for line in inner.listing(table)
+        ]
         return fabric, self._host.listing()
 
     def _reconcile(self, wanted: Plans, veths: Mapping[str, int]) -> tuple[Sequence[str], Mapping[str, str]]:

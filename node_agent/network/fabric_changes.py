@@ -10,6 +10,7 @@ from node_agent.network import link_messages, netlink, nft, route_messages
 from node_agent.network.conntrack_cleanup import Plans, changed_networks
 from node_agent.network.host_side import RULE_PRIORITY
 from node_agent.network.plan.addresses import veth_name
+from node_agent.network.plan.cloud_metadata import EXCEPTIONS_TABLE, exceptions_table
 from node_agent.network.plan.interfaces import Interface
 from node_agent.network.plan.overlay import NetworkPlan, Peer, sorted_peers
 from node_agent.network.plan.rules import Ruleset, merge
@@ -45,10 +46,16 @@ def rule_changes(old: Plans, new: Plans) -> str:
     if old.ports is not new.ports:
         parts.append(nft.change(FAMILY_TABLE, old.ports.fabric, new.ports.fabric))
         parts.append(nft.change(FAMILY_TABLE6, old.ports.fabric6, new.ports.fabric6))
+    if old.ports.metadata_exceptions != new.ports.metadata_exceptions:
+        parts.append(write_metadata_exceptions(new))
     was, now = any_lost(old), any_lost(new)
     return "".join(
         (*parts, *(nft.reject_chain_commands(table, was, now) for table in (FAMILY_TABLE, FAMILY_TABLE6)))
     )
+
+
+def write_metadata_exceptions(state: Plans) -> str:
+    return nft.replace(EXCEPTIONS_TABLE, exceptions_table(state.ports.metadata_exceptions))
 
 
 def any_lost(state: Plans) -> bool:

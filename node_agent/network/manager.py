@@ -396,7 +396,14 @@ class NetworkManager:
             if task_id not in tasks:
                 self._attached.forget(task_id)
         await self._stand_in.update()
+        for task in tasks.values():  # the previous agent may not have filtered them
+            if self._dns.client(task.id) is not None:
+                await self._filter_lan(task)
         self._adopted = complete
+
+    async def _filter_lan(self, task: Task) -> None:
+        if interfaces.needs_lan_filter(task, self._networks.tables):
+            await asyncio.to_thread(self._fabric.tasks.filter_lan, self._paths.netns(task.id))
 
     async def probe(self, number: int, peers: Sequence[Peer], seconds: float) -> Mapping[int, ProbeResult]:
         """Test for `seconds` whether VXLAN packets reach the nodes in `peers`, which must run the same test at the same
@@ -506,6 +513,10 @@ class NetworkManager:
         if self._fabric.node != planned_for:
             async with self._changing:
                 await self._set_task_mtus()
+        if task.spec.container.cloud_metadata:
+            async with self._changing:
+                self._tasks = {task.id: task, **self._tasks}  # `apply` may not have listed it yet
+                await self._change()
         return mounts
 
     async def persist_resolvers(self) -> None:
@@ -586,6 +597,7 @@ class NetworkManager:
         gone = [n for n, id in enumerate(client.networks) if id != interfaces.NOWHERE and order[n] != id]
         new = {n: link for n, link in links.items() if order[n] not in client.networks}
         netns = self._paths.netns(task.id)
+        await self._filter_lan(task)
         await asyncio.to_thread(self._fabric.tasks.reconnect, task.id, netns, gone, new, list(links.values()))
         client.networks, record.places, client.links = order, order, _links(task)
         client.search = service_names.by_priority(task)

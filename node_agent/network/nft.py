@@ -1,8 +1,7 @@
 """Builds the nftables rules for the host and for the overlay networks' namespace (the fabric), and loads them.
 
 Each change is one atomic transaction. libnftables is called through ctypes, so a change takes 0.1 to 1 ms instead of 16
-ms for running `nft`. A libnftables context works in the network namespace of the thread that created it, and is used by
-one thread at a time."""
+ms for running `nft`. A libnftables context works in the network namespace of the thread that created it."""
 
 from __future__ import annotations
 
@@ -12,6 +11,7 @@ import re
 import threading
 from collections.abc import Collection, Mapping, Sequence
 
+from node_agent.network.plan import cloud_metadata
 from node_agent.network.plan.addresses import TRANSIT6_PREFIX, Node
 from node_agent.network.plan.rules import TO_HOST, TRANSIT, TRANSIT_MARK, Ruleset
 from node_agent.network.resets import MARK
@@ -27,6 +27,7 @@ class NftError(PyswarmError):
 Chains = dict[str, dict[int | None, str]]
 """Each chain's rules in order, by handle. The last entry, under None, is `policy drop` or empty."""
 FABRIC_TABLE = "pyswarm"
+_NO_RULES = Ruleset()
 _VNI = "@th,96,24"
 """The VNI of a VXLAN packet: 24 bits, after the UDP header and four bytes of flags (RFC 7348)."""
 _RESET_CHAIN = f"""  chain prompts {{
@@ -44,6 +45,7 @@ def fabric_base(node: Node) -> str:
 
     - Nothing is forwarded between bridges, or between tasks on the ingress network.
     - Only non-internal networks, and tasks whose only network is ingress, may send out through the transit.
+    - Only opted-in tasks reach a cloud's metadata service, even on a connection that is already open.
     - Only connections to a published port may come in through the transit.
     - If an external client's address lies in the subnet of the task that it connects to, it is masqueraded as the
       bridge's address, because the task's replies would not reach the client otherwise.
@@ -102,8 +104,10 @@ table ip {FABRIC_TABLE} {{
     iifname {{ "lo", "{TRANSIT}" }} accept
     fib daddr . iif type != {{ local, broadcast, multicast }} reject with icmp type admin-prohibited
   }}
+{cloud_metadata.REJECT_CHAIN}
   chain between {{
     type filter hook forward priority 0; policy drop;
+    {cloud_metadata.fabric_rule("ip")}
     ct state established,related accept
     iifname @ingress oifname @ingress ct state new ct mark 0 drop
     iifname . oifname @same accept
@@ -168,9 +172,11 @@ table ip6 {FABRIC_TABLE} {{
     type filter hook output priority 0; policy accept;
     icmpv6 type nd-redirect drop
   }}
+{cloud_metadata.REJECT_CHAIN}
   chain between {{
     type filter hook forward priority 0; policy drop;
     iifname . oifname @same accept
+    {cloud_metadata.fabric_rule("ip6")}
     ct state established,related accept
     oifname "{TRANSIT}" ip6 daddr . tcp dport @managers reject with tcp reset
     iifname @egress oifname "{TRANSIT}" accept
@@ -343,10 +349,10 @@ def _elements(keys: Sequence[str]) -> str:
     return f"elements = {{ {', '.join(keys)} }};" if keys else ""
 
 
-def replace(family_table: str, base: str, rules: Ruleset) -> str:
+def replace(family_table: str, base: str, rules: Ruleset = _NO_RULES) -> str:
     """Return the commands that replace the whole table, with its static and dynamic parts, in one transaction."""
     return f"table {family_table}\ndelete table {family_table}\n{base}\n" + change(
-        family_table, Ruleset(), rules
+        family_table, _NO_RULES, rules
     )
 
 
@@ -385,10 +391,13 @@ def _element(key: str, value: str) -> str:
 class Nft:
     """A libnftables context in the namespace of the thread that creates it. Thread-safe; calls are serialized."""
 
+    _lock = threading.Lock()
+    """All contexts share it, because the library has global state, such as its cache of interface names."""
+
     def __init__(self) -> None:
         self._library = _load()
-        self._lock = threading.Lock()
-        context = self._library.nft_ctx_new(0)
+        with self._lock:
+            context = self._library.nft_ctx_new(0)
         if not context:
             raise NftError(
                 "libnftables could not open its netlink socket: check that this kernel has the nf_tables "

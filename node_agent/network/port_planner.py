@@ -3,14 +3,14 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Collection, Mapping, Sequence
-from dataclasses import dataclass
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from dataclasses import dataclass, replace
 
 from node_agent.interfaces import Paths
 from node_agent.network.attached_tasks import AttachedTasks
 from node_agent.network.listening import ListeningPorts
 from node_agent.network.network_planner import NetworkPlanner
-from node_agent.network.plan import addresses, published_ports
+from node_agent.network.plan import addresses, cloud_metadata, published_ports
 from node_agent.network.plan.managers import ManagerPorts, block_manager_ports
 from node_agent.network.plan.proxy_ports import (
     Endpoint,
@@ -39,6 +39,7 @@ class _PortInputs:
     near_proxies: Sequence[str]
     open6: Sequence[published_ports.Server]
     managers: ManagerPorts
+    metadata_exceptions: Sequence[str]
     proxied: Mapping[Endpoint, int]
     reachable: Collection[str]
     """The addresses in `proxied` (the HTTP proxy's backends) whose tasks still exist and are not on a node
@@ -47,7 +48,7 @@ class _PortInputs:
 
 
 class PortPlanner:
-    """Plans the published ports, the HTTP proxy's ports and the blocked manager ports. Calls must not overlap."""
+    """Plans the published ports, the HTTP proxy's ports and what tasks may not reach. Calls must not overlap."""
 
     def __init__(self, paths: Paths, networks: NetworkPlanner, attached: AttachedTasks) -> None:
         self.claims = PortClaims()
@@ -80,6 +81,7 @@ class PortPlanner:
             near_proxies=list(find_near_proxies(tasks, tables)),
             open6=await asyncio.to_thread(self._listening.at_ipv6, servers) if servers else (),
             managers=self.managers,
+            metadata_exceptions=tuple(self._metadata_exceptions(tasks)),
             proxied=self.proxy_ports.ports,
             reachable={
                 address for plan in mesh for address, _ in self.proxy_ports.ports if address in plan.reachable
@@ -89,6 +91,12 @@ class PortPlanner:
             self._cached = None
             self._cached = inputs, await unbroken(asyncio.to_thread(self._claim_and_plan, inputs))
         return self._cached[1]
+
+    def _metadata_exceptions(self, tasks: Collection[Task]) -> Iterator[str]:
+        for task in tasks:
+            if task.spec.container.cloud_metadata:
+                record = self._attached.tasks.get(task.id)
+                yield from cloud_metadata.exception_rules(task, record.local_address if record else "")
 
     def _claim_and_plan(self, inputs: _PortInputs) -> published_ports.PortPlan:
         """Reserve the published ports on this node, and compute their nftables rules.
@@ -112,6 +120,7 @@ class PortPlanner:
         )
         ports = with_proxy_ports(ports, inputs.proxied, inputs.node, inputs.answers, inputs.reachable)
         ports = with_near_proxies(ports, inputs.near_proxies)
+        ports = replace(ports, metadata_exceptions=inputs.metadata_exceptions)
         return block_manager_ports(ports, inputs.managers)
 
     async def reserve(

@@ -23,7 +23,7 @@ def resolver_rules(address: str, port: int) -> tuple[Message, ...]:
     tracking (priority -200) and replies before it, so that it sees port 53 in both directions.
 
     The messages are encoded directly (nf_tables.h), because the bytes are the same for every task and, unlike
-    libnftables, this is thread-safe.
+    libnftables, this needs no lock.
     """
     table = attr(1, b"resolver\0")
     messages = [_nft_message(_NFT_TABLE, table + attr(2, _be32(0)), "resolver table")]

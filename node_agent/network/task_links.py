@@ -8,13 +8,14 @@ import socket
 from collections.abc import Iterable, Mapping, Sequence
 from pathlib import Path
 
-from node_agent.network import dns, link_messages, namespaces, netlink, resolver_rules, route_messages
+from node_agent.network import dns, link_messages, namespaces, netlink, nft, resolver_rules, route_messages
 from node_agent.network.fabric_changes import (
     task_messages,
     task_veth,
 )
 from node_agent.network.host_side import HostSide
 from node_agent.network.plan.addresses import veth_name
+from node_agent.network.plan.cloud_metadata import LAN_TABLE, lan_table
 from node_agent.network.plan.interfaces import Interface, TaskPlan
 from node_agent.network.plan.resolv_conf import RESOLVER
 from pyswarm.errors import PyswarmError
@@ -52,6 +53,8 @@ class TaskLinks:
         namespaces.write_sysctls(_TASK_SYSCTLS if plan.ipv6 else _TASK_SYSCTLS | NO_IPV6)
         with contextlib.closing(netlink.Socket(netlink.NETLINK_NETFILTER)) as rules:
             rules.transaction(_RESOLVER_RULES)
+        if plan.filters_lan:
+            _filter_lan()
         with contextlib.closing(netlink.Socket()) as inner:
             self._create_veths(task_id, plan)
             # Assign the addresses last, because their presence marks the namespace as complete.
@@ -144,6 +147,10 @@ class TaskLinks:
         restart."""
         return namespaces.run_in(path, dns.open_sockets)
 
+    def filter_lan(self, path: Path) -> None:
+        """Close a cloud's metadata service to a running task's macvlan and ipvlan links, including later ones."""
+        namespaces.run_in(path, _filter_lan)
+
     def set_mtus(self, mtus: Mapping[str, int], tasks: Iterable[Path]) -> Sequence[str]:
         """Set the MTU on both ends of each veth pair that connects a running task to the overlay namespace.
 
@@ -182,6 +189,11 @@ class TaskLinks:
                 )
                 fixed.append(f"link {link.name}")
         return fixed
+
+
+def _filter_lan() -> None:
+    with contextlib.closing(nft.Nft()) as rules:
+        rules.run(nft.replace(LAN_TABLE, lan_table()))
 
 
 def _by_index(interfaces: Iterable[Interface]) -> dict[int, Interface]:

@@ -17,9 +17,10 @@ from typing import TYPE_CHECKING, Protocol
 from urllib.parse import unquote_to_bytes, urlsplit
 
 from pyswarm import __version__
+from pyswarm.host.cloud_metadata import refuse_metadata
 
 if TYPE_CHECKING:
-    from aiohttp import ClientHandlerType, ClientRequest, ClientResponse
+    from aiohttp import AddrInfoType, ClientHandlerType, ClientRequest, ClientResponse
     from yarl import URL
 
 USER_AGENT = f"pyswarm/{__version__}"
@@ -59,7 +60,9 @@ class Response:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class HttpClient:
-    """The settings for requests. It keeps no connections or cookies, and decompresses nothing."""
+    """The settings for requests. It keeps no connections or cookies, and decompresses nothing.
+
+    It never connects to a cloud's metadata service, to which a user's URL, its DNS name or a redirect may lead."""
 
     tls: ssl.SSLContext
     proxies: Proxies | None
@@ -108,6 +111,7 @@ class HttpClient:
             async with (
                 # Not `trust_env`: that would also send the logins in ~/.netrc.
                 aiohttp.ClientSession(
+                    connector=aiohttp.TCPConnector(socket_factory=_open_socket),
                     headers={"User-Agent": USER_AGENT, "Accept-Encoding": "identity", **login},
                     timeout=timeout,
                     cookie_jar=aiohttp.DummyCookieJar(),
@@ -132,6 +136,12 @@ class HttpClient:
             raise UntrustedServer(str(error.certificate_error)) from None
         except (aiohttp.ClientError, HttpProcessingError, TimeoutError, ValueError) as error:
             raise RequestFailed(_describe(error)) from None
+
+
+def _open_socket(target: AddrInfoType) -> socket.socket:
+    family, kind, protocol, _, address = target
+    refuse_metadata(str(address[0]))
+    return socket.socket(family, kind, protocol)
 
 
 async def _route(proxies: Proxies | None, request: ClientRequest, send: ClientHandlerType) -> ClientResponse:

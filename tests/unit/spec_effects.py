@@ -105,6 +105,7 @@ _TESTED_IN = {
     },
     "tests/unit/manager/dispatcher/test_assignments.py": {"NetworkAttachmentSpec": "target aliases"},
     "tests/unit/manager/test_query.py": {"ServiceSpec": "name labels"},
+    "tests/integration/test_network_metadata.py": {"ContainerSpec": "cloud_metadata"},
     "tests/integration/test_network_ports.py": {"PortConfig": "target_port published_port"},
     "tests/golden": {"ServiceMode": "kind", "UpdateConfig": "parallelism delay monitor max_failure_ratio"},
 }

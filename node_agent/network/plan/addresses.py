@@ -145,7 +145,11 @@ def short_hash(text: str) -> str:
 @lru_cache(maxsize=16384)
 def veth_name(task_id: str, position: int) -> str:
     """Return the name of a task's veth end in the overlay namespace."""
-    return f"t{hashlib.sha256(task_id.encode()).hexdigest()[:10]}.{position}"
+    return f"{veth_prefix(task_id)}{position}"
+
+
+def veth_prefix(task_id: str) -> str:
+    return f"t{hashlib.sha256(task_id.encode()).hexdigest()[:10]}."
 
 
 def member_mac(member: Member) -> str:

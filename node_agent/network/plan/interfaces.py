@@ -24,6 +24,12 @@ def reaches_outside(task: Task, tables: Mapping[str, NetworkTable]) -> bool:
     return not task.networks or any(not spec.internal for spec in non_ingress or networks)
 
 
+def needs_lan_filter(task: Task, tables: Mapping[str, NetworkTable]) -> bool:
+    """Return whether the task's own namespace must close a cloud's metadata service (see `cloud_metadata`)."""
+    networks = (tables[a.network_id].network for a in task.networks if a.network_id in tables)
+    return not task.spec.container.cloud_metadata and any(lan_of(network.spec.driver) for network in networks)
+
+
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Interface:
     """One veth of a task."""
@@ -55,6 +61,8 @@ class TaskPlan:
     ipv6: bool = False
     forwards_dns: bool = True
     """Whether the task's DNS queries for external names are forwarded to upstream servers."""
+    filters_lan: bool = False
+    """The result of `needs_lan_filter`."""
 
 
 def plan_task(
@@ -105,6 +113,7 @@ def plan_task(
         interfaces=tuple(interfaces),
         ipv6=any(plans[attachment.network_id].ipv6 for attachment in task.networks),
         forwards_dns=reaches_outside(task, tables),
+        filters_lan=needs_lan_filter(task, tables),
     )
 
 

@@ -49,6 +49,8 @@ class PortPlan:
     fabric: Ruleset = field(default_factory=Ruleset)
     host6: Ruleset = field(default_factory=Ruleset)
     fabric6: Ruleset = field(default_factory=Ruleset)
+    metadata_exceptions: Sequence[str] = ()
+    """The `cloud_metadata.exception_rules` of this node's tasks."""
     aliases: frozenset[str] = frozenset()
     """Extra addresses on the overlay namespace's end of its link to the host. Each host IP on which ports are
     published specifically gets one, and so does the HTTP proxy.

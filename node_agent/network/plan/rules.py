@@ -11,6 +11,8 @@ TO_HOST = "to_host"
 """The chain that forwards a connection to the host."""
 TRANSIT_MARK = 1
 """The connection mark and routing table for connections that came in from the host."""
+METADATA_MARK = 2
+"""The mark of the packets that may go to a cloud's metadata service."""
 _MAX_MAP = 0xFFFF
 
 

@@ -50,6 +50,7 @@ KEYS_LEFT_OUT = {
     "schedule.schedule": "it is another name for `schedule.cron`",
     "backup.keep": "the agent applies it to restic's snapshots",
     "per_node": "each node then has its own data, which nothing moves, copies or backs up",
+    "cloud_metadata": "it changes only packet filters, and the simulated nodes have none",
     "shared_binds": "the simulated nodes have no directories",
     "on_conflict": "the agent applies it to files, and simulated volumes have none",
 }

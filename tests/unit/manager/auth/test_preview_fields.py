@@ -10,7 +10,7 @@ DROPPED = {
     specs.ServiceSpec: "cron autoscale auto_update canary dump",
     specs.EndpointSpec: "ports",
     specs.Route: "certificate key take_from allows_nobody wider_prefix",
-    specs.ContainerSpec: "device_requests mac_address",
+    specs.ContainerSpec: "device_requests mac_address cloud_metadata",
     specs.ResourceRequirements: "reservations memory_low cpu_shares cpu_rt_period cpu_rt_runtime blkio_weight "
     "blkio_weight_device",
     specs.Resources: "generic",

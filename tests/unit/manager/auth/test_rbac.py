@@ -165,6 +165,7 @@ async def test_an_object_that_an_administrator_shares_can_be_used():
 
 
 PRIVILEGES = {
+    "cloud metadata": {"cloud_metadata": True},
     "bind": {"mounts": (Mount(type="bind", source="/", target="/host"),)},
     "device": {
         "mounts": (
