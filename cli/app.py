@@ -414,6 +414,9 @@ format_option = click.option(
     metavar="FORMAT",
     help="Output format: table, json, yaml, 'table TEMPLATE' or a Go template.",
 )
+reveal_option = click.option(
+    "--reveal", is_flag=True, help="Show values, which may be passwords. Needs the operator role."
+)
 inspect_format_option = click.option(
     "-f", "--format", default="", metavar="FORMAT", help="Output format: json, yaml or a Go template."
 )

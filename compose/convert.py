@@ -11,8 +11,8 @@ from typing import Literal, cast
 
 from compose import convert_domains, convert_fields, file_binds, model, spec_validation
 from compose.builds import Build, Builds, image_name
-from compose.errors import Position, Problem, Report
-from compose.generate import hidden_in_errors, without_values
+from compose.errors import ComposeErrors, Position, Problem, Report
+from compose.interpolated_values import hide_in_errors, hide_in_problems
 from compose.previews import read_settings
 from compose.project import Project, declared_keys
 from compose.short_syntax import MAX_PORTS
@@ -101,12 +101,14 @@ def convert_stack(
     Raises ComposeErrors if something cannot be deployed, such as a secret whose file is missing or a port range that
     cannot be published.
     """
-    with hidden_in_errors(project.recipe_values):
+    try:
         specs = _Converter(project, stack, one_machine, compose_style).convert()
+    except ComposeErrors as errors:
+        raise hide_in_errors(errors, project.interpolated, project.ungenerated) from None
     return replace(
         specs,
-        warnings=without_values(specs.warnings, project.recipe_values),
-        advice=without_values(specs.advice, project.recipe_values),
+        warnings=hide_in_problems(specs.warnings, project.interpolated),
+        advice=hide_in_problems(specs.advice, project.interpolated),
     )
 
 

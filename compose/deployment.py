@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Protocol
@@ -122,7 +123,7 @@ class Planned:
 
 
 Planner = Callable[[StackSpecs, "StackState", bool, "Versions"], Awaitable["StackPlan"]]
-"""A function that runs `plan_stack` elsewhere, such as in another thread."""
+"""A function that makes the plan in place of `plan_stack`."""
 
 
 async def planned(
@@ -131,10 +132,12 @@ async def planned(
     prune: bool,
     planner: Planner | None = None,
     request: DeployRequest | None = None,
+    *,
+    reveal: bool = False,
 ) -> Planned:
     """Plan what a deploy would change, by asking the managers for a dry run of `request` (default: a plain
-    deploy of `specs`). Image tags are resolved to digests as in a real deploy. Raises Invalid for a
-    dependency cycle.
+    deploy of `specs`). Image tags are resolved to digests as in a real deploy. Only with `reveal` does the plan have
+    values, such as those of variables. Raises Invalid for a dependency cycle.
     """
     # A deploy needs no plan.
     from compose.plan import (
@@ -165,7 +168,7 @@ async def planned(
     images = {name: each.image for name, each in services.items() if each.image}
     pinned = (with_container(s, image=images.get(s.name, s.task.container.image)) for s in specs.services)
     given = replace(specs, services=tuple(pinned)), current, prune, versions
-    plan = await planner(*given) if planner else plan_stack(*given)
+    plan = await (planner(*given) if planner else asyncio.to_thread(plan_stack, *given, reveal=reveal))
     if not refused:
         plan = without_needed_secrets(plan, {each.name for each in answer.actions if each.action == "remove"})
     retried = {name for name, each in services.items() if each.retry}

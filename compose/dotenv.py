@@ -39,15 +39,12 @@ class LockedSource(Source):
 
 @dataclass(frozen=True, slots=True, eq=False)
 class DecryptedSource(Source):
-    """A decrypted env file. Errors do not quote it, because they reach logs and notifications."""
+    """A decrypted env file."""
 
     values: set[str] = field(default_factory=set[str], repr=False)
-    """Collects the parsed values, so that they can be hidden elsewhere too."""
+    """Collects the parsed values, so that a deploy can warn if a build argument has one."""
     is_rendered: bool = False
     """Whether `render` made the text from a YAML or JSON file."""
-
-    def line(self, number: int) -> str:
-        return ""
 
 
 def nothing(_name: str) -> str | None:
@@ -156,7 +153,7 @@ def parse_raw(source: Source, lookup: Lookup = nothing, budget: Budget | None = 
     source = _with_line_feeds(source)
     _refuse_encrypted(source)
     for number, line in enumerate(source.text.split("\n"), 1):
-        position = Position(source, number, 1)
+        position = _position(source, number)
         if "\r" in line.strip():
             raise _mixed_line_ends(source, number)
         budget.spend(position, values=1)
@@ -165,7 +162,7 @@ def parse_raw(source: Source, lookup: Lookup = nothing, budget: Budget | None = 
             continue
         name, equals, value = line.partition("=")
         if not name or any(char.isspace() for char in name):
-            raise _error(source, number, f'variable name "{name}" is empty or contains whitespace')
+            raise _error(source, number, "the variable's name is empty or contains whitespace")
         if equals:
             found[name] = value
         elif (inherited := lookup(name)) is not None:
@@ -195,10 +192,14 @@ _INVALID_BYTES = re.compile("[\udc80-\udcff]")
 """Matches the surrogates that stand for the invalid bytes in a shell's variable."""
 
 
+def _position(source: Source, line: int) -> Position:
+    """Return a position without the file's text, so that no error has an excerpt of it."""
+    return Position(Source(source.name), line, 1)
+
+
 def _error(source: Source, line: int, message: str) -> ComposeErrors:
-    if isinstance(source, DecryptedSource):
-        message = "this line is invalid after decryption: check its name, quotes and $ signs with `sops edit`"
-    return refusal(message, Position(source, line, 1))
+    """Return an error whose `message` must quote nothing from the line: even an invalid name may be part of a key."""
+    return refusal(message, _position(source, line))
 
 
 class _Parser:
@@ -215,7 +216,7 @@ class _Parser:
         self._lookup = lookup
         self._earlier = above
         self._at = 0
-        self._position = Position(source, 1, 1)
+        self._position = _position(source, 1)
         """The line on which the current statement starts."""
         self._is_cut = False
         """Whether the current value refers to an unset variable, whose name may be part of a password."""
@@ -228,7 +229,7 @@ class _Parser:
         start = 0
         while self._to_statement():
             line = self._position.line + self._text.count("\n", start, self._at)
-            start, self._position = self._at, Position(self._source, line, 1)
+            start, self._position = self._at, _position(self._source, line)
             self._budget.spend(self._position, values=1)
             if unquoted := _UNQUOTED.match(self._text, start):
                 self._check_line_ends(start, unquoted.end())
@@ -279,19 +280,16 @@ class _Parser:
         while end < len(text) and text[end] not in "=:\n":
             char = text[end]
             if char not in _SPACES and char not in "_.-[]" and not char.isalpha() and not char.isnumeric():
-                rest = text[start:].split("\n", 1)[0]
                 raise _error(
                     self._source,
                     self._position.line,
-                    f'unexpected character "{char}" in variable name "{rest}": write NAME=value',
+                    "the variable's name has an unexpected character: write NAME=value",
                 )
             end += 1
         name = text[start:end].rstrip()
         if " " in name:
             raise _error(
-                self._source,
-                self._position.line,
-                f'variable name "{name}" contains a space: write NAME=value',
+                self._source, self._position.line, "the variable's name contains a space: write NAME=value"
             )
         bare = end >= len(text) or text[end] == "\n"
         self._at = min(end + 1, len(text))
@@ -330,8 +328,7 @@ class _Parser:
                     chars.append("\\")
                     escaped = False
                 chars.append(char)
-        shown = self._text[self._at :].split("\n", 1)[0]
-        raise _error(self._source, self._position.line, f"quoted value {shown} has no closing {quote}")
+        raise _error(self._source, self._position.line, f"the quoted value has no closing {quote}")
 
     def _expand(self, value: str, environment: Mapping[str, str]) -> str:
         if "$" not in value:

@@ -134,6 +134,8 @@ class Report:
         self.advice: list[Problem] = []
         self.blank_variables: set[str] = set()
         """The variables that were used while they had neither a value nor a default."""
+        self.interpolated: dict[Position, dict[str, str]] = {}
+        """The variables that were used; see `compose.interpolated_values`."""
         self.templates = False
         """Whether variables were left uninterpolated, so that values containing one cannot be validated yet."""
         self.passed_over = 0

@@ -24,6 +24,7 @@ from compose.shapes import (
     Shape,
     ShortOrObj,
     Text,
+    quoted,
     shown,
     wrong_type,
     wrong_value,
@@ -158,7 +159,7 @@ def ports(port: Shape[A]) -> Shape[list[A]]:
                     if len(found) > MAX_PORTS:
                         raise ShortSyntaxError(f"a service cannot have more than {MAX_PORTS} ports")
                 except ShortSyntaxError as error:
-                    wrong_value(str(error), item, item_path, report)
+                    wrong_value(error.describe(item), item, item_path, report)
                     if report.templates:
                         found.append(item)
             else:
@@ -249,7 +250,7 @@ def gpus(request: Shape[A]) -> Shape[list[A]]:
     def read(node: Node, path: str, report: Report) -> Node:
         if isinstance(node.value, str):
             if node.value != "all":
-                return wrong_value(f'"{shown(node.value)}" is not "all" or a list', node, path, report)
+                return wrong_value(f'{quoted(node)} is not "all" or a list', node, path, report)
             return lift([{"count": -1}], node)
         return listed.read(node, path, report)
 

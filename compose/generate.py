@@ -2,21 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Generator, Iterable, Mapping
-from contextlib import contextmanager
-from dataclasses import replace
 from typing import NamedTuple
 
 from compose import model
-from compose.errors import ComposeErrors, Problem, Report
+from compose.errors import Report
 from compose.tree import Node, below, mapping, sequence
-from pyswarm.rules.stacks.generated_values import (
-    ALPHABETS,
-    DEFAULT_LENGTH,
-    MAX_VARIABLES,
-    hide_values,
-    is_value,
-)
+from pyswarm.rules.stacks.generated_values import ALPHABETS, DEFAULT_LENGTH, MAX_VARIABLES
 
 _PATH = "x-pyswarm.generate"
 
@@ -49,19 +40,3 @@ def read_recipes(document: Node, report: Report) -> dict[str, Recipe]:
         elif recipes.setdefault(name, recipe) != recipe:
             report.error(f"{name} is listed twice with different settings: remove one", path, entry.pos)
     return recipes
-
-
-def without_values(problems: Iterable[Problem], values: Mapping[str, str]) -> tuple[Problem, ...]:
-    return tuple(replace(problem, message=hide_values(problem.message, values)) for problem in problems)
-
-
-@contextmanager
-def hidden_in_errors(values: Mapping[str, str]) -> Generator[None]:
-    """Keep these variables' values out of the ComposeErrors that the block raises."""
-    try:
-        yield
-    except ComposeErrors as errors:
-        if not values:
-            raise
-        problems, warnings = without_values(errors.problems, values), without_values(errors.warnings, values)
-        raise ComposeErrors(problems, warnings, (n for n in values if not is_value(values[n]))) from None

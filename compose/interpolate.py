@@ -91,8 +91,8 @@ class Substitution:
         if following == "{":
             end = closing_brace(template, dollar)
             if end < 0:
-                raise _malformed(template, "close ${ with }, or ")
-            return self._braced(template, template[dollar + 2 : end], depth), end + 1
+                raise TemplateError("invalid interpolation: close ${ with }, or write $$ for a dollar sign")
+            return self._braced(template[dollar + 2 : end], depth), end + 1
         name = _NAME.match(template, dollar + 1)
         if name is None:
             return "$", dollar + 1
@@ -107,10 +107,10 @@ class Substitution:
             return ""
         return value
 
-    def _braced(self, template: str, body: str, depth: int) -> str:
+    def _braced(self, body: str, depth: int) -> str:
         name, operator, rest = split_braced(body)
         if not name:
-            raise _malformed(template)
+            raise TemplateError("invalid interpolation: use ${NAME}, or write $$ for a dollar sign")
         if not operator:
             return self._value(name)
         self.used.append(name)
@@ -125,13 +125,8 @@ class Substitution:
             if value is None and not rest:
                 self.blank.add(name)
             return self.fill(rest, depth + 1)
-        self._required.setdefault(name, self.fill(rest, depth + 1))
+        self._required.setdefault(name, rest)  # as written, because an error shows no variable's value
         return ""  # `fill` raises at the template's end, when all missing variables are known
-
-
-def _malformed(template: str, first: str = "") -> TemplateError:
-    shown = template if len(template) <= 80 else template[:77] + "..."
-    return TemplateError(f'invalid interpolation "{shown}": {first}write $$ for a dollar sign')
 
 
 def closing_brace(template: str, dollar: int) -> int:
@@ -184,14 +179,25 @@ class _Interpolation:
             entries: dict[str, Node] = {}
             for key, child in value.items():
                 new = self.walk(child, child_path(path, key))
-                changed = changed or new is not child
+                if new is not child:
+                    changed = True
+                    self._record(self._used_at(child), node.key_position(key), node.pos)
                 entries[key] = new
             return node.replaced(entries) if changed else node
         if isinstance(value, list):
             items = [self.walk(child, f"{path}[{index}]") for index, child in enumerate(value)]
-            same = all(new is old for new, old in zip(items, value, strict=True))
-            return node if same else node.replaced(items)
+            filled = [old for new, old in zip(items, value, strict=True) if new is not old]
+            for child in filled:
+                self._record(self._used_at(child), node.pos)
+            return node.replaced(items) if filled else node
         return node
+
+    def _used_at(self, node: Node) -> Mapping[str, str]:
+        return self._report.interpolated.get(node.pos, {})
+
+    def _record(self, used: Mapping[str, str], *positions: Position) -> None:
+        for position in positions:
+            self._report.interpolated.setdefault(position, {}).update(used)
 
     def _text(self, node: Node, template: str, path: str) -> Node:
         substitution = Substitution(self._environment, self._budget, node.pos)
@@ -210,6 +216,7 @@ class _Interpolation:
                     node.pos,
                     (MissingVariable(name),),
                 )
+        self._record({name: self._environment.get(name, "") for name in substitution.used}, node.pos)
         via = ", ".join(f"${{{name}}}" for name in dict.fromkeys(substitution.used))
         return Node(filled, node.pos, None, node.tag, via)
 

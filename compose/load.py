@@ -21,8 +21,9 @@ from compose.budget import Budget, OverBudget, byte_size
 from compose.check import check, check_container_names
 from compose.errors import NOWHERE, ComposeErrors, MissingVariable, Position, Report, Source, refusal
 from compose.files import DISK, Files, decrypt_secret, read_bytes, read_env_file, read_file, shown_path
-from compose.generate import Recipe, hidden_in_errors, read_recipes, without_values
+from compose.generate import Recipe, read_recipes
 from compose.interpolate import Variable, interpolate, variables
+from compose.interpolated_values import hide_in_errors, hide_in_problems
 from compose.merge import drop_repeats, merge_definition, merge_files, merge_service, settle
 from compose.normalize import default_contexts, named_only, normalize, project_name
 from compose.paths import Resolver, absolute, is_remote
@@ -106,8 +107,10 @@ def load_project(
     """
     with _gc_disabled():
         loader = _Loader(files, project_directory, env_files, environ, stdin, passes, disk, dotenv_overrides)
-        with hidden_in_errors(loader.recipe_values):
+        try:
             return loader.load(project_name, profiles, services, strict, use)
+        except ComposeErrors as errors:
+            raise hide_in_errors(errors, loader.interpolated, loader.ungenerated) from None
 
 
 def load_template(
@@ -247,7 +250,8 @@ class _Loader:
         self._dotenv_overrides = dotenv_overrides or {}
         self._lacks_dotenv = False
         self._recipes: dict[str, Recipe] = {}
-        self.recipe_values: dict[str, str] = {}
+        self.ungenerated: set[str] = set()
+        self.interpolated = self._report.interpolated
         self._passes = passes
         self._normalize = normalize if passes.defaults else named_only
         self._disk = disk
@@ -380,7 +384,8 @@ class _Loader:
             for name, recipe in read_recipes(document, self._report).items():
                 if not is_value(environment.get(name)):
                     environment[name] = self._environment[name] = placeholder(name)
-                self._recipes[name], self.recipe_values[name] = recipe, environment[name]
+                    self.ungenerated.add(name)
+                self._recipes[name] = recipe
 
     def _merge_all(self, trees: Iterable[Node]) -> Node | None:
         """Merge the parsed files in order, with later ones overriding earlier ones.
@@ -844,10 +849,11 @@ class _Loader:
             configs=Typed(root.get("configs"), model.FileObject, "configs"),
             models=Typed(root.get("models"), model.LanguageModel, "models"),
             environment=self._environment,
-            warnings=without_values(self._report.warnings, self.recipe_values),
+            warnings=hide_in_problems(self._report.warnings, self.interpolated),
             advice=tuple(dict.fromkeys(self._report.advice)),
             recipes=self._recipes,
-            recipe_values=self.recipe_values,
+            ungenerated=sorted(self.ungenerated),
+            interpolated=self.interpolated,
             files=tuple(self._read),
             given_files=self._files,
             has_own_name=self._has_own_name,

@@ -20,6 +20,7 @@ from pyswarm.identity.workloads import ONE_OFF, workload_of
 from pyswarm.objects import Config, Network, Secret, Service, Volume
 from pyswarm.plumbing.printable import escaped
 from pyswarm.rules.domains.dns_status import by_type
+from pyswarm.rules.secrets.values import HIDDEN
 from pyswarm.rules.services.change_sentences import sentences
 from pyswarm.rules.services.spec_diff import FieldChange, diff, size_and_digest
 from pyswarm.rules.volumes.group_settings import own_spec
@@ -107,8 +108,6 @@ class Change:
     id: str = ""
     """The id of the existing object, if any."""
     fields: tuple[FieldChange, ...] = ()
-    spec: Spec | None = None
-    """The spec to send, or None for a removal."""
     reason: str = ""
     """The reason why the object is replaced or kept unchanged."""
     unknown: tuple[str, ...] = ()
@@ -150,10 +149,15 @@ class StackPlan:
 
 
 def plan_stack(
-    desired: StackSpecs, current: StackState, prune: bool, versions: Versions | None = None
+    desired: StackSpecs,
+    current: StackState,
+    prune: bool,
+    versions: Versions | None = None,
+    *,
+    reveal: bool = False,
 ) -> StackPlan:
     """Plan the changes that turn the `current` stack into `desired`. With `prune`, objects that are not in `desired`
-    are removed.
+    are removed. Only with `reveal` does the plan have values.
 
     `versions` is the managers' report of which stored secrets and configs match the desired content. Without it, this
     function compares the content of configs itself, and cannot detect a changed secret value.
@@ -169,10 +173,12 @@ def plan_stack(
         existing = {object_.spec.name: object_ for object_ in _objects(current, kind)}
         for spec in _specs(desired, kind):
             if (version := known.get((kind, spec.name))) is not None:
-                changes[kind, spec.name] = _version_change(kind, spec, version, _objects(current, kind))
+                changes[kind, spec.name] = _version_change(
+                    kind, spec, version, _objects(current, kind), reveal
+                )
             else:
                 resolved = _renamed(spec, known) if isinstance(spec, ServiceSpec) else spec
-                changes[kind, spec.name] = _change(kind, resolved, existing.get(spec.name), names)
+                changes[kind, spec.name] = _change(kind, resolved, existing.get(spec.name), names, reveal)
     waves = [tuple(changes[key] for key in wave if key in changes) for wave in order]
     waves += _removals(desired, current, changes) if prune else []
     kept = [wave for wave in waves if wave]
@@ -342,36 +348,35 @@ def _removals(
 # ---------------------------------------------------------------------------------------- comparing
 
 
-def _version_change(kind: Kind, spec: Spec, version: Version, objects: Sequence[Object]) -> Change:
+def _version_change(
+    kind: Kind, spec: Spec, version: Version, objects: Sequence[Object], reveal: bool
+) -> Change:
     """Plan the change to one secret or config. `version` identifies the object, existing or new, in which the managers
     would store its content."""
     known = next((object_ for object_ in objects if object_.id == version.id), None)
     if known is not None:
         labels = {key: value for key, value in known.spec.labels.items() if key != VERSION_OF_LABEL}
-        fields = diff(labels, dict(spec.labels), "labels")
+        fields = diff(labels, dict(spec.labels), "labels", reveal=reveal)
         action: Action = "update" if fields else "unchanged"
         unknown = ("data",) if version.is_presumed else ()
-        return Change(
-            action=action, kind=kind, name=spec.name, id=known.id, fields=fields, spec=spec, unknown=unknown
-        )
+        return Change(action=action, kind=kind, name=spec.name, id=known.id, fields=fields, unknown=unknown)
     existing = [object_ for object_ in objects if base_name(object_.spec) == spec.name]
     if not existing:
-        return Change(action="create", kind=kind, name=spec.name, spec=spec)
+        return Change(action="create", kind=kind, name=spec.name)
     latest = max(existing, key=lambda object_: (object_.meta.created_at, object_.id))
     return Change(
         action="replace",
         kind=kind,
         name=spec.name,
         id=latest.id,
-        fields=(FieldChange(path="data", old=_content(latest.spec), new=_content(spec)),),
-        spec=spec,
+        fields=(FieldChange(path="data", old=_content(latest.spec, reveal), new=_content(spec, reveal)),),
         reason="" if version.stored else f"as {version.name}: a {kind} is immutable, so a new one is created",
     )
 
 
-def _content(spec: object) -> str:
-    """Summarize a config's data by size and digest. A secret's data is not revealed."""
-    return size_and_digest(spec.data) if isinstance(spec, ConfigSpec) else "(secret)"
+def _content(spec: object, reveal: bool) -> str:
+    """Summarize a config's data by size and digest, with which a reader could test guesses. Never a secret's."""
+    return size_and_digest(spec.data) if reveal and isinstance(spec, ConfigSpec) else HIDDEN
 
 
 def _renamed(spec: ServiceSpec, versions: Versions) -> ServiceSpec:
@@ -397,24 +402,25 @@ def _renamed(spec: ServiceSpec, versions: Versions) -> ServiceSpec:
     )
 
 
-def _change(kind: Kind, spec: Spec, existing: Object | None, names: Mapping[str, str]) -> Change:
+def _change(
+    kind: Kind, spec: Spec, existing: Object | None, names: Mapping[str, str], reveal: bool
+) -> Change:
     if existing is None:
-        return Change(action="create", kind=kind, name=spec.name, spec=spec)
+        return Change(action="create", kind=kind, name=spec.name)
     if isinstance(spec, ServiceSpec) and isinstance(existing, Service):
-        return _service_change(spec, existing, names)
+        return _service_change(spec, existing, names, reveal)
     unknown: tuple[str, ...] = ()
     old: Spec = own_spec(existing) if isinstance(existing, Volume) else existing.spec
     if isinstance(old, SecretSpec) and isinstance(spec, SecretSpec) and not old.data and spec.data:
         unknown = ("data",)
         old = replace(old, data=spec.data)
-    fields = diff(old, spec)
+    fields = diff(old, spec, reveal=reveal)
     base = Change(
         action="unchanged",
         kind=kind,
         name=spec.name,
         id=existing.id,
         fields=fields,
-        spec=spec,
         unknown=unknown,
     )
     if not fields:
@@ -443,7 +449,7 @@ def _change(kind: Kind, spec: Spec, existing: Object | None, names: Mapping[str,
     return replace(base, action="replace", reason=reason)
 
 
-def _service_change(spec: ServiceSpec, existing: Service, names: Mapping[str, str]) -> Change:
+def _service_change(spec: ServiceSpec, existing: Service, names: Mapping[str, str], reveal: bool) -> Change:
     old, new = _comparable(existing.spec, names), _comparable(spec, names)
     if _same_image(old.task.container.image, new.task.container.image):
         old = with_container(old, image=new.task.container.image)
@@ -453,14 +459,13 @@ def _service_change(spec: ServiceSpec, existing: Service, names: Mapping[str, st
         old, new = with_replicas(old, existing.replicas), with_replicas(new, kept.replicas)
     elif spec.autoscale is not None:
         new = with_replicas(new, spec.autoscale.limited(max(existing.replicas, spec.mode.replicas)))
-    fields = diff(old, new)
+    fields = diff(old, new, reveal=reveal)
     base = Change(
         action="update" if fields else "unchanged",
         kind="service",
         name=spec.name,
         id=existing.id,
         fields=fields,
-        spec=spec,
     )
     if existing.spec.mode.kind != spec.mode.kind:
         return replace(base, action="replace", reason="the mode of a service cannot be changed")

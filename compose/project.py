@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 import re
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Literal
 
@@ -13,8 +13,8 @@ import yaml
 from compose.errors import MissingVariable, Position, Problem
 from compose.generate import Recipe
 from compose.interpolate import Variable
+from compose.interpolated_values import InterpolatedValues
 from compose.tree import Node, below, mapping, place, plain, sequence
-from pyswarm.rules.stacks.generated_values import is_value
 
 if TYPE_CHECKING:
     from compose.model import FileObject, LanguageModel, Network, Service, Volume
@@ -65,8 +65,11 @@ class Project:
     """The variables that the files use, and that have neither a value nor a default."""
     recipes: Mapping[str, Recipe] = field(default_factory=dict[str, Recipe])
     """The variables of `x-pyswarm.generate`."""
-    recipe_values: Mapping[str, str] = field(default_factory=dict[str, str], repr=False)
-    """Their values or placeholders."""
+    ungenerated: Sequence[str] = ()
+    """Those of them that have only a placeholder."""
+    interpolated: InterpolatedValues = field(
+        default_factory=dict[Position, Mapping[str, str]], repr=False, compare=False
+    )
     lacks_dotenv: bool = False
     """Whether other variables stand in for a missing `.env` that a service reads as its `env_file`."""
     relative_binds: Mapping[str, str] = field(default_factory=dict[str, str])
@@ -84,11 +87,6 @@ class Project:
     no specs. They stay in `services` because they affect the others, as with an alias in `links`."""
     all_resources: bool = False
     """Whether networks, volumes and other resources count even if no service uses them."""
-
-    @property
-    def ungenerated(self) -> list[str]:
-        """The variables of `x-pyswarm.generate` that have only a placeholder."""
-        return sorted(name for name, value in self.recipe_values.items() if not is_value(value))
 
     def position(self, *path: str | int) -> Position:
         """Return the source position of the value at `path`: `position("services", "web", "ports", 0)`."""

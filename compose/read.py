@@ -46,6 +46,8 @@ _SPECIAL_FLOATS = {
     **{f".{word}": float("nan") for word in ("nan", "NaN", "NAN")},
 }
 _CORE = "tag:yaml.org,2002:"
+_UNKNOWN_TAG = "unknown tag: use !reset or !override, or quote a value that begins with !"
+"""It does not name the tag, which may be a password."""
 
 
 def decode(data: bytes, name: str, directory: str = "") -> Source:
@@ -300,9 +302,9 @@ class _Reader:
                 return float(value)
             expected = {"int": int, "float": float, "bool": bool, "null": type(None)}[name]
             if type(value) is not expected:
-                raise refusal(f'"{text}" is not a value of type !!{name}', position)
+                raise refusal(f"the value is not of type !!{name}", position)
             return value
-        raise refusal(f'unknown tag "{tag}": only !reset and !override are known', position)
+        raise refusal(_UNKNOWN_TAG, position)
 
     def _open(self, event: Any, stack: list[_Open], is_mapping: bool) -> None:
         position = self._position(event)
@@ -313,7 +315,7 @@ class _Reader:
         if tag in (_CORE + "map", _CORE + "seq", "!"):
             tag = ""
         if tag not in ("", "!reset", "!override"):
-            raise refusal(f'unknown tag "{tag}": only !reset and !override are known', position)
+            raise refusal(_UNKNOWN_TAG, position)
         if stack and stack[-1].entries is not None and stack[-1].key is None:
             raise refusal("a mapping's key must be a string, not a collection", position)
         if event.anchor:
@@ -356,7 +358,9 @@ class _Reader:
             raise refusal(f"alias *{name} is inside its own anchor", position)
         known = self._anchors.get(name)
         if known is None:
-            raise refusal(f"alias *{name} has no anchor &{name} before it", position)
+            raise refusal(
+                "the alias has no anchor before it: define one, or quote a value that begins with *", position
+            )
         node, size, repeated_bytes = known
         self._count(size, position)
         self._bytes += repeated_bytes

@@ -5,6 +5,7 @@ which lists the changes, and shows the changes to their files as unified diffs. 
 from __future__ import annotations
 
 import difflib
+from collections import Counter
 from collections.abc import Iterable, Mapping
 from dataclasses import replace
 from typing import TypeVar
@@ -14,7 +15,6 @@ from compose.plan import Key, StackState, Version, Versions
 from pyswarm.api import RevisionContent
 from pyswarm.identity.stack_names import stack_of
 from pyswarm.objects import Config, Network, Secret, Service, Volume
-from pyswarm.plumbing.url_passwords import mask_passwords
 from pyswarm.specs import (
     VERSION_OF_LABEL,
     ConfigSpec,
@@ -83,18 +83,22 @@ def _with_declared_names(spec: ServiceSpec, content: RevisionContent) -> Service
     return with_container(spec, secrets=declared(container.secrets), configs=declared(container.configs))
 
 
-def file_diffs(old: RevisionContent, new: RevisionContent, labels: tuple[str, str]) -> dict[str, list[str]]:
+def file_diffs(
+    old: RevisionContent, new: RevisionContent, labels: tuple[str, str], *, reveal: bool
+) -> dict[str, list[str]]:
     """Return a unified diff, as lines, for each file that differs between two revisions.
 
-    If either revision was stored without its files, only the configs are compared. The values of secrets are
-    never compared.
+    Any line may hold a value, so without `reveal` the lines are only counted. If either revision was stored without
+    its files, only the configs are compared. The values of secrets are never compared.
     """
     with_files = old.sources is not None and new.sources is not None
     before, after = _texts(old, with_files), _texts(new, with_files)
     return {
-        name: _unified(
-            before.get(name, b""), after.get(name, b""), f"{name} ({labels[0]})", f"{name} ({labels[1]})"
-        )
+        name: [
+            f"--- {name} ({labels[0]})",
+            f"+++ {name} ({labels[1]})",
+            *_compare(before.get(name, b""), after.get(name, b""), reveal),
+        ]
         for name in sorted(before.keys() | after.keys())
         if before.get(name, b"") != after.get(name, b"")
     }
@@ -110,13 +114,16 @@ def _texts(content: RevisionContent, with_files: bool) -> Mapping[str, bytes]:
     return {**files, VARIABLES: variables.encode()}
 
 
-def _unified(old: bytes, new: bytes, old_name: str, new_name: str) -> list[str]:
-    header = [f"--- {old_name}", f"+++ {new_name}"]
+def _compare(old: bytes, new: bytes, reveal: bool) -> list[str]:
     if b"\0" in old or b"\0" in new:
-        return [*header, "The binary contents differ"]
+        return ["The binary contents differ"]
     before, after = (data.decode(errors="replace").splitlines() for data in (old, new))
     if max(len(before), len(after)) > MAX_DIFF_LINES:
-        return [*header, f"The contents differ, and have more than {MAX_DIFF_LINES} lines"]
-    # Masked afterwards, so that a line whose password has changed still shows.
-    lines = list(map(mask_passwords, difflib.unified_diff(before, after, old_name, new_name, lineterm="")))
-    return lines or [*header, "Only the line endings or the encoding differ"]
+        return [f"The contents differ, and have more than {MAX_DIFF_LINES} lines"]
+    lines = list(difflib.unified_diff(before, after, lineterm=""))[2:]
+    if not lines:
+        return ["Only the line endings or the encoding differ"]
+    if reveal:
+        return lines
+    signs = Counter(line[0] for line in lines)
+    return [f"Hidden lines: {signs['+']} added, {signs['-']} removed"]

@@ -91,6 +91,11 @@ def shown(value: object) -> str:
     return text if len(text) <= 60 else text[:57] + "..."
 
 
+def quoted(node: Node, part: str | None = None) -> str:
+    """Name a value, or a `part` of it, in the message for `wrong_value`. A variable's value is not shown."""
+    return "the value" if node.via else f'"{shown(node.value if part is None else part)}"'
+
+
 def wrong_value(message: str, node: Node, path: str, report: Report) -> Node:
     """Report a value that has the right type but is invalid. If the value was interpolated from variables such as
     `${PORT}`, the message names them."""
@@ -124,7 +129,7 @@ class Text(Shape[str]):
         value = node.value
         if isinstance(value, str):
             if self._pattern is not None and not self._pattern.search(value):
-                return wrong_value(f'"{shown(value)}" is not {self._description}', node, path, report)
+                return wrong_value(f"{quoted(node)} is not {self._description}", node, path, report)
             return node
         if value is None and self._nullable:
             return node
@@ -165,7 +170,7 @@ class Enum(Shape[str]):
         if value in self._words:
             return node
         hint = "" if report.full else near_miss(value, self._words)
-        message = f'"{shown(value)}" is not {self.expected}{hint}'
+        message = f"{quoted(node)} is not {self.expected}{hint}"
         return wrong_value(message, node, path, report)
 
 
@@ -197,7 +202,7 @@ class Bool(Shape[bool]):
                         note_code=NoteCode.SYNTAX_OUTDATED,
                     )
                 return node.replaced(parsed)
-            return wrong_value(f'"{shown(value)}" is not true or false', node, path, report)
+            return wrong_value(f"{quoted(node)} is not true or false", node, path, report)
         return wrong_type(self.expected, node, path, report)
 
 
@@ -219,7 +224,7 @@ class Int(Shape[int]):
         if isinstance(value, str) and (self._strings or node.via):
             number = parse_integer(value)
             if number is None:
-                return wrong_value(f'"{shown(value)}" is not a whole number', node, path, report)
+                return wrong_value(f"{quoted(node)} is not a whole number", node, path, report)
             value = number
         if isinstance(value, float) and (self._floats or value.is_integer()):
             value = int(value) if abs(value) < 2**63 else 2**63
@@ -247,7 +252,7 @@ class Float(Shape[float]):
         if isinstance(value, str):
             number = parse_float(value)
             if number is None:
-                return wrong_value(f'"{shown(value)}" is not a number', node, path, report)
+                return wrong_value(f"{quoted(node)} is not a number", node, path, report)
             value = number
         if isinstance(value, bool) or not isinstance(value, (int, float)):
             return wrong_type(self.expected, node, path, report)
@@ -280,7 +285,7 @@ class Size(Shape[int]):
         if isinstance(value, str):
             size = parse_size(value)
             if size is None:
-                message = f'"{shown(value)}" is not a size: write bytes, or a number with k, m or g'
+                message = f"{quoted(node)} is not a size: write bytes, or a number with k, m or g"
                 return wrong_value(message, node, path, report)
         elif self._numbers and self._is_number(value):
             size = int(value) if abs(value) < 2**63 else 2**63
@@ -310,7 +315,7 @@ class Duration(Shape[float]):
             return wrong_type(self.expected, node, path, report, hint)
         span = parse_duration(value)
         if span is None:
-            message = f'"{shown(value)}" is not a duration: write a number with ms, s, m, h or d'
+            message = f"{quoted(node)} is not a duration: write a number with ms, s, m, h or d"
             return wrong_value(message, node, path, report)
         return node.replaced(duration_text(span))
 
@@ -327,7 +332,7 @@ class Microseconds(Shape[int]):
             if number is None:
                 span = parse_duration(value)
                 if span is None:
-                    return wrong_value(f'"{shown(value)}" is not {self.expected}', node, path, report)
+                    return wrong_value(f"{quoted(node)} is not {self.expected}", node, path, report)
                 number = span // 1000
             value = number
         if isinstance(value, bool) or not isinstance(value, (int, float)):
@@ -593,7 +598,7 @@ class MapOrList(Shape[dict[str, A]]):
                 continue
             name, equals, rest = text.partition("=")
             if not name:
-                report.error(f'"{shown(text)}" has no name before "="', item_path, item.pos)
+                report.error('has no name before "="', item_path, item.pos)
                 continue
             if self._variables and name[-1:].isspace():
                 message = f'"{shown(name)}" ends with a space: write {shown(name.rstrip())}=value'

@@ -7,7 +7,7 @@ import re
 from contextlib import suppress
 
 from compose.errors import Report
-from compose.shapes import in_quotes, shown, wrong_type, wrong_value
+from compose.shapes import quoted, shown, wrong_type, wrong_value
 from compose.tree import Node
 from compose.units import parse_integer
 from pyswarm.docker.ports import parse_port_range, split_port_mapping
@@ -22,7 +22,15 @@ _OPERATORS = frozenset(";&|<>")
 
 
 class ShortSyntaxError(Exception):
-    """Text that is not valid short syntax. The message says what is wrong."""
+    """Text that is not valid short syntax. `problem` says what is wrong with its `part`, or else with all of it."""
+
+    def __init__(self, problem: str, part: str | None = None) -> None:
+        super().__init__(problem)
+        self._part = part
+
+    def describe(self, node: Node) -> str:
+        """Return the message for the value that has this error."""
+        return str(self) if self._part is None else f"{quoted(node, self._part)} {self}"
 
 
 # ---------------------------------------------------------------------------------------------- ports
@@ -32,12 +40,12 @@ def port_range(text: str) -> tuple[int, int]:
     """Parse `80` or `80-89` into the first and last port. Raises ShortSyntaxError."""
     found = parse_port_range(text)
     if found is None:
-        raise ShortSyntaxError(f'"{shown(text)}" is not a port or a range of ports')
+        raise ShortSyntaxError("is not a port or a range of ports", text)
     first, last = found
     if first > 65535 or last > 65535:
-        raise ShortSyntaxError(f'"{shown(text)}" is above 65535, the highest port')
+        raise ShortSyntaxError("is above 65535, the highest port", text)
     if last < first:
-        raise ShortSyntaxError(f'the range "{shown(text)}" ends before it starts')
+        raise ShortSyntaxError("is a range that ends before it starts", text)
     return first, last
 
 
@@ -52,9 +60,9 @@ def parse_port(text: str) -> list[dict[str, str | int]]:
     host_ip, published, target, protocol = split_port_mapping(text)
     protocol = "tcp" if protocol is None else protocol.lower()
     if protocol not in PROTOCOLS:
-        raise ShortSyntaxError(f'protocol "{shown(protocol)}" is not one of {", ".join(PROTOCOLS)}')
+        raise ShortSyntaxError(f"is not one of the protocols {', '.join(PROTOCOLS)}", protocol)
     if not target:
-        raise ShortSyntaxError(f'"{shown(text)}" has no container port')
+        raise ShortSyntaxError("has no container port", text)
     first, last = port_range(target)
     if not first:
         raise ShortSyntaxError("container port 0 cannot be published")
@@ -81,11 +89,11 @@ def parse_port(text: str) -> list[dict[str, str | int]]:
 def _host_ip(text: str) -> str:
     address = bare_address(text)
     if text.replace(":", "").isdecimal() and text.count(":") < 2:
-        raise ShortSyntaxError(f'"{shown(text)}" is an extra port number: write [ADDRESS:]PUBLISHED:TARGET')
+        raise ShortSyntaxError("is an extra port number: write [ADDRESS:]PUBLISHED:TARGET", text)
     if ":" in text and address is text:
-        raise ShortSyntaxError(f'"{shown(text)}" is not an address: write IPv6 addresses in brackets')
+        raise ShortSyntaxError("is not an address: write IPv6 addresses in brackets", text)
     if parse_ip(address.partition("%")[0]) is None:
-        raise ShortSyntaxError(f'"{shown(text)}" is not an IP address')
+        raise ShortSyntaxError("is not an IP address", text)
     return address
 
 
@@ -120,9 +128,9 @@ def parse_volume(text: str) -> dict[str, object]:
         return {"type": "volume", "target": text, "volume": {}}
     sections = _split_volume(text)
     if any(not section for section in sections):
-        raise ShortSyntaxError(f'"{shown(text)}" has an empty section between colons')
+        raise ShortSyntaxError("has an empty section between colons", text)
     if len(sections) > 3:
-        raise ShortSyntaxError(f'"{shown(text)}" has too many colons')
+        raise ShortSyntaxError("has too many colons", text)
     source, target = ("", sections[0]) if len(sections) == 1 else (sections[0], sections[1])
     mount: dict[str, object] = {"type": "bind" if is_path(source) else "volume"}
     if source:
@@ -170,16 +178,14 @@ def parse_device(text: str) -> dict[str, str]:
     """Parse `source[:target[:permissions]]` or a CDI device name. Raises ShortSyntaxError."""
     parts = text.split(":")
     if len(parts) > 3:
-        raise ShortSyntaxError(f'"{shown(text)}" has too many colons')
+        raise ShortSyntaxError("has too many colons", text)
     source = parts[0]
     target = parts[1] if len(parts) > 1 else source
     permissions = parts[2] if len(parts) > 2 else "rwm"
     if not source:
-        raise ShortSyntaxError(f'"{shown(text)}" names no device')
+        raise ShortSyntaxError("names no device", text)
     if not permissions or any(char not in "rwm" for char in permissions):
-        raise ShortSyntaxError(
-            f'device permissions "{shown(permissions)}" must consist of the letters r, w and m'
-        )
+        raise ShortSyntaxError("has device permissions other than the letters r, w and m", text)
     return {"source": source, "target": target, "permissions": permissions}
 
 
@@ -189,10 +195,10 @@ def parse_host(text: str) -> tuple[str, list[str]]:
     if not equals:
         name, colon, address = text.partition(":")
         if not colon:
-            raise ShortSyntaxError(f'"{shown(text)}" is not in the form name=address')
+            raise ShortSyntaxError("is not in the form name=address", text)
     addresses = address.split(",")
     if not name or not all(addresses):
-        raise ShortSyntaxError(f'"{shown(text)}" is not in the form name=address')
+        raise ShortSyntaxError("is not in the form name=address", text)
     return name, [bare_address(each) for each in addresses]
 
 
@@ -240,9 +246,9 @@ class _Words:
             else:
                 self._char(char)
         if self._quote:
-            raise ShortSyntaxError(f'"{shown(self._text)}" has a quote that is not closed')
+            raise ShortSyntaxError("has a quote that is not closed")
         if escaped:
-            raise ShortSyntaxError(f'"{shown(self._text)}" ends with a backslash: remove it, or double it')
+            raise ShortSyntaxError("ends with a backslash: remove it, or double it")
         self._end_word()
         return self._words, ""
 
@@ -257,7 +263,7 @@ class _Words:
         elif char == "(" and quote in ("", ")"):
             if quote or not self._word.endswith("$"):
                 raise ShortSyntaxError(
-                    f'"{shown(self._text)}" has a parenthesis outside quotes: quote it, or escape it with a backslash'
+                    "has a parenthesis outside quotes: quote it, or escape it with a backslash"
                 )
             self._quote = ")"
         elif char == ")" and quote in ("", ")"):
@@ -294,7 +300,7 @@ def read_volume(node: Node, text: str, path: str, report: Report) -> Node:
     try:
         mount = parse_volume(text)
     except ShortSyntaxError as error:
-        return wrong_value(str(error), node, path, report)
+        return wrong_value(error.describe(node), node, path, report)
     if _DRIVE.match(text):
         report.warn(
             f'"{text[:2]}" is treated as a Windows drive, as in Docker Compose: volume names need at '
@@ -311,7 +317,7 @@ def read_device(node: Node, text: str, path: str, report: Report) -> Node:
     try:
         return lift(parse_device(text), node)
     except ShortSyntaxError as error:
-        return wrong_value(str(error), node, path, report)
+        return wrong_value(error.describe(node), node, path, report)
 
 
 def _substitutes_command(text: str) -> bool:
@@ -335,14 +341,14 @@ def read_command(node: Node, path: str, report: Report) -> Node:
     if isinstance(value, list):
         for index, item in enumerate(value):
             if not isinstance(item.value, str):
-                wrong_type("a string", item, f"{path}[{index}]", report, in_quotes(item))
+                wrong_type("a string", item, f"{path}[{index}]", report, ": write it in quotes")
         return node
     if not isinstance(value, str):
         return wrong_type("a string or a list", node, path, report)
     try:
         words, cut = shell_words(value)
     except ShortSyntaxError as error:
-        return wrong_value(str(error), node, path, report)
+        return wrong_value(error.describe(node), node, path, report)
     if cut:
         report.warn(
             f'the command ends before "{cut}" because no shell runs it: write ["sh", "-c", "..."] to use one',
@@ -363,7 +369,7 @@ def read_test(node: Node, path: str, report: Report) -> Node:
         if not isinstance(item.value, str):
             return wrong_type("a string", item, f"{path}[{index}]", report)
     if value and value[0].value not in ("NONE", "CMD", "CMD-SHELL"):
-        message = f'starts with "{shown(value[0].value)}": the first item must be CMD, CMD-SHELL or NONE'
+        message = "the first item must be CMD, CMD-SHELL or NONE"
         return wrong_value(message, value[0], f"{path}[0]", report)
     return node
 
@@ -391,7 +397,7 @@ def read_extra_hosts(node: Node, path: str, report: Report) -> Node:
         try:
             name, addresses = parse_host(item.value)
         except ShortSyntaxError as error:
-            wrong_value(str(error), item, f"{path}[{index}]", report)
+            wrong_value(error.describe(item), item, f"{path}[{index}]", report)
             if report.templates:
                 items.append(item)
             continue
@@ -409,7 +415,7 @@ def read_published(node: Node, path: str, report: Report) -> Node:
         try:
             port_range(text)
         except ShortSyntaxError as error:
-            return wrong_value(str(error), node, path, report)
+            return wrong_value(error.describe(node), node, path, report)
     return node.replaced(text)
 
 
@@ -429,7 +435,7 @@ def read_mode(node: Node, path: str, report: Report) -> Node:
     if isinstance(value, str):
         text = value.removeprefix("0o")
         if not re.fullmatch(r"[0-7]{1,5}", text):
-            return wrong_value(f'"{shown(value)}" is not a file mode such as 0440', node, path, report)
+            return wrong_value(f"{quoted(node)} is not a file mode such as 0440", node, path, report)
         number = int(text, 8)
     elif isinstance(value, int) and not isinstance(value, bool):
         number = value

@@ -14,7 +14,6 @@ from compose.builds import Build
 from deployer import (
     build_secrets,
     credentials,
-    decrypted_values,
     defaults,
     earlier_selection,
     generation,
@@ -229,29 +228,22 @@ class Deployment:
                 on_event(Notice(text))
         self.stack = replace(stack, specs=specs)
 
-    async def plan(self, *, skips_builds: bool = False) -> requests.Planned:
+    async def plan(self, *, skips_builds: bool = False, reveal: bool = False) -> requests.Planned:
         """Return what the deploy would change. Before `build`, the plan uses the images that were last built.
 
-        `skips_builds` plans a `submit` without `build`, which takes an image that was never built from its registry."""
-        from compose.plan import plan_stack
-
+        `skips_builds` plans a `submit` without `build`, which takes an image that was never built from its registry.
+        Only with `reveal` does the plan have values. That raises PermissionDenied for a viewer."""
+        if reveal:  # the leader decides who may see a stack's values
+            await self.client.variables(self.stack.name, reveal=True)
         await self._find_own_risks()
         request = replace(self.request, skips_builds=skips_builds)
         if skips_builds:
             request = replace(request, unbuilt_images=request.unbuilt_images + request.built_images)
-        planner = partial(asyncio.to_thread, plan_stack)
-        planned = await requests.planned(self.client, self.stack.specs, self.options.prune, planner, request)
-        planned = replace(
-            planned, plan=decrypted_values.hide_in_plan(planned.plan, self.stack.decrypted_values)
+        planned = await requests.planned(
+            self.client, self.stack.specs, self.options.prune, request=request, reveal=reveal
         )
         warnings = dict.fromkeys((*planned.warnings, *await platform_warnings(self.client, self.stack.specs)))
-        plan = await generation.hide_in_plan(self.client, self.stack, planned.plan)
-        return replace(
-            planned,
-            plan=plan,
-            warnings=tuple(warnings),
-            refused=await self._refusal() or planned.refused,
-        )
+        return replace(planned, warnings=tuple(warnings), refused=await self._refusal() or planned.refused)
 
     async def make_ready(
         self,

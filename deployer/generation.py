@@ -3,8 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Collection, Mapping
-from contextlib import suppress
+from collections.abc import Collection
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
@@ -13,20 +12,13 @@ from deployer import variables
 from deployer.events import Notice
 from deployer.loading import Stack
 from pyswarm.api import VariableRecipe
-from pyswarm.errors import Invalid, PermissionDenied
+from pyswarm.errors import Invalid
 from pyswarm.identity.stack_names import stack_filter
-from pyswarm.rules.stacks.generated_values import (
-    ALPHABETS,
-    DEFAULT_LENGTH,
-    PLACEHOLDER,
-    hide_values,
-    is_value,
-)
+from pyswarm.rules.stacks.generated_values import ALPHABETS, DEFAULT_LENGTH, is_value
 from pyswarm.rules.volumes.volume_writers import mounts_volume
 from pyswarm.specs import ServiceSpec
 
 if TYPE_CHECKING:
-    from compose.plan import FieldChange, StackPlan
     from pyswarm.client import Client
 
 
@@ -111,20 +103,3 @@ async def generate(client: Client, stack: Stack) -> Stack:
     values = {**inputs.stored, **{name: stored.get(name, "") for name in missing(stack)}}
     loaded = await asyncio.to_thread(loader.load, replace(inputs, stored=values))
     return replace(stack, specs=loaded.specs, project=loaded.project, sources=loaded.sources)
-
-
-async def hide_in_plan(client: Client, stack: Stack, plan: StackPlan) -> StackPlan:
-    """Return the plan with placeholders instead of the generated values in its changed fields."""
-    if not any(change.fields for change in plan.changes):
-        return plan
-    loaded: Mapping[str, str] = stack.project.recipe_values if stack.project else {}
-    stored: Mapping[str, str] = {}
-    with suppress(PermissionDenied):
-        stored = await client.generated_variables(stack.name)
-
-    def hide_field(field: FieldChange) -> FieldChange:
-        field = hide_values(field, stored, loaded)
-        had_unknown_value = field.old and PLACEHOLDER in str(field.new) and PLACEHOLDER not in str(field.old)
-        return replace(field, old="(hidden)") if had_unknown_value else field
-
-    return plan.map_fields(hide_field)

@@ -19,7 +19,6 @@ from deployer.binds import device_volumes
 from deployer.binds.content import DiskReader
 from deployer.builds.images import log_lines
 from deployer.checkout import Checkout
-from deployer.decrypted_values import hidden_in_errors, hide_in_problems
 from deployer.deployment import Deployment, Options
 from deployer.events import BindDecided, Event, Notice
 from deployer.fetching import fetch_inputs, load_stack
@@ -118,13 +117,7 @@ async def _load(client: Client, job: GitJob, checkout: Checkout) -> Stack:
         # As under Compose, a variable from `--env-file` reaches only the services that read that file.
         unedited = frozenset(job.inputs.variables).difference(job.inputs.edited)
         inputs = StackInputs(stored=job.inputs.variables, key_owner=stack_name, interpolate_only=unedited)
-    # The loader quotes values, and a deploy's errors and warnings reach the notification channels.
-    hidden = list(inputs.stored.values()) if job.plan is None else []
-    with hidden_in_errors(hidden):
-        stack = await load_stack(client, loader, inputs)
-    stack = replace(
-        stack, specs=replace(stack.specs, warnings=hide_in_problems(stack.specs.warnings, hidden))
-    )
+    stack = await load_stack(client, loader, inputs)
     if not stack.specs.services:
         raise Invalid("the Compose file has no services")
     assert stack.project is not None
@@ -225,7 +218,7 @@ async def _plan(client: Client, job: GitJob, checkout: Checkout, request: PlanGi
     messages = _Messages(job, stack)
     attempt = PRIVILEGED_PLAN_ATTEMPT if job.source.settings.privileged else PLAN_ATTEMPT
     deployment = await Deployment.prepare(client, stack, _options(job, attempt), messages.collect)
-    report = await plan_report(deployment, request.format, unchanged=request.unchanged)
+    report = await plan_report(deployment, request.format, unchanged=request.unchanged, reveal=request.reveal)
     if not report.refused:
         await deployment.check()
     warnings = (f"warning: {text}" for text in messages.warnings)

@@ -32,7 +32,7 @@ from compose.start import (
     read_variables,
 )
 from deployer.binds.content import DiskReader, Reader
-from deployer.decrypted_values import build_warnings, hidden_in_errors, hide_in_problems
+from deployer.decrypted_values import build_warnings
 from deployer.events import Notice
 from deployer.inputs import StackInputs
 from deployer.notes import lasting_notice
@@ -80,8 +80,6 @@ class Stack:
     """Which stored variables override local values, are overridden by them, or are not used."""
     placeholders: Mapping[str, Collection[str]] = field(default_factory=dict[str, Collection[str]])
     """For each service, the variables that it uses and that are still to be generated."""
-    decrypted_values: frozenset[str] = field(default=frozenset(), compare=False, repr=False)
-    """The values from env files that are encrypted with SOPS."""
     preview: Preview | None = None
     """Set if the stack is a preview; see `deployer.previews`."""
     absent_files: frozenset[str] = field(default=frozenset(), compare=False, repr=False)
@@ -318,8 +316,7 @@ class Loader:
             return specs_of(project, name or project.name, compose_style=self._compose_style)
 
         recorder, stdin = Recorder(self._disk), self._stdin
-        decrypted = self.keyring.env_values
-        with hidden_in_errors(decrypted), hints_in_errors():
+        with hints_in_errors():
             project = load_project(
                 self.paths,
                 project_directory=self.project_directory,
@@ -334,11 +331,9 @@ class Loader:
             )
             project = without_fixed_names(project) if inputs.preview else project
             specs = convert(project)
-        specs = replace(specs, warnings=hide_in_problems(specs.warnings, decrypted))
         if strict and specs.warnings:
             raise ComposeErrors(specs.warnings)
-        advice = (*project.advice, *hide_in_problems(specs.advice, decrypted))
-        specs = replace(specs, warnings=(*specs.warnings, *advice), advice=())
+        specs = replace(specs, warnings=(*specs.warnings, *project.advice, *specs.advice), advice=())
         if any(map(is_coolify_variable, project.blank_variables)):
             specs = replace(specs, warnings=(*specs.warnings, *import_hints([project.tree.pos.source])))
         selection = self._select(
@@ -355,8 +350,7 @@ class Loader:
             derived_name=not (self.stack_name or environ.get("COMPOSE_PROJECT_NAME")),
             compose_defaults=self._compose_defaults,
             reader=DiskReader(Path(project.directory)) if self.disk is DISK else None,
-            notices=build_warnings(specs, decrypted),
-            decrypted_values=frozenset(decrypted),
+            notices=build_warnings(specs, self.keyring.env_values),
             absent_files=frozenset(recorder.absent),
             origin=Origin(self, inputs, specs),
             placeholders=_list_placeholders(specs) if project.ungenerated else {},

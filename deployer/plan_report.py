@@ -11,10 +11,10 @@ from pyswarm.rules.domains import domain_choices
 
 
 async def plan_report(
-    deployment: Deployment, format: str, *, unchanged: bool, built: bool = False
+    deployment: Deployment, format: str, *, unchanged: bool, built: bool = False, reveal: bool = False
 ) -> PlanReport:
     """Plan the deploy. `unchanged` lists unchanged objects too, and `built` says that the images are up to date."""
-    planned, builds = await deployment.plan(), deployment.stack.specs.builds
+    planned, builds = await deployment.plan(reveal=reveal), deployment.stack.specs.builds
     notes = [f"warning: a deploy would be refused: {planned.refused}"] if planned.refused else []
     if builds and not built:
         images = ", ".join(sorted({build.image for build in builds}))

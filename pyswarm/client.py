@@ -594,11 +594,11 @@ class Client:
         return (await self._stub.unary(methods.REVISIONS, api.RevisionsRequest(stack=stack))).revisions
 
     async def revision(
-        self, stack: str, number: int = 0, *, secrets: bool = False
+        self, stack: str, number: int = 0, *, secrets: bool = False, reveal: bool = False
     ) -> api.GetRevisionResponse:
         """Return one revision of a stack with its content. The number 0 returns the currently deployed state. See
         GetRevisionRequest."""
-        request = api.GetRevisionRequest(stack=stack, number=number, secrets=secrets)
+        request = api.GetRevisionRequest(stack=stack, number=number, secrets=secrets, reveal=reveal)
         return await self._stub.unary(methods.GET_REVISION, request)
 
     async def release_log(self, stack: str, number: int = 0, *, commit: str = "") -> api.ReleaseLog:
@@ -633,6 +633,7 @@ class Client:
         dry_run: bool = False,
         keep_secrets: bool = False,
         skipped_steps: Sequence[str] = (),
+        reveal: bool = False,
     ) -> api.DeployResponse:
         """Roll a stack back to a revision, by default the last successful one. The rollback is recorded as a new
         revision. The `skipped_steps`, such as a migration, count as completed without running."""
@@ -642,6 +643,7 @@ class Client:
             dry_run=dry_run,
             keep_secrets=keep_secrets,
             skipped_steps=tuple(skipped_steps),
+            reveal=reveal,
         )
         return await self._send_write(methods.ROLLBACK_STACK, request, timeout=300)
 

@@ -12,6 +12,7 @@ from compose.plan import start_order
 from compose.project import Project
 from pyswarm.identity.stack_names import member_key
 from pyswarm.plumbing import hostport
+from pyswarm.rules.secrets.values import hide_url
 from pyswarm.specs import PortConfig, Route, ServiceSpec
 
 Row = tuple[str, str]
@@ -71,7 +72,7 @@ def _port(port: PortConfig, service: str) -> Row:
 def _domain(route: Route, service: str) -> Row:
     url = route.url.rstrip("/")
     if route.redirect:
-        return url, f"redirects to {route.redirect}"
+        return url, f"redirects to {hide_url(route.redirect)}"
     return url, f"to {service}:{route.port}" if route.port else f"to {service}"
 
 
@@ -84,6 +85,6 @@ def _secrets_and_configs(project: Project) -> Iterator[Row]:
 
 def _location(location: str) -> str:
     if not location.startswith("/"):
-        return location  # a URL
+        return hide_url(location)
     path = shown_path(location)
     return path if path == "." or path.startswith("/") else f"./{path}"

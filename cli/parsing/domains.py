@@ -43,7 +43,7 @@ def route(text: str) -> Route:
     for key, value in values.csv_fields(text if "=" in first else f"host={text}", "domain"):
         _set(fields, key.replace("_", "-"), value)
     if "host" not in fields:
-        raise Invalid(f"--domain {text!r} has no host name: write it first, as in shop.example.com,port=8080")
+        raise Invalid("--domain has no host name: write it first, as in shop.example.com,port=8080")
     host, path = split_address(fields.pop("host"), fields.pop("path", ""))
     fields.setdefault("tls", "secret" if "certificate" in fields else "auto")
     admitted = fields.pop("sign_in", ())

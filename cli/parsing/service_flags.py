@@ -412,7 +412,7 @@ def _split(text: str) -> list[str]:
     try:
         return shlex.split(text)
     except ValueError as error:
-        raise Invalid(f"cannot split {text!r} into arguments: {error}") from None
+        raise Invalid(f"cannot split the command into arguments: {error}") from None
 
 
 def _arguments(args: tuple[str, ...] | None, flags: Flags) -> tuple[str, ...] | None:

@@ -63,7 +63,7 @@ def environment(entries: Sequence[str], files: Sequence[str], environ: Mapping[s
     for entry in (*lines, *entries):
         name, separator, _ = entry.partition("=")
         if not name:
-            raise Invalid(f"invalid environment variable: {entry}")
+            raise Invalid('invalid environment variable: it has no name before "="')
         if separator:
             found[name] = entry
         elif name in environ:
@@ -83,7 +83,7 @@ def csv_fields(text: str, noun: str) -> list[tuple[str, str | None]]:
     """Split a CSV line of `key=value` pairs and bare keys."""
     rows = list(csv.reader([text]))
     if len(rows) != 1 or not rows[0]:
-        raise Invalid(f"invalid {noun}: {text!r}")
+        raise Invalid(f"invalid {noun}: write one line of key=value pairs")
     found: list[tuple[str, str | None]] = []
     for field in rows[0]:
         key, separator, value = field.partition("=")
@@ -116,7 +116,7 @@ def mount(text: str) -> Mount:
             name = {"volume-nocopy": "volume_no_copy", "bind-nonrecursive": "bind_non_recursive"}
             fields[name.get(key, "bind_create_host_path")] = boolean(value, key)
         elif value is None:
-            raise Invalid(f"invalid field {key!r} in mount {text!r}: must be a key=value pair")
+            raise Invalid("invalid field in mount: must be a key=value pair; quote a field that has a comma")
         elif key in _MOUNT_TEXT:
             fields[_MOUNT_TEXT[key]] = given
         elif key == "type":
@@ -133,7 +133,7 @@ def mount(text: str) -> Mount:
             fields["bind_non_recursive"] = _recursive(given) == "disabled"
             fields["bind_read_only"] = BIND_READ_ONLY.get(given, "")
         else:
-            raise Invalid(f"unexpected key {key!r} in mount {text!r}")
+            raise Invalid(f"unexpected key {key!r} in mount")
     if driver or options:
         fields["volume_driver"] = Driver(name=driver, options=options)
     return _checked_mount(
@@ -172,17 +172,15 @@ def _octal(text: str, key: str) -> int:
 
 def _checked_mount(found: Mount, text: str, keys: set[str]) -> Mount:
     if found.type not in _MOUNT_TYPES:
-        raise Invalid(
-            f"invalid mount type {found.type!r} in {text!r}: choose one of {', '.join(_MOUNT_TYPES)}"
-        )
+        raise Invalid(f"invalid mount type {found.type!r}: choose one of {', '.join(_MOUNT_TYPES)}")
     if not found.target:
-        raise Invalid(f"target is required in mount {text!r}")
+        raise Invalid(f"target is required in the mount of {found.source or found.type}")
     for kind in ("volume", "bind", "tmpfs", "image"):
         misplaced = sorted(key for key in keys if key.startswith(f"{kind}-"))
         if misplaced and found.type != kind:
-            raise Invalid(f"cannot mix {misplaced[0]} with mount type {found.type!r} in {text!r}")
+            raise Invalid(f"cannot mix {misplaced[0]} with mount type {found.type!r}")
     if found.type == "bind" and not found.source:
-        raise Invalid(f"source is required in bind mount {text!r}")
+        raise Invalid(f"source is required in the bind mount at {found.target}")
     if found.type != "bind":
         return replace(found, bind_create_host_path=True)
     return (
@@ -236,7 +234,7 @@ def network(text: str) -> NetworkAttachmentSpec:
     options: dict[str, str] = {}
     for key, value in fields:
         if value is None:
-            raise Invalid(f"invalid field {key!r} in network {text!r}: must be a key=value pair")
+            raise Invalid(f"invalid field {key!r} in network: must be a key=value pair")
         if key == "name":
             target = value
         elif key == "alias":
@@ -248,9 +246,9 @@ def network(text: str) -> NetworkAttachmentSpec:
         elif key == "driver-opt":
             options.update(pairs([value]))
         else:
-            raise Invalid(f"invalid field key {key!r} in network {text!r}")
+            raise Invalid(f"invalid field key {key!r} in network")
     if not target:
-        raise Invalid(f"invalid network {text!r}: name is required: add name=NETWORK")
+        raise Invalid("invalid network: name is required: add name=NETWORK")
     return NetworkAttachmentSpec(
         target=target,
         aliases=tuple(aliases),

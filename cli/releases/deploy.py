@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any
 import click
 from click.shell_completion import CompletionItem
 
-from cli.app import current_app, warn
+from cli.app import current_app, reveal_option, warn
 from cli.completers import complete_stacks
 from cli.compose_files import Sources, environment_options, rendered, show_warnings
 from cli.consent import for_dry_run, risk_options
@@ -204,6 +204,7 @@ def _refuse_options(names: Sequence[str], problem: str) -> None:
     is_flag=True,
     help="Show what would change without changing anything. Exits with 1 if the deploy would be refused.",
 )
+@reveal_option
 @click.option("--prune", is_flag=True, help="Prune services that are no longer referenced.")
 @click.option("-q", "--quiet", is_flag=True, help="Suppress progress output.")
 @image_options
@@ -232,6 +233,8 @@ def deploy(arguments: Sequence[str], **options: Any) -> None:
     `-c FILE STACK`, works too.
     """
     sources, name = project.split_arguments(arguments, Sources.of(options))
+    if not options["dry_run"]:
+        _refuse_options(["reveal"], "needs --dry-run")
     if options["git"] is not None:
         from cli.releases.git import deploy_from_git, plan_from_git
 
@@ -256,7 +259,9 @@ def deploy(arguments: Sequence[str], **options: Any) -> None:
         if options["dry_run"]:
             async with deploy_display(quiet=quiet) as show:
                 await _dry_run(
-                    await deployment.Deployment.prepare(client, stack, settings, show), options["format"]
+                    await deployment.Deployment.prepare(client, stack, settings, show),
+                    options["format"],
+                    options["reveal"],
                 )
             return
         with redirect_stdout(sys.stderr) if options["format"] == "json" else nullcontext():
@@ -368,10 +373,10 @@ def _release(stack: Stack, options: Mapping[str, Any]) -> Release:
     return Release(commit=commit, message=options["message"] or subject, atomic=options["atomic"])
 
 
-async def _dry_run(deployment: Deployment, format: str) -> None:
+async def _dry_run(deployment: Deployment, format: str, reveal: bool) -> None:
     from deployer.plan_report import plan_report
 
-    _show_dry_run(await plan_report(deployment, format, unchanged=False))
+    _show_dry_run(await plan_report(deployment, format, unchanged=False, reveal=reveal))
     deployment.client = for_dry_run(deployment.client)  # the plan has the risks
     await deployment.check()
 
@@ -394,6 +399,7 @@ def _show_dry_run(report: PlanReport) -> None:
     "--format", type=click.Choice(("text", "json", "dot", "graph")), default="text", show_default=True
 )
 @click.option("--unchanged", is_flag=True, help="Also show unchanged objects.")
+@reveal_option
 @click.option("--detailed-exitcode", is_flag=True, help="Exit with 3 if there are changes.")
 @image_options
 @click.option(
@@ -443,7 +449,9 @@ async def _plan_from_files(
             await deployment.build()
     # The client shares these reads with the plan, which would make them in turn.
     async with run_concurrently(client.services(), client.networks(), client.secrets(), client.configs()):
-        return await plan_report(deployment, format, unchanged=unchanged, built=options["build"])
+        return await plan_report(
+            deployment, format, unchanged=unchanged, built=options["build"], reveal=options["reveal"]
+        )
 
 
 def _show_plan(report: PlanReport) -> None:

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 
 import click
 
-from cli.app import connected, current_app, format_option, quiet_option, read_only, warn
+from cli.app import connected, current_app, format_option, quiet_option, read_only, reveal_option, warn
 from cli.completers import complete_stacks
 from cli.compose_files import explained
 from cli.consent import risk_options
@@ -21,6 +21,7 @@ from pyswarm.api import VariableRecipe
 from pyswarm.errors import Invalid
 from pyswarm.identity.stack_names import owner_of
 from pyswarm.plumbing import user_text
+from pyswarm.rules.secrets.values import HIDDEN
 from pyswarm.rules.stacks.generated_values import ALPHABETS, DEFAULT_LENGTH, MAX_LENGTH, MIN_LENGTH
 
 if TYPE_CHECKING:
@@ -39,7 +40,7 @@ def env() -> None:
 
 @env.command("ls")
 @stack_argument("stack")
-@click.option("--reveal", is_flag=True, help="Show the values. Needs the operator role.")
+@reveal_option
 @format_option
 @quiet_option("Only display names.")
 @previews_option
@@ -49,7 +50,7 @@ async def list_variables(
 ) -> None:
     """List a stack's variables."""
     values = await client.variables(stored_name(stack, previews), reveal=reveal)
-    rows = [row(Name=name, Value=values[name] if reveal else "(hidden)") for name in sorted(values)]
+    rows = [row(Name=name, Value=values[name] if reveal else HIDDEN) for name in sorted(values)]
     click.echo(formatted(rows, LAYOUT, format, quiet), nl=False)
     for record in await client.previews():
         if any(preview.stack == stack for preview in record.active):

@@ -106,7 +106,9 @@ def plan_from_git(
     async def work(client: Client) -> PlanReport:
         connection = await _connection(client, stack_name, options)
         return await client.plan_git(
-            PlanGitRequest(connection=connection, format=format, unchanged=unchanged)
+            PlanGitRequest(
+                connection=connection, format=format, unchanged=unchanged, reveal=options["reveal"]
+            )
         )
 
     return current_app().run(work)

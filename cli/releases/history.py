@@ -8,7 +8,16 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from cli.app import connected, current_app, format_option, quiet_option, read_only, show_warning, warn
+from cli.app import (
+    connected,
+    current_app,
+    format_option,
+    quiet_option,
+    read_only,
+    reveal_option,
+    show_warning,
+    warn,
+)
 from cli.commands.stack import suggestion
 from cli.consent import risk_options
 from cli.lazy import GoCommand
@@ -111,8 +120,11 @@ def _row(revision: StackRevision, is_current: bool, full: bool, whole_error: boo
 @click.argument("first", metavar="[A]", type=REVISION, required=False)
 @click.argument("second", metavar="[B]", type=REVISION, required=False)
 @click.option("--exit-code", is_flag=True, help="Exit with 3 if there are differences.")
+@reveal_option
 @connected
-async def diff(client: Client, name: str, first: int | None, second: int | None, exit_code: bool) -> None:
+async def diff(
+    client: Client, name: str, first: int | None, second: int | None, exit_code: bool, reveal: bool
+) -> None:
     """Show what changed between two revisions of a stack.
 
     Without revisions, show what the newest revision changed. With only A, compare A with the current revision.
@@ -124,29 +136,35 @@ async def diff(client: Client, name: str, first: int | None, second: int | None,
         first = before.number if before is not None else 0
     elif second is None:
         second = (current(revisions) or revisions[-1]).number
-    old = (await client.revision(name, first)).content if first else RevisionContent()
-    new = (await client.revision(name, second)).content
+    old = (await client.revision(name, first, reveal=reveal)).content if first else RevisionContent()
+    new = (await client.revision(name, second, reveal=reveal)).content
     labels = f"revision {first}" if first else "nothing", f"revision {second}"
     warn(f"Comparing {labels[0]} with {labels[1]}")
-    if _show_changes(revisions, old, new, labels) and exit_code:
+    if _show_changes(revisions, old, new, labels, reveal) and exit_code:
         click.get_current_context().exit(3)
 
 
 def _show_changes(
-    revisions: Sequence[StackRevision], old: RevisionContent, new: RevisionContent, labels: tuple[str, str]
+    revisions: Sequence[StackRevision],
+    old: RevisionContent,
+    new: RevisionContent,
+    labels: tuple[str, str],
+    reveal: bool,
 ) -> bool:
     """Print the changes to the files and then to the specs, and return whether there are any."""
     from compose.plan import plan_stack, render_text
     from compose.revisions import file_diffs, plan_inputs
     from compose.short_digests import with_short_digests
 
-    diffs = file_diffs(old, new, labels)
+    diffs = file_diffs(old, new, labels, reveal=reveal)
     for lines in diffs.values():
         for line in lines:
             click.secho("\t".join(map(escaped, line.split("\t"))), fg=_COLOURS.get(line[:1]))
         click.echo()
-    plan = plan_stack(*plan_inputs(revisions[-1].stack, old, new))
+    plan = plan_stack(*plan_inputs(revisions[-1].stack, old, new), reveal=reveal)
     click.echo(render_text(with_short_digests(plan, revisions)), nl=False)
+    if diffs and not reveal:
+        warn("note: --reveal shows the files' lines, with their values")
     return bool(diffs) or not plan.empty
 
 
@@ -165,9 +183,12 @@ def _show_changes(
     help="Count this awaited step, such as a migration, as completed without running it.",
 )
 @click.option("--timeout", type=DURATION, help="Give up waiting after this time, with exit code 1.")
+@reveal_option
 @risk_options
 @connected
-async def rollback(client: Client, name: str, number: int | None, dry_run: bool, **options: Any) -> None:
+async def rollback(
+    client: Client, name: str, number: int | None, dry_run: bool, reveal: bool, **options: Any
+) -> None:
     """Return a whole stack to an earlier revision, by default the last one that worked.
 
     Services, configs and secrets are restored in one transaction. Volumes and their data are not touched.
@@ -179,14 +200,14 @@ async def rollback(client: Client, name: str, number: int | None, dry_run: bool,
     revisions = await history_of(client, name)
     keep_secrets, skipped = options["keep_secrets"], options["skipped_steps"]
     planned = await client.rollback_stack(
-        name, number or 0, dry_run=True, keep_secrets=keep_secrets, skipped_steps=skipped
+        name, number or 0, dry_run=True, keep_secrets=keep_secrets, skipped_steps=skipped, reveal=reveal
     )
     assert planned.restored is not None, "a rollback's dry run returns the resulting stack"
     target = _revision_of(planned).restores
     warn(f"Rolling {name} back to revision {target} on {current_app().cluster_description}")
     if dry_run or not options["quiet"]:
-        running = (await client.revision(name)).content
-        _show_changes(revisions, running, planned.restored, ("running", f"revision {target}"))
+        running = (await client.revision(name, reveal=reveal)).content
+        _show_changes(revisions, running, planned.restored, ("running", f"revision {target}"), reveal)
     if dry_run:
         for text in planned.warnings:
             show_warning(text)

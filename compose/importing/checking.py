@@ -28,12 +28,11 @@ def report_changes(document: Document) -> None:
         _report_differences(document, kind, dict.fromkeys(before), dict.fromkeys(after))
         for name in sorted(before.keys() & after.keys()):
             _report_differences(document, f"{kind}.{name}", _flatten(before[name]), _flatten(after[name]))
-            defaults = {use.name: use.operand for use in uses(after[name]) if "-" in use.operator}
+            defaults = {use.name for use in uses(after[name]) if "-" in use.operator}
             kept = {(use.name, use.operand) for use in uses(after[name])}
             for use in uses(before[name]):
                 if use.name in defaults and (use.name, use.operand) not in kept:
-                    change = f'now defaults to "{defaults[use.name]}" instead of "{use.operand}"'
-                    document.note(f"{kind}.{name}", f"{use.name} {change}")
+                    document.note(f"{kind}.{name}", f"{use.name} now has another default")
 
 
 def _flatten(definition: object, prefix: str = "") -> Data:

@@ -53,6 +53,11 @@ def _describe_routes(document: Document, service: Data, read_file: ReadFile) -> 
         yield f"nginx-proxy's route ({' '.join(settings.split())})"
 
 
+def _list_references(value: object) -> str:
+    """Return the `${...}` parts of a value, without the text around them, which may be a password."""
+    return " and ".join(re.findall(r"\$\{[^{}]*\}", str(value)))
+
+
 def describe_dokploy(text: str) -> Iterator[str]:
     """Yield a message for each route and file of a `template.toml`, and for its variables."""
     try:
@@ -69,8 +74,10 @@ def describe_dokploy(text: str) -> Iterator[str]:
     env = {name: value for entry in as_list(config.get("env")) for name, value in pairs(entry).items()}
     for name, value in (*variables.items(), *env.items()):
         if _DOKPLOY_RANDOM.search(str(value)):
-            yield f"Dokploy generates {name} as {value}: {_GENERATE}"
-    settings = {name: f"={value}" if "${" in str(value) else "" for name, value in env.items()}
+            yield f"Dokploy generates {name} as {_list_references(value)}: {_GENERATE}"
+    settings = {
+        name: f" from {used}" if (used := _list_references(value)) else "" for name, value in env.items()
+    }
     if names := ", ".join(name + value for name, value in settings.items() if name[:1].isidentifier()):
         yield f"Dokploy sets {names}: generate them, or write their values in .env"
     for path in filter(None, (pairs(mount).get("filePath") for mount in as_list(config.get("mounts")))):

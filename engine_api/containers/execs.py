@@ -25,10 +25,10 @@ from pyswarm.errors import Conflict, Invalid, NotFound, PyswarmError, Unavailabl
 from pyswarm.objects import Task
 from pyswarm.plumbing.clock import RandomIds
 from pyswarm.plumbing.concurrency import Background, run_concurrently, until_first
-from pyswarm.plumbing.url_passwords import mask_passwords
 from pyswarm.remote import node_client
 from pyswarm.remote.detach_keys import DETACH_KEYS, Keys
 from pyswarm.remote.terminal_session import Session
+from pyswarm.rules.secrets.values import hide_text
 
 MAX_EXECS = 1_000
 """Number of exec instances remembered, with their exit codes."""
@@ -139,8 +139,8 @@ async def _user_problem(client: Client, task: Task, user: str) -> str:
 
 
 def _event_command(argv: Sequence[str]) -> str:
-    """Format a command as Docker's exec events do, always with a space after the program's name."""
-    return mask_passwords(f"{argv[0]} {' '.join(argv[1:])}")
+    """Format a command as Docker's exec events do, always with a space after the program, but hide its arguments."""
+    return f"{argv[0]} {hide_text(' '.join(argv[1:]))}"
 
 
 def _size(value: object) -> tuple[int, int]:

@@ -6,7 +6,6 @@ from __future__ import annotations
 
 import math
 import re
-import shlex
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 
@@ -20,7 +19,6 @@ from pyswarm.objects import Config, Reason, Secret, StackRevision, Volume
 from pyswarm.rules.data.contents import server_contents
 from pyswarm.rules.data.mounts import database_sources, is_written
 from pyswarm.rules.data.versions import server_of
-from pyswarm.rules.stacks.generated_values import hide_values
 from pyswarm.rules.stacks.revisions import current, files_revision
 from pyswarm.rules.tasks.states import running
 from pyswarm.rules.volumes.volume_owners import display_name
@@ -187,15 +185,12 @@ def restore_warnings(
             export = f"pyswarm stack export {then.stack} {then.revision} --secrets -o DIR"
             text += f". An administrator finds it in DIR/variables.sh after `{export}`"
         yield new_risk(RiskCode.DATA_HAS_OTHER_PASSWORD, text, variable=name, volumes=names)
-    values = {name: password.value for name, password in now.passwords.items()}
     for key, spec in now.migrations.items():
         if then and _is_same_migration(then.migrations.get(key), spec):
             continue
-        command = shlex.join(spec.pre_deploy)
-        command = command if hide_values(command, values) == command else "COMMAND"
         text = (
             f"{subject} may lack the `pre_deploy` migration of {spec.name}, which an unchanged deploy does not repeat. "
-            f"Once the data is in place, run `pyswarm stack run {now.stack} {key} -- {command}`"
+            f"Once the data is in place, run that command with `pyswarm stack run {now.stack} {key} -- COMMAND`"
         )
         yield new_risk(RiskCode.DATA_LACKS_MIGRATION, text, service=spec.name, volumes=names)
 

@@ -39,7 +39,6 @@ from pyswarm.identity.stack_names import stack_of
 from pyswarm.identity.workloads import recorded_stack
 from pyswarm.objects import Config, Network, PreviewSettings, Reason, Secret, StackRevision, Volume
 from pyswarm.plumbing.printable import plain
-from pyswarm.plumbing.url_passwords import mask_passwords
 from pyswarm.rules.services.jobs import overlap_warnings
 from pyswarm.rules.stacks import outside_changes
 from pyswarm.rules.stacks.revisions import current, dns_names, in_progress, live_commit, warnings
@@ -386,5 +385,5 @@ def _keep_only_new_resources(tx: Transaction, mark: int) -> None:
 
 
 def one_line(text: str) -> str:
-    """Return the text's first line without controls and passwords, cut to `MAX_MESSAGE` characters."""
-    return mask_passwords(plain(text.partition("\n")[0])).rstrip()[:MAX_MESSAGE]
+    """Return the text's first line without controls, cut to `MAX_MESSAGE` characters."""
+    return plain(text.partition("\n")[0]).rstrip()[:MAX_MESSAGE]

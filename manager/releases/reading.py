@@ -70,6 +70,10 @@ def revision(
         raise PermissionDenied(
             f"{access.name} may not read the values of secrets: this requires the admin role"
         )
+    if request.reveal and not access.may("operator", stack):
+        raise PermissionDenied(
+            f"{access.name} may not read the values of stack {stack}: this requires the operator role"
+        )
     found = find(view, stack, request.number) if request.number else None
     content = unpack(factory, found.content) if found else contents.snapshot(view, stack)
     deployed = content.sources or StackSources()
@@ -87,7 +91,7 @@ def revision(
         sources=sources,
         declared=() if found else tuple(map(without_auth, declared.services(view, factory, stack).values())),
     )
-    if not request.secrets:
+    if not (request.secrets or request.reveal):
         earlier = {name: deployed.variables.get(name, "") for name in deployed.generated_variables}
         content = hide_values(content, earlier, generated)
     return GetRevisionResponse(revision=found and replace(found, content=b"", log=b""), content=content)

@@ -25,7 +25,7 @@ from node_agent.storage.tree_copy import copy_tree
 from pyswarm.errors import Conflict, Fatal, Invalid, NoSuchObject, NotFound
 from pyswarm.host import durable, json_records
 from pyswarm.objects.anonymous_volumes import ANONYMOUS, OWNER_SERVICE_LABEL
-from pyswarm.rules.containers.mount_options import without_passwords
+from pyswarm.rules.secrets.values import hide_url
 from pyswarm.rules.tasks.node_paths import bound_device
 from pyswarm.specs import NO_SIZE, Driver, VolumeSpec
 
@@ -365,10 +365,9 @@ def _mount_device(volume: LocalVolume, data: Path) -> None:
         else:
             mounts.mount(device or fstype, data, fstype, flags, fs_options)
     except OSError as error:
-        options = without_passwords(volume.options.get("o", ""))
-        raise Invalid(
-            f"volume {volume.name}: cannot mount {without_passwords(device or fstype)} (type {fstype or 'none'}, "
-            f"options {options!r}): {error.strerror}"
+        raise Invalid(  # without the options, which may hold a password
+            f"volume {volume.name}: cannot mount {hide_url(device or fstype)} (type {fstype or 'none'}): "
+            f"{error.strerror}"
         ) from error
 
 

@@ -67,6 +67,8 @@ class PlanGitRequest(Message):
     format: str = "text"
     unchanged: bool = False
     """List unchanged objects too."""
+    reveal: bool = False
+    """Show values."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

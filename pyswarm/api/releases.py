@@ -167,6 +167,8 @@ class GetRevisionRequest(Message):
     no revision, such as scaling."""
     secrets: bool = False
     """Include the values of secret files. Only administrators may ask for them."""
+    reveal: bool = False
+    """Include the generated values. Only operators may ask for them."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -188,6 +190,8 @@ class RollbackStackRequest(Message):
     """As in CreateRequest."""
     skipped_steps: tuple[str, ...] = ()
     """The steps that count as completed without running, with or without the stack's prefix."""
+    reveal: bool = False
+    """As in GetRevisionRequest, for the stack that a dry run returns."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

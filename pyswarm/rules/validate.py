@@ -194,7 +194,7 @@ def _backup(backup: BackupSpec) -> Problems:
     if not _REPOSITORY.match(backup.to):
         yield FieldProblem(
             ("backup", "to"),
-            f"{backup.to!r} is not a valid backup destination: use an absolute path, sftp:user@host:/path or "
+            "is not a valid backup destination: use an absolute path, sftp:user@host:/path or "
             "s3:https://host/bucket",
         )
     if not backup.secret:
@@ -543,9 +543,7 @@ def _files(where: FieldPath, files: Iterable[FileReference]) -> Problems:
 
 def _healthcheck(check: Healthcheck) -> Problems:
     if check.test and check.test[0] not in ("NONE", "CMD", "CMD-SHELL"):
-        yield FieldProblem(
-            ("healthcheck", "test"), f"must start with NONE, CMD or CMD-SHELL, not {check.test[0]!r}"
-        )
+        yield FieldProblem(("healthcheck", "test"), "must start with NONE, CMD or CMD-SHELL")
     for name in ("interval", "timeout", "start_period", "start_interval", "retries"):
         value = getattr(check, name)
         if value is not None and value < 0:

@@ -600,14 +600,16 @@ class RevisionsResponse(_message.Message):
     def __init__(self, revisions: _Optional[_Iterable[_Union[_objects_pb2.StackRevision, _Mapping]]] = ..., start: _Optional[_Union[_objects_pb2.DeployStart, _Mapping]] = ..., notes: _Optional[_Union[StackNotes, _Mapping]] = ...) -> None: ...
 
 class GetRevisionRequest(_message.Message):
-    __slots__ = ("stack", "number", "secrets")
+    __slots__ = ("stack", "number", "secrets", "reveal")
     STACK_FIELD_NUMBER: _ClassVar[int]
     NUMBER_FIELD_NUMBER: _ClassVar[int]
     SECRETS_FIELD_NUMBER: _ClassVar[int]
+    REVEAL_FIELD_NUMBER: _ClassVar[int]
     stack: str
     number: int
     secrets: bool
-    def __init__(self, stack: _Optional[str] = ..., number: _Optional[int] = ..., secrets: _Optional[bool] = ...) -> None: ...
+    reveal: bool
+    def __init__(self, stack: _Optional[str] = ..., number: _Optional[int] = ..., secrets: _Optional[bool] = ..., reveal: _Optional[bool] = ...) -> None: ...
 
 class GetRevisionResponse(_message.Message):
     __slots__ = ("revision", "content")
@@ -618,20 +620,22 @@ class GetRevisionResponse(_message.Message):
     def __init__(self, revision: _Optional[_Union[_objects_pb2.StackRevision, _Mapping]] = ..., content: _Optional[_Union[RevisionContent, _Mapping]] = ...) -> None: ...
 
 class RollbackStackRequest(_message.Message):
-    __slots__ = ("stack", "number", "dry_run", "keep_secrets", "accepted_risks", "skipped_steps")
+    __slots__ = ("stack", "number", "dry_run", "keep_secrets", "accepted_risks", "skipped_steps", "reveal")
     STACK_FIELD_NUMBER: _ClassVar[int]
     NUMBER_FIELD_NUMBER: _ClassVar[int]
     DRY_RUN_FIELD_NUMBER: _ClassVar[int]
     KEEP_SECRETS_FIELD_NUMBER: _ClassVar[int]
     ACCEPTED_RISKS_FIELD_NUMBER: _ClassVar[int]
     SKIPPED_STEPS_FIELD_NUMBER: _ClassVar[int]
+    REVEAL_FIELD_NUMBER: _ClassVar[int]
     stack: str
     number: int
     dry_run: bool
     keep_secrets: bool
     accepted_risks: _objects_pb2.StringList
     skipped_steps: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, stack: _Optional[str] = ..., number: _Optional[int] = ..., dry_run: _Optional[bool] = ..., keep_secrets: _Optional[bool] = ..., accepted_risks: _Optional[_Union[_objects_pb2.StringList, _Mapping]] = ..., skipped_steps: _Optional[_Iterable[str]] = ...) -> None: ...
+    reveal: bool
+    def __init__(self, stack: _Optional[str] = ..., number: _Optional[int] = ..., dry_run: _Optional[bool] = ..., keep_secrets: _Optional[bool] = ..., accepted_risks: _Optional[_Union[_objects_pb2.StringList, _Mapping]] = ..., skipped_steps: _Optional[_Iterable[str]] = ..., reveal: _Optional[bool] = ...) -> None: ...
 
 class CancelReleaseRequest(_message.Message):
     __slots__ = ("stack",)
@@ -740,16 +744,18 @@ class ConnectGitRequest(_message.Message):
     def __init__(self, stack: _Optional[str] = ..., settings: _Optional[_Union[_objects_pb2.GitSettings, _Mapping]] = ..., inputs: _Optional[_Union[GitInputs, _Mapping]] = ..., accepted_risks: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class PlanGitRequest(_message.Message):
-    __slots__ = ("connection", "name_only", "format", "unchanged")
+    __slots__ = ("connection", "name_only", "format", "unchanged", "reveal")
     CONNECTION_FIELD_NUMBER: _ClassVar[int]
     NAME_ONLY_FIELD_NUMBER: _ClassVar[int]
     FORMAT_FIELD_NUMBER: _ClassVar[int]
     UNCHANGED_FIELD_NUMBER: _ClassVar[int]
+    REVEAL_FIELD_NUMBER: _ClassVar[int]
     connection: ConnectGitRequest
     name_only: bool
     format: str
     unchanged: bool
-    def __init__(self, connection: _Optional[_Union[ConnectGitRequest, _Mapping]] = ..., name_only: _Optional[bool] = ..., format: _Optional[str] = ..., unchanged: _Optional[bool] = ...) -> None: ...
+    reveal: bool
+    def __init__(self, connection: _Optional[_Union[ConnectGitRequest, _Mapping]] = ..., name_only: _Optional[bool] = ..., format: _Optional[str] = ..., unchanged: _Optional[bool] = ..., reveal: _Optional[bool] = ...) -> None: ...
 
 class PlanReport(_message.Message):
     __slots__ = ("stack", "notes", "text", "has_changes", "refused", "left_data", "risks")

@@ -113,5 +113,5 @@ def _differences(mine: StackSpecs, other: StackSpecs) -> list[FieldChange]:
     for kind in ("services", "networks", "volumes", "secrets", "configs"):
         have = {item.name: item for item in getattr(mine, kind)}
         want = {item.name: item for item in getattr(other, kind)}
-        found += diff(have, want, kind)
+        found += diff(have, want, kind, reveal=True)
     return found

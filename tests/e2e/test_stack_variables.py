@@ -82,7 +82,7 @@ def test_a_generated_password_outlasts_a_plan_and_a_deploy(cluster: Cluster, tmp
 
     (tmp_path / "compose.yml").write_text(GENERATED.replace("first", "second"))
     specs = {name: cluster.service(name).spec for name in (f"{STACK}_web", f"{STACK}_db")}
-    plan = stack(cluster, tmp_path, "plan", "--detailed-exitcode", code=3)
+    plan = stack(cluster, tmp_path, "plan", "--reveal", "--detailed-exitcode", code=3)
     assert len(re.findall("RELEASE.*first.*second", plan)) == 2 and all(name in plan for name in specs), plan
     assert seen() == [["first", password]] * 2
     assert {name: cluster.service(name).spec for name in specs} == specs, "no update is on its way"

@@ -357,7 +357,7 @@ async def plan(call: Call) -> web.StreamResponse:
     from compose.short_digests import with_short_digests
 
     found, deployment = await _prepare(call)
-    changes = await deployment.plan(skips_builds=True)
+    changes = await deployment.plan(skips_builds=True, reveal=call.text("reveal") == "true")
     history = await call.client.revisions(deployment.stack.name)
     start = deployment.request.release.start
     return json_response(

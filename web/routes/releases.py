@@ -83,10 +83,15 @@ def revision_number(value: object) -> int:
     return int(text)
 
 
+def _reveals(call: Call) -> bool:
+    """Return whether the user has asked to see values. The leader gives a viewer none."""
+    return call.text("reveal") == "true"
+
+
 async def diff(call: Call) -> web.StreamResponse:
     """Return what a revision changed since the revision `from`, by default the one that ran before it."""
     name, number = call.part("name"), revision_number(call.part("number"))
-    new = (await call.client.revision(name, number)).content
+    new = (await call.client.revision(name, number, reveal=_reveals(call))).content
     if call.text("from"):
         first = revision_number(call.text("from"))
     else:
@@ -94,7 +99,11 @@ async def diff(call: Call) -> web.StreamResponse:
             [revision for revision in await call.client.revisions(name) if revision.number < number]
         )
         first = before.number if before is not None else 0
-    old = (await call.client.revision(name, first)).content if first else RevisionContent()
+    old = (
+        (await call.client.revision(name, first, reveal=_reveals(call))).content
+        if first
+        else RevisionContent()
+    )
     labels = f"revision {first}" if first else "nothing", f"revision {number}"
     return json_response({"from": first, **await _changes(call, old, new, labels)})
 
@@ -107,8 +116,8 @@ async def _changes(
     from compose.short_digests import with_short_digests
 
     stack = call.part("name")
-    plan = await asyncio.to_thread(plan_stack, *plan_inputs(stack, old, new))
-    diffs = await asyncio.to_thread(file_diffs, old, new, labels)
+    plan = await asyncio.to_thread(plan_stack, *plan_inputs(stack, old, new), reveal=_reveals(call))
+    diffs = await asyncio.to_thread(file_diffs, old, new, labels, reveal=_reveals(call))
     return {
         **json.loads(render_json(with_short_digests(plan, await call.client.revisions(stack)))),
         "files": [{"name": name, "lines": diffs[name][2:]} for name in diffs],
@@ -120,10 +129,15 @@ async def rollback_plan(call: Call) -> web.StreamResponse:
     name, number = call.part("name"), revision_number(call.part("number"))
     keep_secrets = call.text("keep_secrets") == "true"
     dry_run = await call.client.rollback_stack(
-        name, number, dry_run=True, keep_secrets=keep_secrets, skipped_steps=call.texts("skipped_steps")
+        name,
+        number,
+        dry_run=True,
+        keep_secrets=keep_secrets,
+        skipped_steps=call.texts("skipped_steps"),
+        reveal=_reveals(call),
     )
     assert dry_run.restored is not None, "a rollback's dry run returns the resulting stack"
-    running = (await call.client.revision(name)).content
+    running = (await call.client.revision(name, reveal=_reveals(call))).content
     changes = await _changes(call, running, dry_run.restored, ("running", f"revision {number}"))
     steps = dry_run.stack_revision.steps if dry_run.stack_revision else ()
     return json_response(
@@ -227,7 +241,7 @@ async def outside_files(call: Call) -> web.StreamResponse:
     name = call.part("name")
     found = await stack_files(call.client, name)
     old, new = RevisionContent(sources=found.deployed), RevisionContent(sources=found.edited)
-    diffs = await asyncio.to_thread(file_diffs, old, new, ("", ""))
+    diffs = await asyncio.to_thread(file_diffs, old, new, ("", ""), reveal=_reveals(call))
     texts = [file.data for file in found.deployed.files] if found.deployed else []
     named = {word.decode() for text in texts for word in re.findall(rb"\w+", text.replace(b"\0", b""))}
     stored = await call.client.variables(name) if texts else ()

@@ -1,6 +1,7 @@
 // Shows a plan and the differences between files, for the Deploy and History views.
 
 import { h } from "./dom.js";
+import { may } from "./session.js";
 
 const SIGNS = { create: ["+", "good"], update: ["~", "busy"], replace: ["±", "bad"], remove: ["−", "bad"], keep: ["!", "idle"] };
 const LINES = { "+": "added", "-": "removed", "@": "muted" };
@@ -27,6 +28,11 @@ function change({ action, kind, name, reason, sentences, addresses = [] }) {
     reason && h("p", { class: "muted small" }, reason),
     sentences.map((text) => h("p", { class: "sentence break" }, text)),
   );
+}
+
+/** Lets an operator ask for the values, which the server otherwise leaves out of plans and diffs. */
+export function revealButton(isRevealed, choose) {
+  return may("operator") && h("p", { key: "reveal" }, h("button", { class: "link", onclick: () => choose(!isRevealed) }, isRevealed ? "Hide values" : "Show values"));
 }
 
 /** One unified diff for each of the `{name, lines}`. */

@@ -1,7 +1,7 @@
 // The Deploy view: edit or drop a Compose file, see its errors, see the plan, and follow the deploy.
 
 import { act, fetchJson, socket } from "./api.js";
-import { summary, waves } from "./changes.js";
+import { revealButton, summary, waves } from "./changes.js";
 import { cluster } from "./cluster.js";
 import { h } from "./dom.js";
 import { composeFile, content, readDropped, wholeDirectories } from "./dropped.js";
@@ -202,9 +202,14 @@ customElements.define(
     #showPlan = async (event) => {
       event.preventDefault();
       this.#done = this.#progress = null;
-      this.#plan = await this.#post("plan", "/api/compose/plan");
-      this.update();
+      await this.#loadPlan(false);
       if (this.#plan) requestAnimationFrame(() => this.querySelector(".plan")?.scrollIntoView({ block: "nearest" }));
+    };
+
+    #loadPlan = async (isRevealed) => {
+      const plan = await this.#post("plan", `/api/compose/plan?reveal=${isRevealed}`);
+      this.#plan = plan && { ...plan, isRevealed };
+      this.update();
     };
 
     #deploy = async () => {
@@ -409,6 +414,7 @@ customElements.define(
         plan.refused && h("p", { class: "refused" }, withCode(`This deploy would be rejected: ${plan.refused}`)),
         plan.notes.map((each) => h("p", { class: "plan-warning" }, withCode(each))),
         plan.entered_variables.length > 0 && h("p", {}, withCode(`Variables to store: ${plan.entered_variables.map((name) => `\`${name}\`${plan.replaced_variables.includes(name) ? " (replaces the stored value)" : ""}`).join(", ")}`)),
+        plan.waves.flat().some((change) => change.sentences.length) && revealButton(plan.isRevealed, this.#loadPlan),
         waves(plan),
         h("div", { class: "row" }, h("button", { class: newer ? "button danger" : "button primary", disabled: this.#busy !== "" || plan.refused !== "", onclick: this.#deploy }, this.#busy === "deploy" ? "Deploying …" : newer ? `Overwrite revision ${newer.number}` : changes ? `Deploy ${plan.stack}` : "Deploy anyway")),
       ];

@@ -1,7 +1,7 @@
 // The History view: a stack's revisions, what each one changed, and rolling back to one after seeing the plan.
 
 import { act, fetchJson } from "./api.js";
-import { fileDiffs, summary, waves } from "./changes.js";
+import { fileDiffs, revealButton, summary, waves } from "./changes.js";
 import { h } from "./dom.js";
 import { icon } from "./icons.js";
 import { notify } from "./notices.js";
@@ -38,6 +38,7 @@ customElements.define(
     #changes = { path: "" }; // the latest request for a diff or plan: its `path`, and its `found` or `error`
     #busy = false;
     #keepSecrets = false;
+    #isRevealed = false;
     #skippedSteps = new Set();
 
     get #stack() {
@@ -69,6 +70,7 @@ customElements.define(
 
     routeChanged(route) {
       super.routeChanged(route);
+      this.#isRevealed = false;
       this.#skippedSteps = new Set(route.query.getAll("skip"));
       this.#load();
     }
@@ -95,7 +97,7 @@ customElements.define(
       if (!chosen?.number) return;
       const skipped = [...this.#skippedSteps].map((step) => `&skipped_steps=${encodeURIComponent(step)}`).join("");
       const endpoint = this.#rollingBack ? `rollback?current=${this.#history.current}&keep_secrets=${this.#keepSecrets}${skipped}` : `diff?${new URLSearchParams({ from: this.route.query.get("from") ?? "" })}`;
-      const path = `${this.#api}/${chosen.number}/${endpoint}`;
+      const path = `${this.#api}/${chosen.number}/${endpoint}&reveal=${this.#isRevealed}`;
       if (path === this.#changes.path && !this.#changes.error) return;
       const changes = (this.#changes = path === this.#changes.path ? this.#changes : { path });
       try {
@@ -119,6 +121,12 @@ customElements.define(
 
     #chooseSecrets = (event) => {
       this.#keepSecrets = event.target.checked;
+      this.#loadChanges();
+      this.update();
+    };
+
+    #reveal = (isRevealed) => {
+      this.#isRevealed = isRevealed;
       this.#loadChanges();
       this.update();
     };
@@ -174,7 +182,7 @@ customElements.define(
       if (!chosen) return h("section", { class: "card" }, h("p", {}, `Revision ${this.route.parts[1]} is not in the history.`));
       if (!chosen.number) return h("section", { class: "card stack", "aria-label": "Changes" }, h("div", { class: "row" }, h("h2", { class: "grow" }, nameOf(chosen)), logButton(this.#stack, chosen)), h("p", {}, "This commit could not be deployed. The stack was not changed."), h("pre", { class: "error-text" }, chosen.error));
       const { found, error } = this.#changes;
-      const changes = error ? h("p", { class: "refused" }, withCode(error)) : found ? [fileDiffs(found.files), summary(found) ? waves(found) : h("p", { class: "muted" }, "No service, config or secret differs.")] : h("p", { class: "muted" }, "Comparing …");
+      const changes = error ? h("p", { class: "refused" }, withCode(error)) : found ? [(found.files.length > 0 || summary(found)) && revealButton(this.#isRevealed, this.#reveal), fileDiffs(found.files), summary(found) ? waves(found) : h("p", { class: "muted" }, "No service, config or secret differs.")] : h("p", { class: "muted" }, "Comparing …");
       return h("section", { class: "card stack", "aria-label": "Changes" }, this.#rollingBack ? this.#plan(chosen, changes) : this.#revision(chosen, history, changes));
     }
 

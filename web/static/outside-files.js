@@ -14,12 +14,17 @@ export function outsideFilesCard(poll, stack, fromGit, service = "") {
   const line = ({ service: name, text, is_written: isWritten }) =>
     h("li", { class: "break" }, h("strong", {}, name.replace(`${stack}_`, "")), `: ${text}`, !isWritten && may("operator") && h("span", { class: "muted" }, " (not written into the files)"));
   const lines = fromGit ? ["To keep them, commit these lines:"] : [h("a", { href: `/deploy?stack=${encodeURIComponent(stack)}` }, "Edit"), " opens the files with these lines. Add them to any other copy that you deploy:"];
+  // The lines around a change may hold values, so they are fetched only while the user has them open.
+  const toggle = ({ target }) => {
+    poll.path = `${poll.path.split("?")[0]}?reveal=${target.open}`;
+    poll.refresh();
+  };
   return h(
     "section",
     { class: "card stack", key: "outside", "aria-label": "Changes outside the files" },
     h("h2", {}, "Changes outside the files"),
     h("ul", {}, changes.map(line)),
     h("p", { class: "muted" }, `${fromGit ? "A commit" : "A deploy of files"} without them undoes them. Saving a variable does not.`),
-    files.length > 0 && h("details", {}, h("summary", {}, "Lines for the Compose file"), h("p", { class: "above" }, lines), fileDiffs(files)),
+    files.length > 0 && h("details", { ontoggle: toggle }, h("summary", {}, "Lines for the Compose file"), h("p", { class: "above" }, lines), fileDiffs(files)),
   );
 }

@@ -38,7 +38,6 @@ from pyswarm.logs.bounded import BoundedLog
 from pyswarm.objects import BrokenCommit, Cluster, GitSource, StackPreviews, StackRevision
 from pyswarm.plumbing.clock import Clock
 from pyswarm.plumbing.concurrency import within
-from pyswarm.plumbing.url_passwords import mask_passwords
 from pyswarm.rules.backups.rehearsal import is_rehearsal
 from pyswarm.transport.wire import from_bytes, to_bytes
 
@@ -474,7 +473,7 @@ def _with_failure(
     """Return the stack's `GitSource` record, updated with the error of a broken commit, and post a notification."""
     if source.attempt != attempt:
         return source
-    failure = _shorten(mask_passwords(result.error))
+    failure = _shorten(result.error)
     log.warning(
         "commit %s of stack %s failed to deploy and is marked as broken: %s",
         source.preparing[:7],

@@ -100,7 +100,9 @@ class RevisionService:
         notes = self._variable_warnings(tx.view, before)
         response = replace(response, warnings=(*response.warnings, *notes))
         if request.dry_run and response.stack_revision is not None:
-            staged = GetRevisionRequest(stack=request.stack, number=response.stack_revision.number)
+            staged = GetRevisionRequest(
+                stack=request.stack, number=response.stack_revision.number, reveal=request.reveal
+            )
             response = replace(response, restored=self._read(tx.view, staged, access).content)
         return git_sources.pause_after_rollback(tx, request.stack, response)
 

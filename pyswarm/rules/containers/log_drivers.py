@@ -56,21 +56,19 @@ def problem(driver: Driver) -> str:
         if key not in known_options and key not in _COMMON:
             return f"the log driver {driver.name} has no option {key!r}"
         if key in _ADDRESSES and not _readable(value):
-            return (
-                f"{key}: {value!r} is not an address: write tcp://HOST:PORT, with an IPv6 address in brackets"
-            )
+            return f"{key} is not an address: write tcp://HOST:PORT, with an IPv6 address in brackets"
         if key in _ADDRESSES and _scheme(key, value) not in _ADDRESSES[key]:
             schemes = ", ".join(f"{scheme}://" for scheme in _ADDRESSES[key])
-            return f"{key}: {value!r} must begin with one of {schemes}"
+            return f"{key} must begin with one of {schemes}"
         if key == "tag":
             from pyswarm.rules.containers import log_tags  # its template engine is slow to import
 
             if text := log_tags.problem(value):
                 return f"tag: {text}"
         if key in _CHOICES and value not in _CHOICES[key]:
-            return f"{key}: {value!r} is not one of {', '.join(_CHOICES[key])}"
+            return f"{key} is not one of {', '.join(_CHOICES[key])}"
     if facility_number(driver.options.get("syslog-facility", "daemon")) is None:
-        return f"syslog-facility: unknown facility {driver.options['syslog-facility']!r}"
+        return "syslog-facility is not a facility, such as daemon or local0"
     return (
         ""
         if driver.name != "gelf" or driver.options.get("gelf-address")

@@ -1,5 +1,4 @@
-"""Mount options as users write them: parses tmpfs options (`docker run --tmpfs`, Compose's `tmpfs`), and masks
-passwords in the options of network shares so that messages never show them. Does no I/O."""
+"""Parses tmpfs options as users write them (`docker run --tmpfs`, Compose's `tmpfs`). Does no I/O."""
 
 from __future__ import annotations
 
@@ -26,9 +25,6 @@ _VALUES = {
     "mpol": r"[a-z0-9=:,-]+",
 }
 """The tmpfs(5) options that Docker allows, with the pattern of each value."""
-_SECRET = re.compile(r"\b((?:password|pass)2?)=(?:[^,]|,,)*")
-"""Matches a password in the mount options of a network share. CIFS doubles a comma that is part of a password."""
-_USERINFO = re.compile(r"//([^/@:%]*)[:%][^/@]*@")
 
 FILE_SUFFIXES = (
     *(".conf", ".cfg", ".cnf", ".ini", ".yml", ".yaml", ".json", ".toml", ".xml", ".env"),
@@ -62,8 +58,3 @@ def _with_option(mount: Mount, option: str) -> Mount:
     if key == "size" and (size := parse_size(value)) is not None:  # a percentage is left to the kernel
         return replace(mount, tmpfs_size=size)
     return replace(mount, tmpfs_options=(*mount.tmpfs_options, option))
-
-
-def without_passwords(text: str) -> str:
-    """Mask the passwords in a network share's options or device."""
-    return _USERINFO.sub(r"//\1:***@", _SECRET.sub(r"\1=***", text))

@@ -10,6 +10,7 @@ from dataclasses import replace
 from typing import Any  # JSON
 
 from pyswarm.docker import human
+from pyswarm.rules.secrets.values import HIDDEN
 from pyswarm.rules.services.spec_diff import FieldChange, diff
 from pyswarm.specs import IMAGE_LABEL, ServiceSpec
 
@@ -17,8 +18,6 @@ STOP = "stop it"
 _IMAGE = "task.container.image"
 _VERSION = re.compile(r"-[0-9a-z]{10}$")
 """The suffix that a changed secret or config gets."""
-_PASSWORD_NAME = re.compile(r"(PASSWORD|PASSWD|_PASS|_PWD|SECRET|SECRET_KEY|TOKEN)$", re.IGNORECASE)
-"""The end of the name of a variable whose value is not printed. It is often the password of a masked URL."""
 _COMPOSE_NAMES = {
     "args": "command",
     "command": "entrypoint",
@@ -60,8 +59,8 @@ _NAMING = {
 
 
 def sentences(changes: Sequence[FieldChange], *, values: bool = True) -> list[str]:
-    """Return a sentence for each change that does not merely follow from another. Without `values`, those that may be
-    passwords are left out."""
+    """Return a sentence for each change that does not merely follow from another. Without `values`, it only names what
+    changes."""
     return [
         _sentence(replace(each, parts=_steps(each)), values)
         for each in changes
@@ -139,10 +138,11 @@ def _sentence(change: FieldChange, values: bool) -> str:
     if is_absent[1] and not is_absent[0]:
         return f"remove {name}"
     old, new = (_text(change.parts, value) for value in (change.old, _given(change) or change.new))
-    is_password = first == "env" and _PASSWORD_NAME.search(name)
-    if old == new or is_password or not (values or first == "image"):
+    if old == new or change.new == HIDDEN or not (values or first == "image"):
         return f"{'set' if is_absent[0] else 'change'} {name}"
-    return f"set {name} to {new}" if is_absent[0] else f"change {name} from {old} to {new}"
+    if is_absent[0] or change.old == HIDDEN:
+        return f"set {name} to {new}"
+    return f"change {name} from {old} to {new}"
 
 
 def _name(first: str, rest: Sequence[str]) -> str:

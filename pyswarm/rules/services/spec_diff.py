@@ -5,13 +5,11 @@ from __future__ import annotations
 import dataclasses
 import hashlib
 from collections.abc import Iterator, Mapping
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from typing import Any  # the value of any field of a spec
 
 from pyswarm.plumbing.message import own_fields
-from pyswarm.plumbing.url_passwords import mask_passwords
-from pyswarm.rules.containers.mount_options import without_passwords
-from pyswarm.specs import Driver
+from pyswarm.rules.secrets.values import HIDDEN, SHOWN
 
 _KEYS: Mapping[str, tuple[str, ...]] = {
     "mounts": ("target",),
@@ -29,7 +27,7 @@ _KEYS: Mapping[str, tuple[str, ...]] = {
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class FieldChange:
-    """One field that differs. The values are JSON-like, and None means absent."""
+    """One field that differs. The values are JSON-like. None means absent, and `HIDDEN` stands for a value."""
 
     path: str
     old: object
@@ -40,40 +38,76 @@ class FieldChange:
     """If a whole object is added or removed: its fields that have their default values."""
 
 
-def diff(old: object, new: object, path: str = "") -> tuple[FieldChange, ...]:
-    """Return every field in which two specs differ, by dotted path."""
-    return tuple(_differences(old, new, tuple(filter(None, path.split(".")))))
+def diff(old: object, new: object, path: str = "", *, reveal: bool = False) -> tuple[FieldChange, ...]:
+    """Return every field in which two specs differ, by dotted path. Only with `reveal` does the result have values."""
+    return tuple(_differences(old, new, tuple(filter(None, path.split("."))), _Display(reveal, reveal)))
 
 
-def _differences(old: object, new: object, parts: tuple[str, ...]) -> Iterator[FieldChange]:
+@dataclass(frozen=True, slots=True)
+class _Display:
+    """Converts a part of a spec to JSON-compatible data.
+
+    Text shows only in the fields that `SHOWN` lists. That is stricter than what a viewer gets, because plans end up in
+    CI logs and chats, and need no labels or programs to be understood."""
+
+    reveal: bool
+    shows_text: bool
+
+    def inside(self, parent: object, name: str) -> _Display:
+        """Return the display for a field or entry of `parent`."""
+        if self.reveal or not dataclasses.is_dataclass(parent):
+            return self
+        return _Display(self.reveal, name in SHOWN.get(type(parent), "").split())
+
+    def convert(self, value: Any) -> object:
+        """Return the data, without the unset fields of dataclasses. Bytes are shown as size and digest."""
+        if dataclasses.is_dataclass(value):
+            fields = {item.name: getattr(value, item.name) for item in own_fields(value)}
+            return {
+                name: self.inside(value, name).convert(part)
+                for name, part in fields.items()
+                if part not in (None, "", (), 0, False, {}, b"")
+            }
+        if isinstance(value, Mapping):
+            return {str(key): self.convert(part) for key, part in sorted(value.items())}  # pyright: ignore[reportUnknownArgumentType]
+        if isinstance(value, tuple):
+            items = [self.convert(part) for part in value]  # pyright: ignore[reportUnknownVariableType]
+            return HIDDEN if HIDDEN in items else items
+        if isinstance(value, (str, bytes)) and value and not self.shows_text:
+            return HIDDEN
+        return size_and_digest(value) if isinstance(value, bytes) else value
+
+
+def _differences(
+    old: object, new: object, parts: tuple[str, ...], display: _Display
+) -> Iterator[FieldChange]:
     if old == new:
         return
     name = parts[-1] if parts else ""
     before, after = entries(old, name), entries(new, name)
     if before is None or after is None or (dataclasses.is_dataclass(old) and type(old) is not type(new)):
-        yield _field_change(parts, old, new)
+        yield _field_change(parts, old, new, display)
         return
     if name == "env" and isinstance(old, tuple):
         before, after = _variables(before), _variables(after)
     for key in before if dataclasses.is_dataclass(old) else sorted({*before, *after}):
-        if key in before and key in after:
-            yield from _differences(before[key], after[key], (*parts, key))
-        else:
-            yield _field_change((*parts, key), before.get(key), after.get(key))
+        if key not in before or key not in after:
+            yield _field_change((*parts, key), before.get(key), after.get(key), display)
+        elif before[key] != after[key]:
+            yield from _differences(before[key], after[key], (*parts, key), display.inside(old, key))
 
 
 def _variables(assignments: Mapping[str, str]) -> dict[str, Any]:
     return {name: text.partition("=")[2] if "=" in text else None for name, text in assignments.items()}
 
 
-def _field_change(parts: tuple[str, ...], old: object, new: object) -> FieldChange:
-    def redacted(value: object) -> object:
-        return without_passwords(value) if ".options." in path and isinstance(value, str) else shown(value)
-
+def _field_change(parts: tuple[str, ...], old: object, new: object, display: _Display) -> FieldChange:
     path, whole = ".".join(parts), old if new is None else new
     fields = own_fields(whole) if dataclasses.is_dataclass(whole) else ()
     defaults = tuple(each.name for each in fields if getattr(whole, each.name) == each.default)
-    return FieldChange(path=path, old=redacted(old), new=redacted(new), parts=parts, defaults=defaults)
+    return FieldChange(
+        path=path, old=display.convert(old), new=display.convert(new), parts=parts, defaults=defaults
+    )
 
 
 def entries(value: Any, name: str) -> dict[str, Any] | None:
@@ -94,29 +128,6 @@ def entries(value: Any, name: str) -> dict[str, Any] | None:
     else:
         return None
     return keyed if len(keyed) == len(items) else None
-
-
-def shown(value: object) -> object:
-    """Convert a spec value to JSON-compatible data. Unset dataclass fields are omitted, bytes are shown as size and
-    digest, and the passwords in URLs are masked."""
-    if isinstance(value, str):
-        return mask_passwords(value)
-    if isinstance(value, bytes):
-        return size_and_digest(value)
-    if isinstance(value, Driver):
-        value = replace(value, options={k: without_passwords(v) for k, v in value.options.items()})
-    if dataclasses.is_dataclass(value) and not isinstance(value, type):
-        fields = {item.name: getattr(value, item.name) for item in own_fields(value)}
-        return {
-            name: shown(part)
-            for name, part in fields.items()
-            if part not in (None, "", (), 0, False, {}, b"")
-        }
-    if isinstance(value, Mapping):
-        return {str(key): shown(part) for key, part in sorted(value.items())}  # pyright: ignore[reportUnknownArgumentType]
-    if isinstance(value, (tuple, list)):
-        return [shown(part) for part in value]  # pyright: ignore[reportUnknownVariableType, reportUnknownArgumentType]
-    return value
 
 
 def size_and_digest(value: bytes) -> str:

@@ -59,7 +59,16 @@ READING = (
     "config, export, services, backups, deploy-log, extract, save, completion, port-forward, ui"
 )
 """The last words of the commands that change nothing in the cluster."""
-NEUTRAL_FLAGS = ("--quiet", "--format", "--project-name", "--dry-run", "--list", "--status", "--message")
+NEUTRAL_FLAGS = (
+    "--quiet",
+    "--format",
+    "--project-name",
+    "--dry-run",
+    "--list",
+    "--status",
+    "--message",
+    "--reveal",
+)
 """They change a command's output or how it reads names, or make it change nothing."""
 ANSWERING_FLAGS = ("--accept",)
 """`Team.run` gives them to any command that is refused."""

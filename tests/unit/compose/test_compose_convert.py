@@ -768,7 +768,7 @@ def test_a_platform_with_a_variant_asks_for_nodes_of_its_architecture(stack: Con
 @pytest.mark.parametrize("address", ["udp://[fd00::1:514", "tcp://logs:syslog", "tcp://logs:99999"])
 def test_an_invalid_log_server_address_is_refused(stack: Convert, address: str) -> None:
     logging = f"{{driver: syslog, options: {{syslog-address: '{address}'}}}}"
-    with pytest.raises(ComposeErrors, match=r"services\.a\.logging: syslog-address: .* is not an address"):
+    with pytest.raises(ComposeErrors, match=r"services\.a\.logging: syslog-address is not an address"):
         stack(f"services: {{a: {{image: x, logging: {logging}}}}}")
 
 

@@ -108,7 +108,7 @@ def test_malformed_templates(template: str) -> None:
 
 
 def test_a_missing_required_variable_shows_its_message() -> None:
-    with pytest.raises(TemplateError, match="required variable NO is missing a value: see set"):
+    with pytest.raises(TemplateError, match="required variable NO is missing a value: see \\$SET"):
         Substitution(ENVIRONMENT).fill("${NO:?see $SET}")
     with pytest.raises(TemplateError, match=r"required variable EMPTY is missing a value$"):
         Substitution(ENVIRONMENT).fill("${EMPTY:?}")

@@ -75,7 +75,7 @@ def test_the_offending_line_with_a_caret(tmp_path: Path) -> None:
 def test_an_invalid_interpolated_value_names_its_variable(tmp_path: Path) -> None:
     text = "services:\n  a:\n    image: x\n    scale: ${COUNT}\n"
     assert _problems(tmp_path, {"compose.yml": text}, environ={"COUNT": "many"}) == [
-        'compose.yml:4:12: services.a.scale: "many" is not a whole number (from ${COUNT})'
+        "compose.yml:4:12: services.a.scale: the value is not a whole number (from ${COUNT})"
     ]
 
 
@@ -101,16 +101,22 @@ def test_positions_are_kept_through_include_extends_and_override(tmp_path: Path)
         ("[a]", "compose.yml:1:1: the file must contain a mapping with services"),
         ("services:\n\ta: 1", "compose.yml:2:1: tabs cannot indent YAML: use spaces"),
         ("a: 1\na: 2", 'compose.yml:2:1: key "a" is set twice in one mapping (first at compose.yml:1:1)'),
-        ("a: *b", "compose.yml:1:4: alias *b has no anchor &b before it"),
+        (
+            "a: *b",
+            "compose.yml:1:4: the alias has no anchor before it: define one, or quote a value that begins with *",
+        ),
         ("a: &b [*b]", "compose.yml:1:8: alias *b is inside its own anchor"),
         ("1: a", 'compose.yml:1:1: key 1 is not a string: write "1" in quotes'),
         ("? [a]\n: b", "compose.yml:1:3: a mapping's key must be a string, not a collection"),
-        ("a: !foo b", 'compose.yml:1:4: unknown tag "!foo": only !reset and !override are known'),
+        (
+            "a: !foo b",
+            "compose.yml:1:4: unknown tag: use !reset or !override, or quote a value that begins with !",
+        ),
         (
             "a: !!binary YQ==",
             "compose.yml:1:4: YAML binary values (!!binary) are not supported: write the value as text",
         ),
-        ("a: !!int x", 'compose.yml:1:4: "x" is not a value of type !!int'),
+        ("a: !!int x", "compose.yml:1:4: the value is not of type !!int"),
         ("a: {<<: 5}", "compose.yml:1:9: the YAML merge key << takes a mapping or a list of mappings"),
         (b"a: \xff\xfea", "compose.yml is not UTF-8 (line 1): save it as UTF-8"),
         ("a: \x01", "compose.yml:1:4: character '\\x01' is not allowed in YAML"),
@@ -215,7 +221,7 @@ def test_a_missing_file_is_reported_where_it_is_referenced(tmp_path: Path) -> No
 def test_env_file_mistakes_point_into_the_file(tmp_path: Path) -> None:
     files = {"compose.yml": "services: {a: {image: x, env_file: e.env}}", "e.env": "A=1\nB C=2\n"}
     assert _problems(tmp_path, files) == [
-        'e.env:2:1: services.a.env_file[0]: variable name "B C" contains a space: write NAME=value'
+        "e.env:2:1: services.a.env_file[0]: the variable's name contains a space: write NAME=value"
     ]
 
 
@@ -436,7 +442,7 @@ def test_a_pipe_with_a_writer_is_read(tmp_path: Path) -> None:
         ),
         (
             "services:\n  a:\n    image: x\n    command: echo a\\\n",
-            '4:14: services.a.command: "echo a\\" ends with a backslash: remove it, or double it',
+            "4:14: services.a.command: ends with a backslash: remove it, or double it",
         ),
         (
             "services:\n  a:\n    image: @x\n",

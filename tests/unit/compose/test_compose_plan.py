@@ -152,7 +152,7 @@ def test_updates_name_their_fields() -> None:
         web.task.container, env=("A=2", "B=3"), mounts=(Mount(source="shop_v", target="/v", read_only=True),)
     )
     web = replace(web, task=replace(web.task, container=container), mode=ServiceMode(replicas=3))
-    change = _find(plan_stack(_desired(web), _state(old), False), "shop_web")
+    change = _find(plan_stack(_desired(web), _state(old), False, reveal=True), "shop_web")
     assert change.action == "update"
     assert change.id == "id-shop_web"
     assert [(item.path, item.old, item.new) for item in change.fields] == [
@@ -173,7 +173,7 @@ def test_immutable_objects_are_replaced_or_kept() -> None:
         configs=(ConfigSpec(name="shop_c", labels=LABELS, data=b"changed!"),),
         secrets=(SecretSpec(name="shop_s", labels={**LABELS, "a": "b"}, data=b"secret"),),
     )
-    plan = plan_stack(new, _state(old), False)
+    plan = plan_stack(new, _state(old), False, reveal=True)
     actions = {change.name: change.action for change in plan.changes}
     assert actions == {
         "shop_n": "replace",
@@ -308,10 +308,10 @@ def test_diff_of_equal_values_is_empty() -> None:
     assert diff(_service("a"), _service("a")) == ()
 
 
-def test_a_password_is_masked_when_its_option_is_added_or_removed() -> None:
+def test_a_drivers_option_is_hidden_when_it_is_added_or_removed() -> None:
     without = VolumeSpec(name="v", driver=Driver(name="local", options={"type": "cifs"}))
     share = replace(
         without, driver=Driver(name="local", options={"type": "cifs", "o": "user=a,password=hunter2"})
     )
-    assert [(each.old, each.new) for each in diff(without, share)] == [(None, "user=a,password=***")]
-    assert [(each.old, each.new) for each in diff(share, without)] == [("user=a,password=***", None)]
+    assert [(each.old, each.new) for each in diff(without, share)] == [(None, "(hidden)")]
+    assert [(each.old, each.new) for each in diff(share, without)] == [("(hidden)", None)]

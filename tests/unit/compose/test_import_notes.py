@@ -37,7 +37,7 @@ def notes(text, files=None):
     ("text", "expected"),
     [
         (LOOKALIKE, "read as a Coolify template"),
-        (LOOKALIKE, 'services.web: DEBUG now defaults to "true" instead of "false"'),
+        (LOOKALIKE, "services.web: DEBUG now has another default"),
         (LOOKALIKE, "services.mail: added networks.default"),
         (service("environment: [SERVICE_URL_A], labels: [traefik.enable=false]"), "A is not published"),
         (service(), "unchanged"),
@@ -80,7 +80,7 @@ def test_dokploys_template_beside_the_file_is_described(tmp_path):
     (tmp_path / "template.toml").write_text(DOKPLOY + "# é", "utf-8-sig", newline="\r\n")
     (tmp_path / "compose.yml").write_text(service())
     said = CliRunner().invoke(import_, [str(tmp_path / "compose.yml")]).stderr
-    for expected in ("web:8080", "generates admin", "sets ADMIN=${admin}, MODE", "app.ini"):
+    for expected in ("web:8080", "generates admin", "sets ADMIN from ${admin}, MODE", "app.ini"):
         assert expected in said
 
 

@@ -118,7 +118,7 @@ def test_errors_do_not_quote_plain_text(tmp_path, name):
 
 
 def test_an_error_hides_an_interpolated_value(tmp_path):
-    with pytest.raises(ComposeErrors, match="hidden") as raised:
+    with pytest.raises(ComposeErrors, match="PASSWORD") as raised:
         load_with(tmp_path, "app.env", "ports: ['$PASSWORD']")
     assert "opensesame" not in str(raised.value)
 

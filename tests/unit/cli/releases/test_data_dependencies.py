@@ -74,7 +74,7 @@ def test_an_older_backup_has_an_older_password_and_schema(swarm, project, use):
     swarm("stack", "env", "set", "shop", "KEY=new", *ACCEPT)
     deploy(swarm, project, version=2, use=use)
     password, migration = check(swarm, "shop_data", at=at)
-    assert "`pyswarm stack run shop web -- migrate`" in migration and old not in password
+    assert "`pyswarm stack run shop web -- COMMAND`" in migration and old not in password
     run_last_command(swarm, password)
     assert old in (project / "DIR/variables.sh").read_text()
     assert "KEY" not in str(check(swarm, "shop_files", "shop_files", at))

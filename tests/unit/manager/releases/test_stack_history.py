@@ -121,7 +121,7 @@ def test_diff_shows_files_and_specs_but_no_secret(swarm, project):
     swarm("stack", "deploy", "shop")
     with_files(project, 2, secret="swordfish", config="listen 81\n")
     swarm("stack", "deploy", "shop")
-    shown = swarm("stack", "diff", "--exit-code", "shop", code=3).stdout
+    shown = swarm("stack", "diff", "--reveal", "--exit-code", "shop", code=3).stdout
     for part in (
         "-listen 80\n+listen 81\n",
         "+++ compose.yml (revision 2)",
@@ -130,9 +130,8 @@ def test_diff_shows_files_and_specs_but_no_secret(swarm, project):
     ):
         assert part in shown
     assert "hunter2" not in shown and "swordfish" not in shown
-    assert (
-        swarm("stack", "diff", "shop", "1").stdout == swarm("stack", "diff", "shop", "1", "2").stdout == shown
-    )
+    for revisions in (["1"], ["1", "2"]):
+        assert swarm("stack", "diff", "--reveal", "shop", *revisions).stdout == shown
     assert "nothing to do" in swarm("stack", "diff", "--exit-code", "shop", "2", "2").stdout
 
 

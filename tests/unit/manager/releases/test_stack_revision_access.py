@@ -97,6 +97,13 @@ async def test_another_stacks_operator_sees_and_restores_nothing(shop):
         await shop.deploy(bob, "blog", service("blog"), secrets=(copied,))
 
 
+async def test_only_operators_may_reveal_values(shop):
+    request = GetRevisionRequest(stack="shop", reveal=True)
+    assert (await shop.api.get_revision(request, await shop.user("ann", SHOP))).content.services
+    with pytest.raises(PermissionDenied, match="requires the operator role"):
+        await shop.api.get_revision(request, await shop.user("vic", Grant(role="viewer")))
+
+
 async def test_a_rollback_grants_no_more_than_its_user_may(shop):
     ann = await shop.user("ann", SHOP)
     await shop.deploy(ROOT, "shop", service(replicas=0, privileged=True))

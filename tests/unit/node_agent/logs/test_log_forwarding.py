@@ -88,7 +88,7 @@ def test_large_messages_are_split_into_numbered_datagrams() -> None:
     [
         (Driver(name="awslogs"), "there is no log driver 'awslogs'"),
         (Driver(name="syslog", options={"syslog-address": "host:514"}), "must begin with one of udp://"),
-        (Driver(name="syslog", options={"syslog-facility": "sun"}), "unknown facility 'sun'"),
+        (Driver(name="syslog", options={"syslog-facility": "sun"}), "syslog-facility is not a facility"),
         (Driver(name="gelf"), "needs the option gelf-address"),
         (Driver(name="journald", options={"gelf-address": "x"}), "has no option 'gelf-address'"),
         (Driver(name="fluentd", options={"fluentd-address": "host:24224", "tag": "x"}), ""),

@@ -77,7 +77,7 @@ def test_no_message_has_a_stored_value(swarm, repository):
     connect(swarm, repository)
     push_and_wait(swarm, repository, compose(1, init="${TOKEN}"))
     for body in (last_outcome(swarm), queued(swarm)[-1].body):
-        assert "(hidden)" in body and "correct-horse" not in body
+        assert "${TOKEN}" in body and "correct-horse" not in body
 
 
 def test_a_pause_after_a_rollback_is_shown(git_manager, project):

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from pyswarm.errors import Invalid
-from pyswarm.rules.containers.mount_options import tmpfs, without_passwords
+from pyswarm.rules.containers.mount_options import tmpfs
 from pyswarm.specs import Mount
 
 
@@ -33,16 +33,3 @@ def test_tmpfs(entry: str, mount: Mount) -> None:
 def test_invalid_tmpfs_options_are_refused(option: str) -> None:
     with pytest.raises(Invalid, match=option):
         tmpfs(f"/x:{option}")
-
-
-@pytest.mark.parametrize(
-    ("text", "shown"),
-    [
-        ("username=tv,password=a,,b,vers=3.0", "username=tv,password=***,vers=3.0"),
-        ("pass=x", "pass=***"),
-        ("//tv:secret@nas/films", "//tv:***@nas/films"),
-        ("addr=10.0.0.1,rw", "addr=10.0.0.1,rw"),
-    ],
-)
-def test_passwords_are_masked(text: str, shown: str) -> None:
-    assert without_passwords(text) == shown

@@ -1,0 +1,49 @@
+"""Keeps the values of variables out of errors and warnings, which often end up in a CI log or a chat.
+
+The parsers of single values never quote an interpolated one (`shapes.quoted`). The later passes quote names and paths
+without knowing their origin, so their messages get `${NAME}` for each variable of the attribute that they point to."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from dataclasses import replace
+from os.path import commonprefix
+
+from compose.errors import ComposeErrors, Position, Problem
+
+InterpolatedValues = Mapping[Position, Mapping[str, str]]
+"""For the position of a key or value, the variables that were interpolated at or below it."""
+
+MIN_LENGTH = 8
+"""A shorter value, such as `80` or `true`, occurs in other text by chance."""
+_SHORTEST_CUT = 40
+"""A message that shortens a value keeps at least this many characters."""
+
+
+def hide_in_problems(problems: Iterable[Problem], interpolated: InterpolatedValues) -> tuple[Problem, ...]:
+    def hide(problem: Problem) -> Problem:
+        variables = interpolated.get(problem.position, {})
+        return replace(
+            problem, message=_hide(problem.message, variables), path=_hide(problem.path, variables)
+        )
+
+    return tuple(map(hide, problems))
+
+
+def hide_in_errors(
+    errors: ComposeErrors, interpolated: InterpolatedValues, ungenerated: Iterable[str]
+) -> ComposeErrors:
+    problems, warnings = (hide_in_problems(part, interpolated) for part in (errors.problems, errors.warnings))
+    return type(errors)(problems, warnings, ungenerated)
+
+
+def _hide(message: str, variables: Mapping[str, str]) -> str:
+    for name, value in sorted(variables.items(), key=lambda item: -len(item[1])):
+        if len(value) < MIN_LENGTH:
+            continue
+        for form in dict.fromkeys((value, repr(value)[1:-1])):
+            start, rest = form[:_SHORTEST_CUT], form[_SHORTEST_CUT:]
+            first, *others = message.split(start)
+            tails = (text.removeprefix(commonprefix((text, rest))) for text in others)  # noqa: RUF071 (no paths)
+            message = f"${{{name}}}".join((first, *tails))
+    return message
