@@ -14,7 +14,6 @@ from manager.core.planner import Transaction
 from manager.notifications import undelivered
 from pyswarm.identity.stack_kinds import REPORTS_PROBLEMS
 from pyswarm.objects import Channel, Notice
-from pyswarm.plumbing.url_passwords import mask_passwords
 
 MAX_WAITING = 50
 """The most messages that wait for one channel. Past that, the oldest are dropped."""
@@ -44,9 +43,8 @@ def post(tx: Transaction, notice: Notice, channels: Iterable[Channel] | None = N
 
 def queue(tx: Transaction, notice: Notice, channels: Iterable[Channel]) -> None:
     """Queue the message for each of the `channels`, whatever its filters."""
-    body = mask_passwords(notice.body)
-    body = body if len(body) <= MAX_BODY else f"{body[:MAX_BODY]}..."
-    title = " ".join(mask_passwords(notice.title).split())[:MAX_TITLE]
+    body = notice.body if len(notice.body) <= MAX_BODY else f"{notice.body[:MAX_BODY]}..."
+    title = " ".join(notice.title.split())[:MAX_TITLE]
     for channel in list(channels):
         waiting = (*channel.outbox, replace(notice, id=tx.view.new_id(), at=tx.now, title=title, body=body))
         if len(waiting) <= MAX_WAITING:

@@ -1,4 +1,4 @@
-"""Masks the passwords in URLs, for plans, diffs, the history, events and notifications. Does no I/O."""
+"""Finds and masks the passwords in URLs. Does no I/O."""
 
 import re
 

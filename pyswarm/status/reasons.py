@@ -20,20 +20,16 @@ from pyswarm.objects import (
     Volume,
     VolumeBackups,
 )
-from pyswarm.plumbing.url_passwords import mask_passwords
 from pyswarm.status import wording
 from pyswarm.status.codes import Code
 
 
 def reason(code: Code, /, *causes: Reason | None, **arguments: object) -> Reason:
-    """Create a reason and render its text. Arguments are stored as strings, without the passwords of URLs.
-    Empty ones are left out."""
+    """Create a reason and render its text. Arguments are stored as strings, and empty ones are left out."""
     result = Reason(
         code=code.value,
         arguments=tuple(
-            Argument(name=name, value=mask_passwords(str(value)))
-            for name, value in sorted(arguments.items())
-            if value != ""
+            Argument(name=name, value=str(value)) for name, value in sorted(arguments.items()) if value != ""
         ),
         causes=tuple(filter(None, causes)),
     )

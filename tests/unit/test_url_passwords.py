@@ -1,4 +1,4 @@
-"""Finds and masks the passwords of URLs."""
+"""The passwords of URLs are masked, and nothing else."""
 
 import pytest
 

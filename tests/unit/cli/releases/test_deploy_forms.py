@@ -147,3 +147,17 @@ def test_a_viewer_can_plan_although_the_deployed_files_are_hidden(callers, swarm
     assert "nothing to do" in swarm("stack", "plan", str(app)).stdout
     create(app, "services: {web: {image: other}}")
     assert "operator role" in deploy(swarm, app, code=1).stderr
+
+
+def test_a_viewer_learns_which_variables_changed_but_cannot_reveal_them(callers, swarm, project):
+    file = "name: app\nservices: {{web: {{image: app, command: [run, a], environment: [A=1, B={}]}}}}"
+    for value in ("old", "new"):
+        deploy(swarm, app := create(project / "app", file.format(value)))
+    swarm("user", "create", "vera", "--role", "viewer")
+    (vera,) = swarm.objects(lambda view: view.cluster.users)
+    callers.append(Peer("user", vera.id))
+    assert "~ service app_web\n    change variable B\napp: 1" in swarm("stack", "diff", "app").stdout
+    plan = swarm("stack", "plan", str(app))
+    assert "nothing to do" in plan.stdout and "does not compare values" in plan.stderr
+    for command in (("plan", str(app)), ("diff", "app")):
+        assert "requires the operator role" in swarm("stack", *command, "--reveal", code=1).stderr

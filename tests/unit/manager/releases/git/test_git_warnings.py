@@ -109,3 +109,13 @@ def test_connecting_does_not_replace_a_password_unasked(git_manager, repository,
     flags = ("--detach", "--env-file", str(tmp_path / "new.env"))
     assert "may need the old value of DB_PASSWORD" in connect(git_manager, repository, *flags, code=1).stderr
     connect(git_manager, repository, *flags, "--accept", "old-password-needed")
+
+
+def test_a_plan_has_values_only_when_asked(swarm, repository):
+    repository.push("First", compose(1, environment=["KEY=old"]))
+    connect(swarm, repository)
+    plan = ("stack", "plan", "--git", repository.url, "--ref", "next", "shop")
+    repository.git("checkout", "-b", "next")
+    repository.push("Second", compose(1, environment=["KEY=new"]))
+    assert "change variable KEY\n" in swarm(*plan).stdout
+    assert 'change variable KEY from "old" to "new"' in swarm(*plan, "--reveal").stdout
