@@ -182,8 +182,7 @@ def _handle_message(
         key, equals, value = text.partition("=")
         if not equals or not key:
             raise ProviderFailed(
-                f"service {name}: provider {kind} sent an invalid {message_type} message {text!r}: "
-                "it must be NAME=value"
+                f"service {name}: provider {kind} sent an invalid {message_type} message: it must be NAME=value"
             )
         prefix = name.upper().replace("-", "_") + "_" if message_type == "setenv" else ""
         found[prefix + key] = value

@@ -118,7 +118,7 @@ def of_driver(driver: Driver | None) -> list[str]:
     if not options:
         return []
     if options.get("type") != "tmpfs":
-        return [f"driver_opts: {options.get('type') or options.get('device') or 'o'}"]
+        return [f"driver_opts: {options.get('type') or ('device' if options.get('device') else 'o')}"]
     if options.get("device", "tmpfs") not in ("tmpfs", "none"):
         return ["driver_opts: device"]
     if any("{{" in value for value in options.values()):

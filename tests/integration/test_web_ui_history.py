@@ -102,3 +102,16 @@ def test_a_failed_rollback_is_repeated_without_its_step(swarm, project, tmp_path
         expect(page.get_by_label("Skip the step shop_migrate")).to_be_checked()
         page.get_by_role("button", name="Roll back shop").click()
         stack_releases.settled(swarm, (1, "succeeded"), (2, "succeeded"), (3, "failed"), (4, "succeeded"))
+
+
+def test_the_lines_around_an_outside_change_are_fetched_on_request(swarm, project, tmp_path):
+    (project / "compose.yml").write_text("services:\n  web:\n    image: app\n    environment: [A=marked]\n")
+    swarm("stack", "deploy", "shop")
+    swarm("service", "scale", "--detach", "shop_web=2")
+    with open_web_ui({"PYSWARM_RUN_DIR": str(swarm.run_dir)}, tmp_path) as page:
+        visit(page, "/stacks/shop")
+        card = page.get_by_role("region", name="Changes outside the files")
+        expect(card).to_contain_text("Hidden lines")
+        expect(card).not_to_contain_text("marked")
+        card.get_by_text("Lines for the Compose file").click()
+        expect(card).to_contain_text(re.compile("A=marked.*replicas: 2"))

@@ -31,8 +31,9 @@ function change({ action, kind, name, reason, sentences, addresses = [] }) {
 }
 
 /** Lets an operator ask for the values, which the server otherwise leaves out of plans and diffs. */
-export function revealButton(isRevealed, choose) {
-  return may("operator") && h("p", { key: "reveal" }, h("button", { class: "link", onclick: () => choose(!isRevealed) }, isRevealed ? "Hide values" : "Show values"));
+export function revealButton(plan, isRevealed, choose) {
+  const hasDetails = plan.files?.length > 0 || plan.waves.flat().some((each) => each.sentences.length > 0);
+  return hasDetails && may("operator") && h("p", { key: "reveal" }, h("button", { class: "link", onclick: () => choose(!isRevealed) }, isRevealed ? "Hide values" : "Show values"));
 }
 
 /** One unified diff for each of the `{name, lines}`. */

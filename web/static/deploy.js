@@ -414,7 +414,7 @@ customElements.define(
         plan.refused && h("p", { class: "refused" }, withCode(`This deploy would be rejected: ${plan.refused}`)),
         plan.notes.map((each) => h("p", { class: "plan-warning" }, withCode(each))),
         plan.entered_variables.length > 0 && h("p", {}, withCode(`Variables to store: ${plan.entered_variables.map((name) => `\`${name}\`${plan.replaced_variables.includes(name) ? " (replaces the stored value)" : ""}`).join(", ")}`)),
-        plan.waves.flat().some((change) => change.sentences.length) && revealButton(plan.isRevealed, this.#loadPlan),
+        revealButton(plan, plan.isRevealed, this.#loadPlan),
         waves(plan),
         h("div", { class: "row" }, h("button", { class: newer ? "button danger" : "button primary", disabled: this.#busy !== "" || plan.refused !== "", onclick: this.#deploy }, this.#busy === "deploy" ? "Deploying …" : newer ? `Overwrite revision ${newer.number}` : changes ? `Deploy ${plan.stack}` : "Deploy anyway")),
       ];

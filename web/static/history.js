@@ -182,7 +182,7 @@ customElements.define(
       if (!chosen) return h("section", { class: "card" }, h("p", {}, `Revision ${this.route.parts[1]} is not in the history.`));
       if (!chosen.number) return h("section", { class: "card stack", "aria-label": "Changes" }, h("div", { class: "row" }, h("h2", { class: "grow" }, nameOf(chosen)), logButton(this.#stack, chosen)), h("p", {}, "This commit could not be deployed. The stack was not changed."), h("pre", { class: "error-text" }, chosen.error));
       const { found, error } = this.#changes;
-      const changes = error ? h("p", { class: "refused" }, withCode(error)) : found ? [(found.files.length > 0 || summary(found)) && revealButton(this.#isRevealed, this.#reveal), fileDiffs(found.files), summary(found) ? waves(found) : h("p", { class: "muted" }, "No service, config or secret differs.")] : h("p", { class: "muted" }, "Comparing …");
+      const changes = error ? h("p", { class: "refused" }, withCode(error)) : found ? [revealButton(found, this.#isRevealed, this.#reveal), fileDiffs(found.files), summary(found) ? waves(found) : h("p", { class: "muted" }, "No service, config or secret differs.")] : h("p", { class: "muted" }, "Comparing …");
       return h("section", { class: "card stack", "aria-label": "Changes" }, this.#rollingBack ? this.#plan(chosen, changes) : this.#revision(chosen, history, changes));
     }
 
