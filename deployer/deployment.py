@@ -350,6 +350,7 @@ class Deployment:
                     logins=options.logins if BUILDS_GET_LOGINS.holds(kind) else {},
                     git_stack=owner,
                     for_deploy=True,
+                    confidential=self.stack.stored_values,
                     services=specs.services,
                     listings=options.listings,
                 )

@@ -93,6 +93,12 @@ class Stack:
         return [warning for warning in dict.fromkeys(self.specs.warnings) if warning.note_code is None]
 
     @property
+    def stored_values(self) -> list[str]:
+        """The values of the stored variables that the files refer to."""
+        sources = self.sources or StackSources()
+        return [value for name, value in sources.variables.items() if name in sources.stored_variables]
+
+    @property
     def name(self) -> str:
         return self.specs.stack
 

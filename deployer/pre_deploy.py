@@ -34,7 +34,8 @@ async def _follow_command(
     async def stream(job: str) -> None:
         nonlocal shown, last
         with suppress(PyswarmError):
-            async for message in resuming.log_lines(client, LogsRequest(services=(job,), follow=True)):
+            request = LogsRequest(services=(job,), follow=True, masked=True)
+            async for message in resuming.log_lines(client, request):
                 for line in message.data.decode(errors="replace").splitlines():
                     on_event(PreDeployOutput(line))
                     shown, last = shown + 1, line

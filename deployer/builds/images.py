@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from compose.builds import Build
+from compose.builds import Build, in_order
 from compose.convert import StackSpecs
 from deployer import credentials
 from deployer.builds.kept_listings import KeptListings
@@ -31,6 +31,7 @@ from pyswarm.images.build_lines import BuildText
 from pyswarm.images.references import tagged
 from pyswarm.plumbing.clock import RandomIds
 from pyswarm.plumbing.concurrency import Background
+from pyswarm.rules.masking import Masker
 from pyswarm.specs import ServiceSpec, with_images
 from pyswarm.status.note_codes import NoteCode
 from pyswarm.transport.meter import TransferMeter
@@ -50,11 +51,13 @@ async def build_images(
     for_deploy: bool = False,
     services: Sequence[ServiceSpec] = (),
     listings: KeptListings | None = None,
+    confidential: Iterable[str] = (),
 ) -> Mapping[str, str]:
     """Build each image once, by default on the manager's node, and return the digests by image name.
 
     `git_stack` is the stack whose git settings decide whether the builds run in a sandbox. With `for_deploy`, the
     images are removed once no release needs them, and the nodes that will run `services` fetch layers early.
+    The builds' secrets and the `confidential` values are masked in the output.
     """
     if not builds:
         return {}
@@ -64,12 +67,14 @@ async def build_images(
     digests: dict[str, str] = {}
     image_ids: dict[str, str] = {}
     prefetches = Background()
+    masker = Masker((data for build in in_order(builds) for data in build.secrets.values()), confidential)
 
     async def run(build: Build) -> None:
         tail, text = OutputTail(), BuildText()
         prefetch = Prefetch(client, services, build.image, node)
 
         def on_progress(event: BuildEvent) -> None:
+            event = _masked(event, masker)
             tail.add(event)
             lines = text.format(event)
             on_event(BuildProgress(build.image, event, lines))
@@ -105,7 +110,8 @@ async def build_images(
             raise  # the build is not at fault
         except PyswarmError as error:
             output = "".join(f"\n  {line}" for line in tail.lines())
-            raise reworded(error, f"services.{build.service}.build: {error}{output}") from None
+            cause = masker.mask_text(str(error))
+            raise reworded(error, f"services.{build.service}.build: {cause}{output}") from None
         digests.update(built["digests"])
         image_ids.update((name, built["id"]) for name in built["digests"])
         on_event(BuildFinished(build.image))
@@ -115,6 +121,11 @@ async def build_images(
     finally:
         await prefetches.end()  # the nodes go on
     return digests
+
+
+def _masked(event: BuildEvent, masker: Masker) -> BuildEvent:
+    step = event.step and replace(event.step, instruction=masker.mask_text(event.step.instruction))
+    return replace(event, step=step, text=masker.mask_text(event.text))
 
 
 def log_lines(event: Event) -> bytes:

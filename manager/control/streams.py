@@ -21,9 +21,11 @@ from manager.history.handlers import HistoryService
 from manager.images.builds import BuildTracker
 from manager.images.distribution import ImageRelay
 from manager.images.lookup import RESOLVE_TIMEOUT, Images
+from manager.logs.masking import MaskedLog, mask_health_log
 from manager.logs.query import LogQuery
 from manager.releases import reading
 from manager.releases.git import builds as git_builds
+from manager.secrets.known_values import masker_for
 from manager.volumes.backup_dumps import record_dump
 from manager.volumes.backup_scheduler import REPOSITORY_VERBS, with_repository
 from manager.volumes.backup_verifier import record_manual_verification
@@ -41,6 +43,7 @@ from pyswarm.api import (
 from pyswarm.api.node_commands import (
     BuildImage,
     DumpDatabase,
+    Health,
     ImageHistory,
     InspectImage,
     LoadImages,
@@ -54,7 +57,8 @@ from pyswarm.api.node_commands import (
     read,
 )
 from pyswarm.errors import Conflict, Invalid, NoSuchObject, PyswarmError, Unavailable
-from pyswarm.objects import Object, Task, TaskState
+from pyswarm.identity.stack_names import stack_of
+from pyswarm.objects import Task, TaskState
 from pyswarm.plumbing.concurrency import run_concurrently
 from pyswarm.transport.rpc import Peer
 
@@ -81,12 +85,11 @@ class AgentStreams:
     """The volumes whose backup or restore the workers hold back, so that no node knows of it yet."""
 
     async def logs(self, request: LogsRequest, peer: Peer) -> AsyncIterator[LogMessage]:
-        def visible(view: View) -> Callable[[Object], bool]:
-            return self.permissions.access(view, peer).sees
-
+        access = partial(self.permissions.access, peer=peer)
         stored = await self.history.stored_logs(request, peer)
-        query = LogQuery(self.controller, self.broker, request, visible, stored)
-        async with aclosing(query.messages()) as messages:
+        query = LogQuery(self.controller, self.broker, request, lambda view: access(view).sees, stored)
+        masked = MaskedLog(self.controller, self.factory, request, access, query.stack_of)
+        async with aclosing(query.messages()) as log, aclosing(masked.of(log)) as messages:
             async for message in messages:
                 yield message
 
@@ -164,6 +167,8 @@ class AgentStreams:
                             await record_manual_verification(self.controller, first, reply)
                         if first.verb == DumpDatabase.verb and reply.kind == "result":
                             await record_dump(self.controller, read(DumpDatabase, first.args).task)
+                        if first.verb == Health.verb and reply.kind == "result":
+                            reply = await self._mask_health_log(first, reply, peer)
                         yield await self._filter_reply(first.verb, reply, peer)
                         if reply.kind in ("result", "error"):
                             return
@@ -202,6 +207,16 @@ class AgentStreams:
 
         if demand.command is None or demand.command.verb in RECORDED:
             await self.controller.read(record)
+
+    async def _mask_health_log(self, command: NodeCommand, reply: NodeReply, peer: Peer) -> NodeReply:
+        task = await self.permissions.find("task", read(Health, command.args).task, peer)
+
+        def mask(view: View) -> NodeReply:
+            if self.permissions.access(view, peer).may("operator", stack := stack_of(task)):
+                return reply
+            return mask_health_log(reply, masker_for(view, self.factory, stack))
+
+        return await self.controller.read(mask)
 
     async def _filter_reply(self, verb: str, reply: NodeReply, peer: Peer) -> NodeReply:
         if verb not in visibility.RESULT_FILTERS or reply.kind != "result":

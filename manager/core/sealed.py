@@ -7,7 +7,6 @@ from collections.abc import Callable
 from dataclasses import replace
 from typing import Protocol
 
-from manager.core.factory import ObjectFactory
 from manager.core.state import View
 from pyswarm.api import GitInputs, RevisionContent, VariableValues
 from pyswarm.objects import GitSource, StackVariables
@@ -29,16 +28,16 @@ def unpack(cipher: Cipher, data: bytes) -> RevisionContent:
     return from_bytes(RevisionContent, zlib.decompress(cipher.unseal(data)))
 
 
-def inputs_of(view: View, factory: ObjectFactory, stack: str) -> GitInputs:
+def inputs_of(view: View, cipher: Cipher, stack: str) -> GitInputs:
     """Return the stack's variables, with the other inputs of its git connection if it has one."""
-    return read_inputs(factory, view.stack(stack).repository, view.stack(stack).variables)
+    return read_inputs(cipher, view.stack(stack).repository, view.stack(stack).variables)
 
 
-def read_inputs(factory: ObjectFactory, source: GitSource | None, record: StackVariables | None) -> GitInputs:
-    inputs = from_bytes(GitInputs, factory.unseal(source.inputs)) if source and source.inputs else GitInputs()
+def read_inputs(cipher: Cipher, source: GitSource | None, record: StackVariables | None) -> GitInputs:
+    inputs = from_bytes(GitInputs, cipher.unseal(source.inputs)) if source and source.inputs else GitInputs()
     if record is None or not record.values:
         return inputs
-    stored = from_bytes(VariableValues, factory.unseal(record.values))
+    stored = from_bytes(VariableValues, cipher.unseal(record.values))
     return replace(
         inputs,
         variables={**stored.values, **inputs.variables},

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import asyncio
 import math
-from collections.abc import AsyncGenerator, Callable, Collection, Sequence
+from collections.abc import AsyncGenerator, Callable, Collection, Iterable, Sequence
 from contextlib import AsyncExitStack, aclosing
 from dataclasses import dataclass, field, replace
 
@@ -18,11 +18,12 @@ from manager.logs import gaps
 from manager.logs.node_log import labelled, read_node
 from manager.logs.selection import NodePart, Sees, Selection, check, select, selected_tasks
 from pyswarm.api import LogMessage, LogsRequest, StoredFailure
+from pyswarm.identity.stack_names import stack_of
 from pyswarm.logs.batches import merged, unpacked
 from pyswarm.logs.following import LIVE, Log, interleaved, until_live
 from pyswarm.logs.retention import MAX_AGE
 from pyswarm.logs.tails import Tails, replica_of
-from pyswarm.objects import Task
+from pyswarm.objects import Service, Task
 from pyswarm.plumbing.concurrency import within
 from pyswarm.plumbing.grouping import group_by
 
@@ -40,6 +41,8 @@ class LogQuery:
     """The managers' copies of the logs of requested tasks that are no longer on record."""
     _read: set[str] = field(default_factory=set[str])
     """The ids of the tasks whose logs have been opened."""
+    _stacks: dict[str, str] = field(default_factory=dict[str, str])
+    """By service id. A service may be deleted before its last lines arrive."""
 
     async def messages(self) -> Log:
         """Yield the lines and warnings. Raises NotFound if a service or task does not exist."""
@@ -52,6 +55,14 @@ class LogQuery:
             async for message in unpacked(answer) if needs_unpacking else answer:
                 yield message
 
+    def stack_of(self, message: LogMessage) -> str:
+        """Return the stack of one of the answer's messages."""
+        return self._stacks.get(message.service_id, "")
+
+    def _note_stacks(self, tasks: Iterable[Task], services: Iterable[Service] = ()) -> None:
+        self._stacks.update((task.service_id, stack_of(task)) for task in tasks)
+        self._stacks.update((service.id, stack_of(service)) for service in services)
+
     def _select(self, view: View) -> Selection:
         deleted = {failure.task.id for failure in self._stored}
         on_record = tuple(id for id in self._request.tasks if id not in deleted)
@@ -60,7 +71,9 @@ class LogQuery:
 
     async def _answer(self, request: LogsRequest, selection: Selection) -> Log:
         tails = self._new_tails()
-        self._read.update(task.id for part in selection.parts for task in part.tasks)
+        tasks = [task for part in selection.parts for task in part.tasks]
+        self._read.update(task.id for task in tasks)
+        self._note_stacks((*(failure.task for failure in self._stored), *tasks), selection.services)
         async with AsyncExitStack() as stack:
             nodes = [
                 await stack.enter_async_context(
@@ -178,7 +191,9 @@ class LogQuery:
 
     def _new_parts(self, view: View) -> list[NodePart]:
         tasks = selected_tasks(view, self._request, self._sees(view))
-        new = group_by([task for task in tasks if task.id not in self._read], lambda task: task.node_id)
+        unread = [task for task in tasks if task.id not in self._read]
+        self._note_stacks(unread)
+        new = group_by(unread, lambda task: task.node_id)
         self._read = {task.id for task in tasks} | {id for id in self._read if view.get(Task, id)}
         return [NodePart(node_id, own, node=view.node(node_id)) for node_id, own in new.items()]
 

@@ -63,6 +63,7 @@ MIGRATIONS: Sequence[Migration] = (
     tasks.record_kills,  # 17
     authors.record_identities,  # 18
     encodings.convert_deployed_env_files,  # 19
+    revisions.mask_outputs,  # 20
 )
 """A migration's number is its position. Never reorder or remove a released entry."""
 

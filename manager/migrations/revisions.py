@@ -9,6 +9,7 @@ from manager.migrations.old_state import OldState
 from manager.releases import contents
 from manager.releases.history import revision_id, with_content
 from manager.releases.scope import Specs, rescalings
+from manager.secrets.known_values import masker_for
 from manager.stacks.previews import own_settings
 from pyswarm.api import RevisionContent
 from pyswarm.identity.stack_names import member_key
@@ -82,6 +83,14 @@ def declare_names(old: OldState) -> Iterator[StackRevision]:
             services = [declared.service for declared in revision.declared_replicas]
             names = (*services, *(member_key(revision.stack, service) for service in services))
             yield replace(revision, declared_names=tuple(sorted({name.lower() for name in names})))
+
+
+def mask_outputs(old: OldState) -> Iterator[StackRevision]:
+    """Up to 0.9.0, the last log lines that viewers see in a revision kept the stack's secrets."""
+    for stack in sorted({revision.stack for revision in old.view.all(StackRevision) if revision.output}):
+        masker = masker_for(old.view, old, stack)
+        for revision in old.view.revisions(stack):
+            yield replace(revision, output=masker.mask_text(revision.output))
 
 
 def _read_history(old: OldState, stack: str) -> Iterator[tuple[StackRevision, RevisionContent]]:

@@ -12,7 +12,6 @@ from manager.core.factory import ObjectFactory
 from pyswarm.api import LogSection, ReleaseLog
 from pyswarm.logs.bounded import GAP, MAX_BYTES, shortened
 from pyswarm.objects import StackRevision
-from pyswarm.plumbing.url_passwords import mask_passwords
 from pyswarm.transport.wire import from_bytes, to_bytes
 
 MAX_STORED = 128 << 10
@@ -43,8 +42,7 @@ def pack_build(factory: ObjectFactory, text: str) -> bytes:
 
 
 def with_section(factory: ObjectFactory, revision: StackRevision, section: LogSection) -> StackRevision:
-    """Add a task's output to the revision's log. Its last lines become the revision's `output`."""
-    masked = mask_passwords(section.text[-2 * EXCERPT_LENGTH :])  # first, since a cut URL is not recognized
-    excerpt = "".join(masked[-EXCERPT_LENGTH:].splitlines(keepends=True)[-EXCERPT_LINES:])
+    """Add a task's masked output to the revision's log. Its last lines become the revision's `output`."""
+    excerpt = "".join(section.text[-EXCERPT_LENGTH:].splitlines(keepends=True)[-EXCERPT_LINES:])
     log = pack(factory, (*unpack(factory, revision.log), section)) if section.text else revision.log
     return replace(revision, log=log, output=excerpt)

@@ -218,11 +218,11 @@ class RevisionSupervisor:
         return keep
 
     async def command_log(self, revision: StackRevision) -> LogSection:
-        """Return what the revision's current `pre_deploy` command has printed."""
+        """Return what the revision's current `pre_deploy` command has printed, masked."""
         output = BoundedLog()
         try:
             async with asyncio.timeout(LOG_TIMEOUT):
-                request = LogsRequest(services=(revision.job,), batches=True)
+                request = LogsRequest(services=(revision.job,), batches=True, masked=True)
                 async for message in unpacked(self._logs(request, Peer("admin"))):
                     output.write(f"[{message.warning}]\n".encode() if message.warning else message.data)
         except TimeoutError:
@@ -234,11 +234,12 @@ class RevisionSupervisor:
         return LogSection(phase="pre_deploy", service=revision.pre_deploy[0], text=output.text)
 
     async def last_lines(self, task_id: str) -> str:
-        """Return the end of a task's log; "" if its node does not answer."""
+        """Return the end of a task's masked log; "" if its node does not answer."""
         data = b""
         with suppress(PyswarmError, TimeoutError):
             async with asyncio.timeout(LOG_TIMEOUT):
-                async for message in self._logs(LogsRequest(tasks=(task_id,), tail=LOG_LINES), Peer("admin")):
+                request = LogsRequest(tasks=(task_id,), tail=LOG_LINES, masked=True)
+                async for message in self._logs(request, Peer("admin")):
                     if not message.warning:
                         data = (data + message.data)[-LOG_BYTES:]
         text = data.decode(errors="replace")

@@ -1,54 +1,93 @@
-"""Finds the confidential values that a stack's containers and builds may print. Does no I/O.
+"""Finds the confidential values that a stack's containers may print. Does no I/O.
 
 The values of other stacks and of the cluster's settings are left out. These containers never got them, and a mask would
 confirm a guess that one of them prints."""
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
+import zlib
+from collections.abc import Iterator, Sequence
+from contextlib import suppress
 
-from manager.core.factory import ObjectFactory
-from manager.core.sealed import inputs_of, unpack
+from manager.core.sealed import Cipher, inputs_of, unpack
 from manager.core.state import View
-from pyswarm.api import StackSources
-from pyswarm.objects import Secret, Service
+from pyswarm.api import RevisionContent
+from pyswarm.docker.labels import is_lent_to
+from pyswarm.errors import Fatal
+from pyswarm.identity.stack_names import stack_of
+from pyswarm.objects import Config, Secret, Service
 from pyswarm.plumbing.url_passwords import find_passwords
 from pyswarm.rules.masking import Masker
-from pyswarm.specs import TaskSpec
+from pyswarm.specs import ContainerSpec
+
+_MACHINE_VARIABLES = ("HOME", "PWD", "COMPOSE_PROJECT_NAME", "COMPOSE_PROFILES")
+"""The loader records these for its own use."""
 
 
-def masker_for(view: View, factory: ObjectFactory, stack: str, tasks: Iterable[TaskSpec] = ()) -> Masker:
-    """Return the masker for the output of a stack, and of these tasks. `stack` is "" for tasks outside any stack.
+def masker_for(view: View, cipher: Cipher, stack: str) -> Masker:
+    """Return the masker for the output of a stack's tasks, or with "" of all tasks outside stacks.
 
-    It knows the stack's secrets, those that it mounts, and its stored variables, also as its revisions had them. It
-    decodes every revision, so keep it for as long as a request lasts."""
-    members = view.stack(stack)
-    inputs = inputs_of(view, factory, stack)
-    specs = [*tasks, *(service.spec.task for service in members.members(Service))]
-    secret_ids = {secret.id for secret in members.members(Secret)}
-    variables = set(inputs.variables.values())
-    for revision in members.revisions:
-        content = unpack(factory, revision.content)
-        deployed = [service.task for service in content.services]
-        specs += deployed
-        if content.sources is not None:
-            variables.update(_list_variable_values(content.sources, deployed))
-    secret_ids.update(file.source_id for spec in specs for file in spec.container.secrets)
-    secrets = [factory.content(secret) for id in secret_ids if (secret := view.get(Secret, id))]
-    settings = {value for spec in specs for value in _list_environment_values(spec)}
-    secrets += (password.encode() for value in settings for password in find_passwords(value))
+    It also knows the earlier values that the stack's revisions have, since kept logs may hold them. It decodes each
+    revision, so keep it for as long as a request lasts."""
+    containers = list(_list_live_containers(view, stack))
+    variables: set[str] = set()
+    with suppress(Fatal):  # nobody can read a damaged record, and it must not hide the logs
+        variables.update(inputs_of(view, cipher, stack).variables.values())
+    for revision in view.revisions(stack):
+        with suppress(Fatal, zlib.error):
+            content = unpack(cipher, revision.content)
+            containers += (service.task.container for service in content.services)
+            variables.update(_list_variable_values(content))
+    secrets = [password.encode(errors="replace") for password in _list_url_passwords(view, containers)]
+    for secret in _list_secrets(view, stack, containers):
+        with suppress(Fatal):
+            secrets.append(cipher.unseal(secret.spec.data))
     return Masker(secrets, variables)
 
 
-def _list_variable_values(sources: StackSources, specs: Sequence[TaskSpec]) -> Iterator[str]:
-    """Yield the stored variables that a deploy used, and the environment's values that its Compose files do not spell
-    out. Those came from the shell, an env file or an encrypted file."""
-    for name in {*sources.stored_variables, *sources.generated_variables} & sources.variables.keys():
-        yield sources.variables[name]
-    written = b"\n".join(file.data for file in sources.files if file.name in sources.compose_files)
-    values = {value for spec in specs for value in _list_environment_values(spec)}
-    yield from (value for value in values if value.encode() not in written)
+def _list_live_containers(view: View, stack: str) -> Iterator[ContainerSpec]:
+    """Yield the specs of the services, and of each version that their tasks run or ran."""
+    outside_stacks = (service for service in view.services() if not stack_of(service))
+    for service in view.stack(stack).members(Service) if stack else outside_stacks:
+        yield service.spec.task.container
+        yield from {
+            task.spec_version: task.spec.container for task in view.tasks_of_service(service.id)
+        }.values()
 
 
-def _list_environment_values(spec: TaskSpec) -> Iterator[str]:
-    return (entry.partition("=")[2] for entry in spec.container.env)
+def _list_secrets(view: View, stack: str, containers: Sequence[ContainerSpec]) -> Iterator[Secret]:
+    """Yield the secrets that the containers mount, and those that earlier ones may have mounted."""
+    mounted = {file.source_id for container in containers for file in container.secrets}
+    for secret in view.secrets():
+        is_available = stack_of(secret) == stack or (stack and is_lent_to(secret.spec.labels, stack))
+        if secret.id in mounted or (is_available and not secret.reserved_for):
+            yield secret
+
+
+def _list_url_passwords(view: View, containers: Sequence[ContainerSpec]) -> Iterator[str]:
+    texts = {value for container in containers for value in _list_values(container)}
+    config_ids = {file.source_id for container in containers for file in container.configs}
+    configs = filter(None, (view.get(Config, id) for id in config_ids))
+    texts.update(config.spec.data.decode(errors="replace") for config in configs)
+    return (password for text in texts for password in find_passwords(text))
+
+
+def _list_variable_values(content: RevisionContent) -> Iterator[str]:
+    """Yield the variables that a deploy used, and the services' values that its YAML files do not spell out. Those
+    came from a variable, an env file or an encrypted file."""
+    if (sources := content.sources) is None:
+        return
+    yield from (value for name, value in sources.variables.items() if name not in _MACHINE_VARIABLES)
+    yaml_files = (
+        file.data
+        for file in sources.files
+        if file.name in sources.compose_files or file.name.endswith((".yml", ".yaml"))  # also included files
+    )
+    written = b"\n".join(yaml_files).decode(errors="replace").replace("$$", "$")
+    values = {value for service in content.services for value in _list_values(service.task.container)}
+    yield from (line for value in values for line in value.splitlines() if line.strip() not in written)
+
+
+def _list_values(container: ContainerSpec) -> Iterator[str]:
+    yield from (entry.partition("=")[2] for entry in container.env)
+    yield from (*(container.command or ()), *(container.args or ()))

@@ -5,16 +5,16 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections import deque
-from collections.abc import Awaitable, Callable
+from collections.abc import Callable
 from dataclasses import dataclass, replace
 
-from node_agent.interfaces import RuntimePort
 from node_agent.task import lifecycle
+from node_agent.task.assigned import AssignedTask
+from node_agent.task.context import NodeContext
 from node_agent.task.lifecycle import Health, HealthPolicy
 from pyswarm.errors import PyswarmError
 from pyswarm.host.limits import lacking
 from pyswarm.objects import Reason, TaskStatus
-from pyswarm.plumbing.clock import Clock
 from pyswarm.status.codes import Code
 
 _log = logging.getLogger(__name__)
@@ -35,15 +35,10 @@ class Probe:
 
 
 class ContainerHealth:
-    def __init__(
-        self,
-        runtime: RuntimePort,
-        clock: Clock,
-        task_id: str,
-        disk_stalled: Callable[[float], Awaitable[bool]],
-    ) -> None:
-        self._disk_stalled = disk_stalled
-        self._runtime, self._clock, self._task_id = runtime, clock, task_id
+    def __init__(self, context: NodeContext, assigned: AssignedTask) -> None:
+        self._disk_stalled, self._dependencies = context.disk_stalled, context.dependencies
+        self._runtime, self._clock = context.runtime, context.clock
+        self._assigned, self._task_id = assigned, assigned.id
         self.probes: deque[Probe] = deque(maxlen=PROBES)
         """The most recent checks."""
         self.outcomes = [0, 0]
@@ -76,7 +71,8 @@ class ContainerHealth:
                 health = replace(health, last_at=self._clock.monotonic())
                 continue
             ended = self._clock.monotonic()
-            previous, health = health, lifecycle.observe(policy, health, code, output, began, ended)
+            reported = self._dependencies.masker_for(self._assigned.task).mask_text(output) if code else ""
+            previous, health = health, lifecycle.observe(policy, health, code, reported, began, ended)
             turns_unhealthy = health.state == "unhealthy" and previous.state != "unhealthy"
             if turns_unhealthy and await self._disk_stalled(began):
                 _log.warning(

@@ -6,9 +6,10 @@ import asyncio
 import logging
 from collections.abc import AsyncIterator
 
-from node_agent.interfaces import ExecInput, ExecRequest, Exit, RuntimePort
+from node_agent.interfaces import ExecInput, ExecRequest, Exit
 from node_agent.task import lifecycle
 from node_agent.task.assigned import AssignedTask
+from node_agent.task.context import NodeContext
 from pyswarm.errors import PyswarmError
 from pyswarm.identity.workloads import COMPOSE, workload_of
 from pyswarm.objects import Reason
@@ -21,10 +22,11 @@ _log = logging.getLogger(__name__)
 
 
 class Hooks:
-    """Runs hooks in one task's container, each for at most `timeout` seconds."""
+    """Runs hooks in one task's container, each for at most `WorkerOptions.hook_timeout`. Their output is masked."""
 
-    def __init__(self, assigned: AssignedTask, runtime: RuntimePort, timeout: float) -> None:
-        self._assigned, self._runtime, self._timeout = assigned, runtime, timeout
+    def __init__(self, context: NodeContext, assigned: AssignedTask) -> None:
+        self._assigned, self._dependencies = assigned, context.dependencies
+        self._runtime, self._timeout = context.runtime, context.options.hook_timeout
 
     async def post_start(self) -> Reason | None:
         """Run the post_start hooks until one fails, and return that failure."""
@@ -63,13 +65,14 @@ class Hooks:
             privileged=hook.privileged,
         )
         output, code = b"", 0
+        masker = self._dependencies.masker_for(self._assigned.task)
         try:
             async with asyncio.timeout(self._timeout):
                 async for kind, data in await self._runtime.exec(self._assigned.id, request, _no_input()):
                     if kind == "exit":
                         code = int(data)
                     else:
-                        output = (output + data)[-lifecycle.OUTPUT_LIMIT :]
+                        output = masker.mask(output + data)[-lifecycle.OUTPUT_LIMIT :]
         except TimeoutError:
             return HookResult(name=where, error=f"{where} took longer than {self._timeout:g} s")
         except (PyswarmError, OSError) as error:

@@ -36,7 +36,7 @@ class Monitor:
         """Create the monitor. It runs health checks only while `unpaused` is set."""
         self._context, self._clock = context, context.clock
         self._assigned, self._container, self._hooks, self._unpaused = assigned, container, hooks, unpaused
-        self.health = ContainerHealth(context.runtime, context.clock, assigned.id, context.disk_stalled)
+        self.health = ContainerHealth(context, assigned)
         self.routes = RouteChecker(context, assigned)
         self._listening = readiness.Listening(context, assigned)
         self._passed_check = asyncio.Event()

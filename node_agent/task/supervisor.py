@@ -68,7 +68,7 @@ class Supervisor:
         self.container = TaskContainer(
             context, self.assigned, container, torn_down=clean, image_ids=image_ids, image=image
         )
-        self.hooks = Hooks(self.assigned, context.runtime, context.options.hook_timeout)
+        self.hooks = Hooks(context, self.assigned)
         self.pauser = Pauser(self.assigned, context.runtime, self.container.announce_run)
         self.monitor = Monitor(context, self.assigned, self.container, self.hooks, self.pauser.unpaused)
         self.restarter = Restarter(context, self.assigned, self.container, self.hooks, self.pauser)

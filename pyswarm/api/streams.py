@@ -44,6 +44,9 @@ class LogsRequest(Message):
 
     With `follow`, the past comes in order of time, and the stream fails with Unavailable when it loses a node, so that
     the caller can resume it."""
+    masked: bool = False
+    """Mask the stacks' known secrets, as for a viewer, whatever the caller's role. Set it for output that the user has
+    not asked for."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -13,7 +13,6 @@ from pyswarm.objects import Node, Reason, Service, Task, TaskState, alive
 from pyswarm.plumbing.clock import Clock
 from pyswarm.plumbing.concurrency import run_concurrently, until_first
 from pyswarm.plumbing.printable import plain_lines
-from pyswarm.plumbing.url_passwords import mask_passwords
 from pyswarm.remote.resuming import MAX_OUTAGE, RetryWindow
 from pyswarm.rules.services.convergence.causes import (
     LOG_LINES,
@@ -339,16 +338,16 @@ async def _last_lines(client: Client, failed: Progress) -> str:
 
 
 async def last_lines(client: Client, task: str) -> list[str]:
-    """Return the last lines of a task's log; none if they cannot be fetched."""
+    """Return the last lines of a task's log, with known secrets masked; none if they cannot be fetched."""
     lines: list[str] = []
     try:
         async with asyncio.timeout(5):
-            async for message in client.logs(LogsRequest(tasks=(task,), tail=LOG_LINES)):
+            async for message in client.logs(LogsRequest(tasks=(task,), tail=LOG_LINES, masked=True)):
                 if not message.warning:
                     lines += plain_lines(message.data.decode(errors="replace"))
     except (PyswarmError, TimeoutError):
         pass
-    return [mask_passwords(line) for line in lines[-LOG_LINES:]]
+    return lines[-LOG_LINES:]
 
 
 def reason_of(lag: Lagging) -> str:

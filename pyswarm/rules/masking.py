@@ -27,6 +27,10 @@ ORDINARY_VALUES = frozenset(
 
 _PIECE_LENGTH = 128
 """A longer line is masked in pieces. That bounds what a stream holds back, and covers most of a shortened value."""
+LONGEST_FORM = 12 * _PIECE_LENGTH
+"""In bytes. An escaped character takes up to 12."""
+_MIN_REMAINDER = 4
+"""The fewest bytes at the edge of a cut text that count as the remainder of a value."""
 _MAX_ESCAPED_LENGTH = 16 << 10
 """A longer value is a file, which programs do not put into a URL or a message."""
 _ASSIGNED = (
@@ -50,7 +54,7 @@ class Masker:
             forms.update(_list_forms(secret.decode(errors="surrogateescape"), is_secret=True))
         for variable in set(variables):
             forms.update(_list_forms(variable, is_secret=False))
-        self._forms = sorted(forms)
+        self._forms = sorted(form for form in forms if b"\n" not in form)  # so lines stay lines
 
     def __bool__(self) -> bool:
         """Return whether there is anything to mask."""
@@ -63,11 +67,28 @@ class Masker:
         narrowed._forms = [form for form in self._forms if form not in public]
         return narrowed
 
+    def __or__(self, other: Masker) -> Masker:
+        """Return a masker for the values of both."""
+        both = Masker()
+        both._forms = sorted({*self._forms, *other._forms})
+        return both
+
     def mask(self, data: bytes) -> bytes:
         return self._substitute(MASK, data) if self._forms else data
 
     def mask_text(self, text: str) -> str:
         return self.mask(text.encode(errors="surrogateescape")).decode(errors="surrogateescape")
+
+    def mask_part(self, data: bytes, *, lacks_start: bool = False, lacks_end: bool = False) -> bytes:
+        """Mask a part of a longer text, and also what a cut has left of a value."""
+        data = self.mask(data)
+        if lacks_start and lacks_end and data and any(data in form for form in self._forms):
+            return MASK
+        if lacks_start and (length := _measure_remainder(data, self._forms)):
+            data = MASK + data[length:]
+        if lacks_end and (length := _measure_remainder(data[::-1], (form[::-1] for form in self._forms))):
+            data = data[:-length] + MASK
+        return data
 
     @cached_property
     def _substitute(self) -> Callable[[bytes, bytes], bytes]:
@@ -80,6 +101,18 @@ class Masker:
         options.log_errors = False  # they would quote the pattern
         options.max_mem += 256 * len(pattern)  # a limit, of which RE2 uses what the text needs
         return re2.compile(pattern, options).sub
+
+
+def _measure_remainder(data: bytes, forms: Iterable[bytes]) -> int:
+    """Return the length of the longest end of a form with which the data starts, or 0."""
+    start, longest = data[:_MIN_REMAINDER], 0
+    for form in forms if len(start) == _MIN_REMAINDER else ():
+        offset = form.find(start)
+        while offset >= 0 and not data.startswith(form[offset:]):
+            offset = form.find(start, offset + 1)
+        if offset >= 0:
+            longest = max(longest, len(form) - offset)
+    return longest
 
 
 def _list_forms(value: str, *, is_secret: bool) -> Iterator[bytes]:
@@ -96,7 +129,7 @@ def _list_forms(value: str, *, is_secret: bool) -> Iterator[bytes]:
 def _list_parts(value: str, *, is_secret: bool) -> set[str]:
     lines = [line.strip() for line in value.splitlines()]
     if len(value) <= _PIECE_LENGTH:
-        lines.append(value.strip())  # its lines may each be too short
+        lines.append(value.strip())  # its lines may each be too short, but not its escaped form
     confidential = [form for password in find_passwords(value) for form in (password, unquote(password))]
     if is_secret:
         confidential += lines

@@ -1177,7 +1177,7 @@ class ExactTimes(_message.Message):
     def __init__(self, since: _Optional[int] = ..., until: _Optional[int] = ...) -> None: ...
 
 class LogsRequest(_message.Message):
-    __slots__ = ("services", "tasks", "nodes", "follow", "tail", "since", "until", "stdout", "stderr", "tail_until", "batches", "exact", "stacks", "kept")
+    __slots__ = ("services", "tasks", "nodes", "follow", "tail", "since", "until", "stdout", "stderr", "tail_until", "batches", "exact", "stacks", "kept", "masked")
     SERVICES_FIELD_NUMBER: _ClassVar[int]
     TASKS_FIELD_NUMBER: _ClassVar[int]
     NODES_FIELD_NUMBER: _ClassVar[int]
@@ -1192,6 +1192,7 @@ class LogsRequest(_message.Message):
     EXACT_FIELD_NUMBER: _ClassVar[int]
     STACKS_FIELD_NUMBER: _ClassVar[int]
     KEPT_FIELD_NUMBER: _ClassVar[int]
+    MASKED_FIELD_NUMBER: _ClassVar[int]
     services: _containers.RepeatedScalarFieldContainer[str]
     tasks: _containers.RepeatedScalarFieldContainer[str]
     nodes: _containers.RepeatedScalarFieldContainer[str]
@@ -1206,7 +1207,8 @@ class LogsRequest(_message.Message):
     exact: ExactTimes
     stacks: _containers.RepeatedScalarFieldContainer[str]
     kept: bool
-    def __init__(self, services: _Optional[_Iterable[str]] = ..., tasks: _Optional[_Iterable[str]] = ..., nodes: _Optional[_Iterable[str]] = ..., follow: _Optional[bool] = ..., tail: _Optional[int] = ..., since: _Optional[float] = ..., until: _Optional[float] = ..., stdout: _Optional[bool] = ..., stderr: _Optional[bool] = ..., tail_until: _Optional[bool] = ..., batches: _Optional[bool] = ..., exact: _Optional[_Union[ExactTimes, _Mapping]] = ..., stacks: _Optional[_Iterable[str]] = ..., kept: _Optional[bool] = ...) -> None: ...
+    masked: bool
+    def __init__(self, services: _Optional[_Iterable[str]] = ..., tasks: _Optional[_Iterable[str]] = ..., nodes: _Optional[_Iterable[str]] = ..., follow: _Optional[bool] = ..., tail: _Optional[int] = ..., since: _Optional[float] = ..., until: _Optional[float] = ..., stdout: _Optional[bool] = ..., stderr: _Optional[bool] = ..., tail_until: _Optional[bool] = ..., batches: _Optional[bool] = ..., exact: _Optional[_Union[ExactTimes, _Mapping]] = ..., stacks: _Optional[_Iterable[str]] = ..., kept: _Optional[bool] = ..., masked: _Optional[bool] = ...) -> None: ...
 
 class LogMessage(_message.Message):
     __slots__ = ("task_id", "service_id", "service_name", "slot", "node_id", "nanos", "stream", "data", "warning", "lines", "mark", "line_count")

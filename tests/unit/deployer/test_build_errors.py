@@ -29,3 +29,20 @@ async def test_another_stages_output_does_not_hide_the_cause() -> None:
     assert (
         str(raised.value) == "services.web.build: exit status 1\n  [1/3] STEP 2/2: RUN npm ci\n  no lock file"
     )
+
+
+async def test_neither_the_output_nor_the_error_repeats_a_secret() -> None:
+    async def fail(request, exchange):
+        step = BuildStep(id=1, instruction="RUN login stored-value")
+        exchange.report(BuildEvent(kind="started", step=step))
+        exchange.report(BuildEvent(kind="output", step=step, text="npm-token is refused"))
+        exchange.report(BuildEvent(kind="failed", step=step))
+        raise Invalid("login stored-value: exit status 1")
+
+    inputs = {"args": {}, "labels": {}, "additional_contexts": {}, "secrets": {"npm": b"npm-token\n"}}
+    build = Build(service="web", image="web", context="https://example.invalid/web.git", **inputs)
+    client, events = NodeLink(on(BuildImage, fail)).client, []
+    with pytest.raises(Invalid, match=r"\*\*\* is refused") as raised:
+        await build_images(client, [build], events.append, logins={}, confidential=["stored-value"])
+    shown = f"{events} {raised.value}"
+    assert "npm-token" not in shown and "stored-value" not in shown

@@ -465,6 +465,16 @@ async def test_an_unhealthy_container_is_stopped(bench: Bench) -> None:
         assert not bench.machine.containers
 
 
+async def test_a_status_does_not_repeat_the_values_that_a_check_or_hook_prints(bench: Bench) -> None:
+    bench.machine.probes["t1"] = [(1, "sk-123456 is refused")]
+    checked = task("t1", healthcheck=QUICK_CHECK, env=("KEY=sk-123456",))
+    hooked = task("t2", post_start=(Hook(command=("fail",), env=("KEY=not work",)),))
+    async with bench.agent_with(checked, hooked):
+        assert (await bench.reaches("t1", S.FAILED)).err.endswith(": *** is refused")
+        assert (await bench.reaches("t2", S.FAILED)).err.endswith(": it does ***")
+        assert "sk-123456" not in repr(bench.reports)
+
+
 @pytest.mark.parametrize(("deadline", "ran"), [(600.0, True), (0.0, True), (1e-6, False)])
 async def test_a_first_start_may_fail_its_checks_until_the_deadline(
     bench: Bench, deadline: float, ran: bool

@@ -16,7 +16,7 @@ LONG = "".join(map(str, range(300)))
     ("secret", "text", "masked"),
     [
         ("hunter2\n", "is hunter2, hunter2!", "is ***, ***!"),
-        (KEY, KEY, "***\n"),
+        (KEY, KEY, "***\n" * 4),
         (KEY, "key: Zm9vYmFyYmF6cXV4\r\n", "key: ***\r\n"),
         ("ab\ncd\nef", json.dumps("ab\ncd\nef"), '"***"'),
         ("USER=app\nTOKEN='tok-12345'\n", "app sent tok-12345", "app sent ***"),
