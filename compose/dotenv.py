@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import re
 from collections import ChainMap
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from typing import cast
 
@@ -18,6 +18,8 @@ from compose.interpolate import Substitution, TemplateError
 from pyswarm import sops
 
 Lookup = Callable[[str], "str | None"]
+REFERENCE = re.compile(r"(?<!\$)\$\{?([A-Za-z_][A-Za-z0-9_]*)")
+"""Matches the name in `$NAME` and `${NAME}`."""
 _SPACES = "\t\v\f\r \x85\xa0"
 _BLANK = re.compile(r"(?:\s+|#[^\n]*)*")
 _UNQUOTED = re.compile(r"""[^=:\n]*[=:][^\S\n]*["']|[^\n]*""")
@@ -122,6 +124,24 @@ def parse_for_interpolation(
         name: sops.Ciphertext(value, error) if error and sops.MARK in value else value
         for name, value in values.items()
     }
+
+
+@dataclass(frozen=True, slots=True)
+class Statement:
+    """The assignment of one variable, which may take several lines."""
+
+    name: str
+    start: int
+    end: int
+    """Its offsets in the file's text."""
+    references: frozenset[str]
+    """The variables that its value may be made of."""
+
+
+def list_statements(source: Source) -> list[Statement]:
+    """Return a file's assignments without evaluating them. Raises ComposeErrors, also for an encrypted file."""
+    _refuse_encrypted(source)
+    return list(_StatementParser(_with_line_feeds(source), nothing, {}, set(), Budget()).statements())
 
 
 def _refuse_encrypted(source: Source) -> None:
@@ -342,6 +362,25 @@ class _Parser:
         self._blank |= substitution.blank
         self._is_cut = bool(substitution.unset)
         return filled
+
+
+class _StatementParser(_Parser):
+    _template = ""
+    """The current value before its interpolation; "" for one in single quotes."""
+
+    def statements(self) -> Iterator[Statement]:
+        while self._to_statement():
+            start = self._at
+            name, is_bare = self._name()
+            if not is_bare:
+                self._template = ""
+                self._value({})
+                references = frozenset(REFERENCE.findall(self._template))
+                yield Statement(name, start, self._at, references)
+
+    def _expand(self, value: str, environment: Mapping[str, str]) -> str:
+        self._template = value
+        return value
 
 
 class _TypedParser(_Parser):

@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 import os
-import re
 from collections import Counter
 from collections.abc import Collection, Mapping, Sequence
 from pathlib import Path
 from typing import Literal
 
-from compose import model
+from compose import dotenv, model
+from compose.build_secrets import EnvFile, find_build_only
 from compose.convert import StackSpecs, scoped_name
 from compose.files import DISK, Files, keyring_of
 from compose.project import Project
@@ -19,7 +19,6 @@ from pyswarm.api import SourceFile, StackSources
 PayloadKind = Literal["config", "secret", "unused"]
 STDIN = "stdin.yml"
 """The file name under which a Compose file from standard input is stored."""
-_REFERENCE = re.compile(rb"(?<!\$)\$\{?([A-Za-z_][A-Za-z0-9_]*)")
 
 
 class Recorder:
@@ -75,11 +74,18 @@ class Recorder:
         def name(path: str) -> str:
             return _text(os.path.relpath(stdin if path == "-" else _normal(path), root))
 
+        others = self._files.keys() - payloads.keys() - set(map(_normal, project.files))
+        parsed = {
+            path: file for path in others if specs.build_only_secrets and (file := EnvFile.parse(files[path]))
+        }
+        build_only = _find_build_only(project, specs, parsed)
+
         def kept(path: str) -> SourceFile:
-            kind, source = payloads.get(path, ("file", ""))
-            return SourceFile(
-                name=name(path), kind=kind, source=source, data=b"" if path in payloads else files[path]
-            )
+            if path in payloads:
+                kind, source = payloads[path]
+                return SourceFile(name=name(path), kind=kind, source=source)
+            edited = parsed[path].without(build_only) if path in parsed else None
+            return SourceFile(name=name(path), data=edited or files[path])
 
         decrypted = self.keyring.decrypted if self.keyring else {}
         readable = {path: decrypted[data].data if data in decrypted else data for path, data in files.items()}
@@ -87,9 +93,14 @@ class Recorder:
             project, {path: data for path, data in readable.items() if path not in payloads}, environ
         )
         config_names = {spec.name for spec in specs.configs}
-        secret_names = {*(spec.name for spec in specs.secrets), *specs.build_only_secrets}
+        secret_names = {spec.name for spec in specs.secrets}
         used |= _variables_of(project, specs, project.configs, config_names).keys() & environ.keys()
+        used -= build_only.keys()
         secrets = _variables_of(project, specs, project.secrets, secret_names)
+        secrets = {key: secrets[key] for key in secrets.keys() & environ.keys() - used}
+        # An encrypted file keeps its variables.
+        assigned = {statement.name for file in parsed.values() for statement in file.statements}
+        secrets |= {key: secret for key, secret in build_only.items() if key in environ or key in assigned}
         return StackSources(
             root=_text(root),
             directory=name(project.directory),
@@ -98,7 +109,7 @@ class Recorder:
             profiles=tuple(profiles),
             recipe_variables=tuple(sorted(project.recipes)),
             variables={key: _text(environ[key]) for key in sorted(used)},
-            secret_variables={key: secrets[key] for key in sorted(secrets.keys() & environ.keys() - used)},
+            secret_variables=dict(sorted(secrets.items())),
             files=tuple(map(kept, sorted(files))),
         )
 
@@ -140,10 +151,31 @@ def _variables_of(
     """For the secrets or configs whose data comes from an environment variable, map the variable's name to the name of
     the object, if that is one of `names`.
     """
-    found = {
-        each.environment: _deployed_name(project, specs, key, each.name) for key, each in declared.items()
-    }
-    return {variable: name for variable, name in found.items() if variable and name in names}
+    found = (
+        (each.environment, _deployed_name(project, specs, key, each.name)) for key, each in declared.items()
+    )
+    return {variable: name for variable, name in found if variable and name in names}
+
+
+def _find_build_only(project: Project, specs: StackSpecs, env_files: Mapping[str, EnvFile]) -> dict[str, str]:
+    """Return the variables that only build secrets need, each with such a secret's name."""
+    secrets = _variables_of(project, specs, project.secrets, specs.build_only_secrets)
+    for key, secret in project.secrets.items():  # a whole env file may be one
+        name = _deployed_name(project, specs, key, secret.name)
+        if secret.file and name in specs.build_only_secrets and (file := env_files.get(_normal(secret.file))):
+            secrets |= {statement.name: name for statement in file.statements}
+    needed = {variable.name for variable in project.variables}
+    needed.update(name for name in project.environment if name.startswith("COMPOSE_"))
+    for declared, deployed in ((project.secrets, specs.secrets), (project.configs, specs.configs)):
+        needed.update(_variables_of(project, specs, declared, {spec.name for spec in deployed}))
+    for service in mapping(project.tree.get("services")).values():
+        for passed in (
+            below(service, "environment"),
+            below(service, "labels"),
+            below(service, "build", "args"),
+        ):
+            needed.update(key for key, value in mapping(passed).items() if value.text())
+    return find_build_only(secrets, needed, env_files.values())
 
 
 def _used(project: Project, files: Mapping[str, bytes], environ: Mapping[str, str]) -> set[str]:
@@ -153,7 +185,7 @@ def _used(project: Project, files: Mapping[str, bytes], environ: Mapping[str, st
     """
     names = {"COMPOSE_PROFILES", *(variable.name for variable in project.variables)}
     for path in files.keys() - set(map(_normal, project.files)):  # the environment files
-        names.update(name.decode() for name in _REFERENCE.findall(files[path]))
+        names.update(dotenv.REFERENCE.findall(files[path].decode(errors="replace")))
     if any(b"~/" in data for data in files.values()):
         names.add("HOME")
     for service in mapping(project.tree.get("services")).values():

@@ -67,6 +67,8 @@ async def export(client: Client, name: str, number: int | None, output: Path | N
     mounts = (mount for spec in found.content.services for mount in spec.task.container.mounts)
     if shipped := sorted({mount.project_path for mount in mounts if mount.bundle}):
         warn(f"note: the export leaves out the shipped files of {', '.join(shipped)}")
+    if unstored := [variable for variable, id in sources.secret_variables.items() if not id]:
+        warn(f"warning: the cluster does not store build secrets: to build, set {', '.join(unstored)} again")
     if output is None:
         _print(sources)
     else:

@@ -57,7 +57,8 @@ class StackSources(Message):
     files: tuple[SourceFile, ...] = ()
     secret_variables: StrMap = field(default_factory=dict[str, str])
     """The environment variables that the Compose files use only as the value of a secret. Maps each variable's name to
-    that secret: to its name in a deploy request, and to its id in a stored revision. In responses to clients, these
+    that secret: to its name in a deploy request, and to its id in a stored revision. The id of a build
+    secret is "", and the env files lack its variable. In responses to clients, these
     variables also appear in the field `variables`, with placeholders instead of their values."""
     stored_variables: tuple[str, ...] = ()
     """The variables whose values were those stored with the stack."""

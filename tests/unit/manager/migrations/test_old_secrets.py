@@ -1,6 +1,6 @@
 """The migrations of secrets."""
 
-from pyswarm.objects import Secret
+from pyswarm.objects import Secret, StackRevision
 from pyswarm.specs import STACK_LABEL, SecretSpec
 from tests.unit.manager.migrations.stores import migrated
 
@@ -25,3 +25,9 @@ async def test_the_secrets_that_a_setting_has_left_are_reserved():
     ]
     stored = await migrated(*left, *unrelated)
     assert [s for s in (*left, *unrelated) if stored[s.id].reserved_for] == left
+
+
+async def test_the_last_log_lines_of_a_revision_are_masked():
+    key = Secret(id="key", spec=SecretSpec(name="shop_key", data=b"sesame-1", labels={STACK_LABEL: "shop"}))
+    stored = await migrated(key, StackRevision(id="r1", stack="shop", number=1, output="key: sesame-1\n"))
+    assert stored["r1"].output == "key: ***\n"

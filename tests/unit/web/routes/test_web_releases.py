@@ -51,8 +51,10 @@ async def test_the_files_of_a_revision_load_as_they_did_on_the_command_line(tmp_
 
 async def test_a_revision_deploys_again_without_its_build_secrets(tmp_path, project, monkeypatch):
     (project / "npmrc").write_text("confidential")
-    web = service(build={"context": ".", "secrets": ["token", "npmrc"]})
-    write(project, {"web": web}, secrets={"token": {"environment": "TOKEN"}, "npmrc": {"file": "npmrc"}})
+    web = service(build={"context": ".", "secrets": ["token", "npmrc", "key"]})
+    secrets = {"token": {"environment": "TOKEN"}, "npmrc": {"file": "npmrc"}, "key": {"environment": "KEY"}}
+    write(project, {"web": web}, secrets=secrets)
+    (project / ".env").write_text("KEY=confidential\n")
     monkeypatch.setenv("TOKEN", "confidential")
     async with web_client_over(tmp_path, *NODES, live=True) as ui:
         await asyncio.to_thread(ui.manager, "stack", "deploy", "-d", "--no-build", "shop")
