@@ -121,8 +121,14 @@ def _wireguard(machine: Machine, address: str) -> Iterator[str]:
 def _sides(args: argparse.Namespace) -> dict[str, contextlib.AbstractContextManager[Measure]]:
     """Return the side under test and its baseline, if any, by title."""
     if args.encrypted:
-        encrypted = partial(Pyswarm, workers=1, init_flags=("--data-path-encryption", "always"))
-        return {"encrypted": _containers(encrypted), "bare tunnel": _bare_tunnel()}
+        cluster = partial(Pyswarm, workers=1, version=None)  # a guest has no package index to install from
+        encrypted = partial(cluster, letter="r", init_flags=("--data-path-encryption", "always"))
+        plain = partial(cluster, letter="k")
+        return {
+            "encrypted": _containers(encrypted),
+            "plain": _containers(plain),
+            "bare tunnel": _bare_tunnel(),
+        }
     if args.previous:
         compared = (rounds.CHECKOUT, args.previous[-1])
         return {version: _containers(partial(Pyswarm, workers=1, version=version)) for version in compared}
@@ -134,7 +140,9 @@ def main() -> None:
     baseline = options.add_mutually_exclusive_group()
     baseline.add_argument("--peer", action="store_true", help="compare with a real Docker Swarm")
     rounds.add_previous_option(baseline)
-    baseline.add_argument("--encrypted", action="store_true", help="encrypt, and compare with bare WireGuard")
+    baseline.add_argument(
+        "--encrypted", action="store_true", help="compare with plain VXLAN and bare WireGuard"
+    )
     options.add_argument("--rounds", type=int, default=101)
     options.add_argument(
         "--seconds", type=float, default=0.15, help="duration of each measurement in a round"

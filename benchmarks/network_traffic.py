@@ -97,7 +97,8 @@ def _keep_alive(address: str, seconds: float) -> dict[str, float]:
             connection.sendall(_REQUEST)
             connection.recv(4096)
 
-        return {"keep-alive requests/s": len(_time_repeatedly(once, seconds)) / seconds}
+        took = _time_repeatedly(once, seconds)
+    return {"keep-alive requests/s": len(took) / seconds, "round trip, µs": statistics.median(took) * 1e6}
 
 
 def _lookups(name: str, seconds: float) -> dict[str, float]:

@@ -223,15 +223,18 @@ class Pyswarm:
         workers: int = NODES - 1,
         *,
         init_flags: Sequence[str] = (),
-        version: str = rounds.CHECKOUT,
+        version: str | None = rounds.CHECKOUT,
+        letter: str = "",
     ) -> None:
-        """The lab of an earlier `version` can run beside that of the checkout."""
-        self._swarm = LabCluster("r" if version == rounds.CHECKOUT else "j", managers, workers)
+        """The lab of an earlier `version` can run beside that of the checkout, and so can one with its own `letter`.
+        With None for a version, nothing is installed, and the nodes use this Python."""
+        self._swarm = LabCluster(letter or ("r" if version == rounds.CHECKOUT else "j"), managers, workers)
         self._dead = ""
         self._writes = itertools.count()
         self._loop = asyncio.new_event_loop()
         try:
-            rounds.install(self._swarm.lab, version)
+            if version is not None:
+                rounds.install(self._swarm.lab, version)
             self._swarm.lab.init(*init_flags)
             self._swarm.lab.join_all()
             self._swarm.build(IMAGE, web_context(self._swarm.directory))
