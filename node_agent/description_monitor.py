@@ -30,6 +30,8 @@ from pyswarm.plumbing.clock import Clock, in_step
 from pyswarm.transport.rpc import TLS
 
 WIREGUARD_PERIOD = 60.0
+NO_WIREGUARD_PERIOD = 5.0
+"""Seconds between looks for a missing WireGuard: a user who installs it wants to join the next node at once."""
 MACHINE_PERIOD = 60.0
 SUBNETS_PERIOD = 10.0
 HEALTH_PERIOD = 10.0
@@ -130,7 +132,7 @@ class DescriptionMonitor:
         been installed or uninstalled.
         """
         while True:
-            await asyncio.sleep(WIREGUARD_PERIOD)
+            await asyncio.sleep(WIREGUARD_PERIOD if self._network.wireguard_key else NO_WIREGUARD_PERIOD)
             if await self._network.renew_wireguard_key(self._clock.now(), WIREGUARD_KEY_LIFETIME):
                 self.reports.update()
 

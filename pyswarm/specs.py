@@ -1137,6 +1137,8 @@ class ClusterSpec(Message):
     `every` or `keep` selects the default. In an update, None keeps the current settings."""
     data_path_encryption: EncryptionMode | None = None
     """None acts as `off` with a warning, because nobody has chosen it. In an update, None keeps the mode."""
+    plain_text_accepted: bool = False
+    """Whether a user chose a mode that leaves paths unencrypted. Older clusters have `auto` without anyone's choice."""
     data_backup: DataBackupSpec | None = None
     """Set if volumes and images are backed up to the destination of `backup` too. In an update, None keeps the current
     settings."""

@@ -16,7 +16,7 @@ test-dns: deps-dev .venv/installed-dev
 	$(PYTEST) -s tests/e2e/test_dns.py $(ARGS)
 
 test-encryption: deps-dev .venv/installed-dev
-	$(PYTEST) -s tests/e2e/test_encryption_switch.py $(ARGS)
+	$(PYTEST) -s tests/e2e/test_encryption_default.py tests/e2e/test_encryption_switch.py $(ARGS)
 
 test-gitops: deps-dev .venv/installed-dev
 	$(PYTEST) -q tests/e2e/test_gitops.py tests/e2e/test_followed_sources.py $(ARGS)

@@ -107,9 +107,9 @@ init_options = option_set(
     click.option(
         "--data-path-encryption",
         type=click.Choice(("auto", "always", "off")),
-        default="auto",
+        default="always",
         show_default=True,
-        help="Encrypt traffic between nodes; auto does so over public or translated addresses.",
+        help="Encrypt traffic between nodes; auto does so only over public or translated addresses.",
     ),
     click.option("--data-path-port", type=click.IntRange(1024, 49151), default=4789, show_default=True),
     click.option("--default-addr-pool", multiple=True, help="Default address pool in CIDR format."),
@@ -345,7 +345,9 @@ def join(
     join_port: int,
     **flags: Any,  # passed to JoinOptions unchanged
 ) -> None:
-    """Join a cluster as a worker or a manager, depending on the token."""
+    """Join a cluster as a worker or a manager, depending on the token.
+
+    The exit code is 1 if the node has joined, but its encrypted paths to most other nodes are down."""
     import asyncio
 
     from cli.commands.node_settings import warn_of_listeners
@@ -368,12 +370,14 @@ def join(
     )
     config = joining.join(options)
     click.echo(f"This node ({config.node_id}) joined a swarm as a {config.role}.")
-    if not os.environ.get(
-        "PYSWARM_NO_PATHS"
-    ):  # `node add` prints them itself, once all its nodes have joined
-        for line in asyncio.run(tunnels.own_paths(config)):
-            click.echo(line, err=True)
     warn_of_listeners(config.role, flags)
+    if os.environ.get("PYSWARM_NO_PATHS"):
+        return  # `node add` checks them itself, once all its nodes have joined
+    paths = asyncio.run(tunnels.own_paths(config))
+    for line in paths["lines"]:
+        click.echo(line, err=True)
+    if paths["cut_off"]:
+        raise tunnels.cut_off_error("this node")
 
 
 @click.command(cls=GoCommand)

@@ -64,7 +64,7 @@ async def _show_cluster(client: Client, format: str) -> None:
         info, cluster = await fetch_snapshot(client, gather=asyncio.gather)
     now = cluster.now
     backups = protection(info.require_cluster(), info.state_backup, (), cluster.known.services.values(), now)
-    overview = summarize_cluster(cluster, backups, entrance(info))
+    overview = summarize_cluster(cluster, info.require_cluster().spec, backups, entrance(info))
     _echo(json.dumps(asdict(overview), indent=2) if format == "json" else cluster_screen(overview, now))
     await warn_if_rehearsal(client, info)
 

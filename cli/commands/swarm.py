@@ -70,7 +70,7 @@ def swarm() -> None:
 @click.option(
     "--data-path-encryption",
     type=click.Choice(("auto", "always", "off")),
-    help="Encrypt traffic between nodes; auto does so over public or translated addresses.",
+    help="Encrypt traffic between nodes; auto does so only over public or translated addresses.",
 )
 @click.option("--dispatcher-heartbeat", type=DURATION, help="Dispatcher heartbeat period.")
 @external_ca_option
@@ -133,6 +133,7 @@ async def update(
     """Update cluster-wide settings."""
     from cli.parsing import proxy_flags
     from pyswarm.rules.networks.address_pools import check_pool_flags
+    from pyswarm.rules.networks.encryption import with_chosen_mode
 
     _read_ui_flags(given)
     _read_backup_flags(given)
@@ -164,7 +165,8 @@ async def update(
     spec = replace(cluster.spec, **changes)
     if pools_change := changes.keys() & {"default_address_pool", "subnet_size"}:
         check_pool_flags(spec.default_address_pool, spec.subnet_size)
-    mode = changes.get("data_path_encryption")
+    if mode := changes.get("data_path_encryption"):
+        spec = with_chosen_mode(spec, mode)
     await client.update(cluster, spec)
     click.echo(f"Switching data path encryption to {mode}." if mode else "Swarm updated.")
     if pools_change:

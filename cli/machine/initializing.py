@@ -91,7 +91,7 @@ class InitOptions(NodeOptions):
     """`pyswarm init`'s flags."""
 
     data_path_port: int = 4789
-    data_path_encryption: EncryptionMode = "auto"
+    data_path_encryption: EncryptionMode = "always"
     default_addr_pool: tuple[str, ...] = ()
     default_addr_pool_mask_length: int = 24
     force_new_cluster: bool = False
@@ -229,6 +229,7 @@ def _availability(text: str) -> Any:  # Any: checked here, a Literal for the spe
 def _cluster_spec(options: InitOptions) -> ClusterSpec:
     from pyswarm.rules import validate
     from pyswarm.rules.networks.address_pools import check_pool_flags, new_cluster_pools
+    from pyswarm.rules.networks.encryption import with_chosen_mode
 
     pools = options.default_addr_pool or new_cluster_pools(options.default_addr_pool_mask_length)
     check_pool_flags(pools, options.default_addr_pool_mask_length)
@@ -240,11 +241,11 @@ def _cluster_spec(options: InitOptions) -> ClusterSpec:
         default_address_pool=pools,
         subnet_size=options.default_addr_pool_mask_length,
         data_path_port=options.data_path_port,
-        data_path_encryption=options.data_path_encryption,
         autolock=options.autolock,
         external_cas=options.external_cas,
         raft=options.raft,
     )
+    spec = with_chosen_mode(spec, options.data_path_encryption)
     validate.cluster(spec)
     return spec
 

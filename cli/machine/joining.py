@@ -21,6 +21,7 @@ import click
 from cli.machine import disk, initializing
 from manager.raft.etcd_process import find_etcd
 from manager.raft.versions import version_text
+from node_agent.network.tunnel import device as wireguard
 from pyswarm.api import Empty, IssueRequest, IssueResponse, methods
 from pyswarm.api.methods import RequestT, ResponseT, Unary
 from pyswarm.errors import Fatal, Invalid, PermissionDenied, PyswarmError, Unavailable, Untrusted
@@ -158,6 +159,7 @@ async def _request_admission(
         manager_id=_node_id_in(leaf),
         manager_addr="" if addresses.is_local(host) else host,
         etcd_version=await _etcd_version(),
+        lacks_wireguard=wireguard.missing_program() is not None,
     )
     local = config.advertise_addr if addresses.is_local(config.advertise_addr) else ""
     try:

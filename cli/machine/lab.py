@@ -520,8 +520,9 @@ class Lab:
         )
 
     def init(self, *flags: str) -> None:
-        """Run `pyswarm init` on the first machine."""
-        self.machines[0].pyswarm(*self.init_arguments(), *flags, timeout=None)
+        """Run `pyswarm init` on the first machine. A lab's traffic never leaves the host, so it needs no WireGuard."""
+        plain = ("--data-path-encryption", "auto")
+        self.machines[0].pyswarm(*self.init_arguments(), *plain, *flags, timeout=None)
 
     def init_arguments(self) -> list[str]:
         """Return the `pyswarm` arguments that start a cluster on the first machine."""

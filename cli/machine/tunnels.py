@@ -13,14 +13,15 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from cli import local_agent
-from pyswarm.api.local_agent import DescribePaths
+from pyswarm.api.local_agent import DescribePaths, PathsDescription
 from pyswarm.api.node_commands import End, Passed, Probe
-from pyswarm.errors import PyswarmError
+from pyswarm.errors import PyswarmError, Unavailable
 from pyswarm.host.nodeconfig import NodeConfig
 from pyswarm.objects import Cluster, Finding, Node, NodeState
 from pyswarm.remote.node_client import ask
 from pyswarm.remote.peer_paths import fetch_paths
 from pyswarm.rules.networks.data_path import encrypts
+from pyswarm.rules.networks.encryption import PLAIN_TEXT_CHOICE
 from pyswarm.rules.networks.peer_paths import PathMap
 from pyswarm.specs import EncryptionMode
 
@@ -29,10 +30,8 @@ if TYPE_CHECKING:
 
 SECONDS = 4.0
 """How long the nodes probe each other."""
-CONNECT_SECONDS = 15.0
+CONNECT_SECONDS = 20.0
 """How long a new node's tunnels get to connect before they are reported."""
-PEER_TABLE_SECONDS = 3.0
-"""How long a new node gets to learn of its peers."""
 HIGH_LATENCY = 0.1
 """The round-trip time in seconds above which a path is reported."""
 _VXLAN_OVERHEAD = 50
@@ -66,18 +65,25 @@ async def check_paths(
     return paths.with_blocked(blocked), findings
 
 
-async def own_paths(config: NodeConfig) -> Sequence[str]:
-    """Describe the paths of this machine, which has just joined. Returns nothing if its agent cannot tell."""
-    started = time.monotonic()
+async def own_paths(config: NodeConfig) -> PathsDescription:
+    """Describe the paths of this machine, which has just joined. There are no lines if its agent cannot tell."""
+    deadline = time.monotonic() + CONNECT_SECONDS
     with suppress(PyswarmError):
         async with local_agent.connect(config) as agent:
             while True:
                 paths = await ask(agent, DescribePaths())
-                limit = CONNECT_SECONDS if paths["lines"] else PEER_TABLE_SECONDS
-                if paths["connected"] or time.monotonic() - started > limit:
-                    return paths["lines"]
+                if paths["connected"] or time.monotonic() > deadline:
+                    return paths
                 await asyncio.sleep(0.1)
-    return ()
+    return {"connected": False, "cut_off": False, "lines": ()}
+
+
+def cut_off_error(nodes: str) -> Unavailable:
+    """Return the error for new nodes without working tunnels. They stay, because a manager may already be a voter."""
+    return Unavailable(
+        f"{nodes} joined, but cannot reach the containers of other nodes: the encrypted paths are down. They connect "
+        f"by themselves once the cause above is fixed. {PLAIN_TEXT_CHOICE}"
+    )
 
 
 def plain_peers(nodes: Mapping[int, Node], number: int, mode: EncryptionMode) -> tuple[End, ...]:
@@ -150,7 +156,7 @@ def _nat_finding(name: str) -> Finding:
     return Finding(
         check="overlay",
         text=f"{name} is behind NAT, which plain VXLAN cannot cross: other nodes cannot reach its containers",
-        remedy="use WireGuard, which can: pyswarm swarm update --data-path-encryption auto",
+        remedy="use WireGuard, which can: pyswarm swarm update --data-path-encryption always",
     )
 
 

@@ -333,6 +333,8 @@ async def _check_paths(client: Client, new: set[str]) -> None:
                 warn(f"{paths.names[node_id]}: {line}")
         for finding in findings:
             warn(": ".join(filter(None, ("warning", finding.text, finding.remedy))))
+        if cut_off := [node_id for node_id in new if paths.is_cut_off(node_id)]:
+            raise tunnels.cut_off_error(paths.listed(cut_off))
 
 
 def _store_ssh_addresses(app: App, logins: dict[str, str]) -> None:

@@ -47,7 +47,8 @@ def change_settings(
     spec = replace(spec, proxy=spec.proxy or cluster.spec.proxy, ui_domain=host)
     spec = replace(spec, dns=cluster.spec.dns, sso=cluster.spec.sso)
     if spec.data_path_encryption is None:
-        spec = replace(spec, data_path_encryption=cluster.spec.data_path_encryption)
+        mode, accepted = cluster.spec.data_path_encryption, cluster.spec.plain_text_accepted
+        spec = replace(spec, data_path_encryption=mode, plain_text_accepted=accepted)
     cluster = encryption_steps.begin(tx.view, cluster, spec.data_path_encryption)
     cluster = with_ui_link(tx, cluster, host, factory.seal)
     changed = update_cluster(tx, cluster, spec, lambda c: manager.locked(c, False))

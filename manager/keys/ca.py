@@ -33,7 +33,7 @@ from pyswarm.errors import Conflict, Invalid, NotFound, PermissionDenied
 from pyswarm.objects import Cluster, JoinTokens, Meta, Node, NodeStatus, RootCA, RootRotation
 from pyswarm.plumbing.clock import Clock, base36
 from pyswarm.plumbing.hostport import host_of
-from pyswarm.rules.networks import node_addresses
+from pyswarm.rules.networks import encryption, node_addresses
 from pyswarm.specs import ClusterSpec, ExternalCA, NodeSpec
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason, with_node_reason
@@ -313,6 +313,7 @@ class CAService:
         join_address.check(request)
         await self._record_manager_address(request, role)
         nodes = await self._manager_nodes() if request.manager_id else []
+        encryption.check_joining(cluster.spec, nodes, lacks_wireguard=request.lacks_wireguard)
         request = replace(request, addr=await join_address.choose(request, peer.address, role, voters(nodes)))
         hosts = node_addresses.manager_hosts(nodes)
         manager_hosts = tuple(ManagerHosts(api=api, hosts=hosts[api]) for api in hosts)

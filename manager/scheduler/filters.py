@@ -161,7 +161,8 @@ def _static(task: Task, view: View, *, has_data: bool) -> Static:
 
 def _shared_networks(task: Task, view: View) -> list[Network]:
     """Return the task's networks that can carry traffic to another node."""
-    if sum(1 for _ in islice(view.nodes(), 2)) < 2:
+    live = (node for node in view.nodes() if node.status.state != NodeState.DOWN)
+    if sum(1 for _ in islice(live, 2)) < 2:
         return []
     networks = (view.get(Network, attachment.network_id) for attachment in task.networks)
     return [network for network in networks if network and (network.vni or network.spec.encrypted)]

@@ -16,7 +16,7 @@ PathReports = Callable[[], AsyncIterator[PathReport]]
 def describe_paths(node_id: str, table: PeerTable, report: PathReport) -> PathsDescription:
     peers = {peer.node_id: peer for peer in table.peers if not peer.down}
     if node_id not in peers:
-        return {"connected": False, "lines": []}
+        return {"connected": False, "cut_off": False, "lines": []}
     reported = {path.peer_id: path for path in report.paths}
     tunnels = tuple(
         reported.get(peer_id, PeerPath(peer_id=peer_id))
@@ -28,5 +28,6 @@ def describe_paths(node_id: str, table: PeerTable, report: PathReport) -> PathsD
     remedies = dict.fromkeys(outage.remedy for outage in paths.outages_of(node_id) if outage.remedy)
     return {
         "connected": paths.connects(node_id),
+        "cut_off": paths.is_cut_off(node_id),
         "lines": [*paths.lines(node_id), *remedies, *paths.speed_notes()],
     }

@@ -40,6 +40,8 @@ class BorrowReserve(NodeRequest[Nothing]):
 class PathsDescription(TypedDict):
     connected: bool
     """Whether the node knows its peers, and all of its tunnels work."""
+    cut_off: bool
+    """Whether its tunnels to most other nodes are down."""
     lines: Sequence[str]
 
 

@@ -31,6 +31,7 @@ class IssueRequest(Message):
     manager_id: str = ""
     manager_addr: str = ""
     """The IP address at which the node reached the manager `manager_id`."""
+    lacks_wireguard: bool = False
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

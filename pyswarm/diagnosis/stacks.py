@@ -37,7 +37,7 @@ from pyswarm.status.wording import advice, plain_text
 _SEVERITY: Sequence[Level] = ("healthy", "converging", "warning", "unhealthy")
 _NO_ENTRANCE = Entrance()
 
-Kind = Literal["service", "stack", "volume", "domain", "node", "backup", "channel"]
+Kind = Literal["service", "stack", "volume", "domain", "node", "backup", "channel", "cluster"]
 
 
 class State(StrEnum):

@@ -16,8 +16,10 @@ from pyswarm.identity.stack_names import stack_of
 from pyswarm.identity.workloads import ONE_OFF, RUN, workload_of
 from pyswarm.objects import Node, Task
 from pyswarm.rules.domains.addresses import Entrance
+from pyswarm.rules.networks.encryption import plain_text_reminder
 from pyswarm.rules.nodes.reboots import describe_reboot
 from pyswarm.rules.tasks.states import lost
+from pyswarm.specs import ClusterSpec
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -40,7 +42,9 @@ def summarize_stacks(names: Iterable[str], cluster: Snapshot, entrance: Entrance
     return [stacks.summarize(name, replace(cluster, tasks=tasks[name]), entrance) for name in names]
 
 
-def summarize_cluster(cluster: Snapshot, backups: Iterable[Protection], entrance: Entrance) -> Overview:
+def summarize_cluster(
+    cluster: Snapshot, spec: ClusterSpec, backups: Iterable[Protection], entrance: Entrance
+) -> Overview:
     summaries = summarize_stacks(stacks.names(cluster), cluster, entrance)
     services = tuple(_services_outside_stacks(cluster, entrance))
     stack_volumes = {v.name for stack in summaries for each in (stack, *stack.previews) for v in each.volumes}
@@ -50,6 +54,7 @@ def summarize_cluster(cluster: Snapshot, backups: Iterable[Protection], entrance
         *(problem_of(answer, "node") for answer in node_answers if not answer.well),
         *(_inactive_node(node) for node in nodes if node.spec.availability != "active" and not lost(node)),
         *filter(None, map(_reboot_note, nodes)),
+        *_encryption_note(spec, nodes),
         # A volume's diagnosis already covers its backups.
         *(_backup_problem(backup) for backup in backups if backup.is_problem and backup.kind != "volume"),
         *(problem_of(answer, "domain") for answer in explanations.dns_provider(cluster)),
@@ -94,6 +99,11 @@ def _reboot_note(node: Node) -> Problem | None:
         remedy = "Run `pyswarm node reboot --all --if-required`."
         return Problem(kind="node", about=name, level="healthy", cause="Asks for a reboot.", remedy=remedy)
     return None
+
+
+def _encryption_note(spec: ClusterSpec, nodes: Iterable[Node]) -> Iterator[Problem]:
+    if plain := plain_text_reminder(spec, nodes):
+        yield Problem(kind="cluster", about="network", level="healthy", cause=plain.text, remedy=plain.remedy)
 
 
 def _backup_problem(backup: Protection) -> Problem:

@@ -246,7 +246,7 @@ TEXT: dict[str, Template] = {
     Code.CONSTRAINT_UNMET: "not matching {constraint}",
     Code.WRONG_PLATFORM: "not of platform {platforms}",
     Code.MISSING_PLUGIN: "missing plugin {plugin}",
-    Code.MISSING_WIREGUARD: "without WireGuard for an encrypted network (packages wireguard-tools, wireguard-go)",
+    Code.MISSING_WIREGUARD: "without WireGuard to encrypt its traffic (packages wireguard-tools, wireguard-go)",
     Code.MISSING_DEVICE: "without {device}",
     Code.MISSING_DOCKER_SOCKET: "without Docker's socket (managers have it, and workers labelled {label}=true)",
     Code.VOLUME_ELSEWHERE: "not holding the volume {volume}",
@@ -718,6 +718,7 @@ def _port_advice(fields: Fields) -> str:
 
 
 _NOT_IN_IMAGE = "The command is not in the image. Check `command`, `entrypoint` and `healthcheck`."
+_INSTALL_WIREGUARD = "Run `pyswarm setup` on {node}."
 _MORE_MEMORY = (
     "Raise the memory limit (`deploy.resources.limits.memory`), or make the service use less memory."
 )
@@ -883,6 +884,8 @@ ADVICE: Mapping[str, Template] = {
     Code.CERTIFICATE_UNUSABLE: "Deploy a secret with a valid certificate for {name} and its key, in PEM.",
     Code.CERTIFICATE_EXPIRING: _expiry_advice,
     Code.CERTIFICATE_EXPIRED: _expiry_advice,
+    Code.NODE_CANNOT_ENCRYPT: _INSTALL_WIREGUARD,
+    Code.TUNNEL_NO_WIREGUARD: _INSTALL_WIREGUARD,
     Code.TUNNEL_PORT_IN_USE: "Stop the program that `ss -lunp` shows on {node}.",
     Code.TUNNEL_NO_ROUTE: "Give both nodes IPv4 or both IPv6, or give a manager both so that it can relay.",
     Code.TUNNEL_NO_HANDSHAKE: "Allow UDP port {port} in the firewalls of both nodes and of their providers.",
@@ -891,7 +894,7 @@ ADVICE: Mapping[str, Template] = {
     Code.VXLAN_BLOCKED: "Allow UDP port {port} in both directions, in the firewalls of both nodes and of their "
     "providers. If `pyswarm node inspect --pretty` shows an address that the other node cannot reach, leave and join "
     "again with `--data-path-addr`.",
-    Code.VXLAN_BEHIND_NAT: "Use WireGuard, which can: `pyswarm swarm update --data-path-encryption auto`.",
+    Code.VXLAN_BEHIND_NAT: "Use WireGuard, which can: `pyswarm swarm update --data-path-encryption always`.",
     Code.OOM_KILLED: _MORE_MEMORY,
     Code.NODE_OUT_OF_MEMORY: _LESS_ON_NODE,
     Code.JOB_WITHOUT_REPLICAS: "Set `replicas` to 1: a scheduled job has tasks only during its runs. "

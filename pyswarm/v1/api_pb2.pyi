@@ -1825,7 +1825,7 @@ class RootCAResponse(_message.Message):
     def __init__(self, cert: _Optional[str] = ...) -> None: ...
 
 class IssueRequest(_message.Message):
-    __slots__ = ("csr", "token", "availability", "addr", "etcd_version", "addr_is_fixed", "external_addr", "callback_port", "manager_id", "manager_addr")
+    __slots__ = ("csr", "token", "availability", "addr", "etcd_version", "addr_is_fixed", "external_addr", "callback_port", "manager_id", "manager_addr", "lacks_wireguard")
     CSR_FIELD_NUMBER: _ClassVar[int]
     TOKEN_FIELD_NUMBER: _ClassVar[int]
     AVAILABILITY_FIELD_NUMBER: _ClassVar[int]
@@ -1836,6 +1836,7 @@ class IssueRequest(_message.Message):
     CALLBACK_PORT_FIELD_NUMBER: _ClassVar[int]
     MANAGER_ID_FIELD_NUMBER: _ClassVar[int]
     MANAGER_ADDR_FIELD_NUMBER: _ClassVar[int]
+    LACKS_WIREGUARD_FIELD_NUMBER: _ClassVar[int]
     csr: str
     token: str
     availability: str
@@ -1846,7 +1847,8 @@ class IssueRequest(_message.Message):
     callback_port: int
     manager_id: str
     manager_addr: str
-    def __init__(self, csr: _Optional[str] = ..., token: _Optional[str] = ..., availability: _Optional[str] = ..., addr: _Optional[str] = ..., etcd_version: _Optional[str] = ..., addr_is_fixed: _Optional[bool] = ..., external_addr: _Optional[str] = ..., callback_port: _Optional[int] = ..., manager_id: _Optional[str] = ..., manager_addr: _Optional[str] = ...) -> None: ...
+    lacks_wireguard: bool
+    def __init__(self, csr: _Optional[str] = ..., token: _Optional[str] = ..., availability: _Optional[str] = ..., addr: _Optional[str] = ..., etcd_version: _Optional[str] = ..., addr_is_fixed: _Optional[bool] = ..., external_addr: _Optional[str] = ..., callback_port: _Optional[int] = ..., manager_id: _Optional[str] = ..., manager_addr: _Optional[str] = ..., lacks_wireguard: _Optional[bool] = ...) -> None: ...
 
 class IssueResponse(_message.Message):
     __slots__ = ("node_id", "cert", "role", "managers", "cluster_id", "data_path_port", "manager_hosts", "addr")

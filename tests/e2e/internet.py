@@ -155,20 +155,24 @@ class Internet:
         finally:
             self.router.nft("delete table inet blocked")
 
-    @contextlib.contextmanager
-    def capture(self) -> Iterator[bytearray]:
-        """Record all packets on the central router's links. The result is complete once the block has ended."""
-        packets, stopping = bytearray(), threading.Event()
-        with namespaces.run_in(self.router.path, _packet_socket) as tap:
-            reader = threading.Thread(target=_read_packets, args=(tap, packets, stopping))
-            reader.start()
-            try:
-                yield packets
-            finally:
-                stopping.set()
-                reader.join()
-            _, dropped = struct.unpack("II", tap.getsockopt(_SOL_PACKET, _PACKET_STATISTICS, 8))
-        assert not dropped, f"the capture missed {dropped} packets"
+    def capture(self) -> contextlib.AbstractContextManager[bytearray]:
+        return capture(self.router)
+
+
+@contextlib.contextmanager
+def capture(namespace: Namespace, link: str = "") -> Iterator[bytearray]:
+    """Record the packets on one link, or on all. The result is complete once the block has ended."""
+    packets, stopping = bytearray(), threading.Event()
+    with namespaces.run_in(namespace.path, lambda: _packet_socket(link)) as tap:
+        reader = threading.Thread(target=_read_packets, args=(tap, packets, stopping))
+        reader.start()
+        try:
+            yield packets
+        finally:
+            stopping.set()
+            reader.join()
+        _, dropped = struct.unpack("II", tap.getsockopt(_SOL_PACKET, _PACKET_STATISTICS, 8))
+    assert not dropped, f"the capture missed {dropped} packets"
 
 
 _HOME_RULES = """table ip home {
@@ -204,9 +208,11 @@ def _forget_flows() -> None:
         netfilter.send(request.pack(request.size, _CONNTRACK_DELETE, _NLM_F_REQUEST))
 
 
-def _packet_socket() -> socket.socket:
+def _packet_socket(link: str) -> socket.socket:
     tap = socket.socket(socket.AF_PACKET, socket.SOCK_RAW, socket.htons(_ETH_P_ALL))
     tap.setsockopt(socket.SOL_SOCKET, _SO_RCVBUFFORCE, 256 << 20)
+    if link:
+        tap.bind((link, _ETH_P_ALL))
     tap.settimeout(0.005)
     return tap
 

@@ -15,7 +15,7 @@ from functools import partial
 
 import pytest
 
-from cli.machine.lab import Lab, Machine, isolation_flags
+from cli.machine.lab import Lab, Machine
 from tests import lane
 from tests.machines import arm64, images, registry
 from tests.machines.checks import check_confinement
@@ -85,7 +85,7 @@ def native_manager(lan: Lan, name: str, subnet: str) -> Iterator[Machine]:
         run("ip", "-n", lan.namespace, "link", "add", "manager", "up", "master", "lan", "type", "veth", *peer)
         run(*manager.argv(["ip", "address", "add", f"{MANAGER}/24", "dev", "eth1"]))
         run(*manager.argv(["ip", "link", "set", "eth1", "up"]))
-        manager.pyswarm("init", "--advertise-addr", MANAGER, *PLAIN_HTTP.split(), *isolation_flags(manager))
+        lab.init("--advertise-addr", MANAGER, *PLAIN_HTTP.split())
         manager.pyswarm("swarm", "update", "--dispatcher-heartbeat", "1m")
         yield manager
     finally:

@@ -15,6 +15,7 @@ from pyswarm.operations.draining import drain_node
 from pyswarm.operations.rebooting import request_reboots
 from pyswarm.remote.node_client import ask
 from pyswarm.remote.peer_paths import fetch_paths
+from pyswarm.rules.networks.encryption import plain_text_reminder
 from pyswarm.rules.networks.peer_paths import PathMap
 from pyswarm.rules.nodes.joining import join_command
 from pyswarm.status.wording import advice
@@ -107,7 +108,8 @@ async def upgrade(call: Call) -> web.StreamResponse:
 
 async def list_paths(call: Call) -> web.StreamResponse:
     """Return all paths of one node, or the cluster's paths that are not simply direct."""
-    paths, node_id = await fetch_paths(call.client, await call.client.nodes()), call.text("node")
+    nodes, node_id = await call.client.nodes(), call.text("node")
+    paths = await fetch_paths(call.client, nodes)
     if node_id:
         pairs = [[node_id, peer_id] for peer_id in paths.peers(node_id)]
     else:
@@ -121,6 +123,8 @@ async def list_paths(call: Call) -> web.StreamResponse:
         notes.append(
             "Unencrypted paths are monitored only while tasks use them: test all with `pyswarm doctor --all`"
         )
+    if not node_id and (plain := plain_text_reminder((await call.client.cluster()).spec, nodes)):
+        notes.insert(0, f"{plain.text} {plain.remedy}".removesuffix("."))
     rows = [_path_row(paths, *pair) for pair in pairs[:MAX_PATHS]]
     return json_response(
         {"title": "Paths" if node_id or not paths.total else paths.summary(), "paths": rows, "notes": notes}

@@ -13,7 +13,9 @@ from cli.machine import joining, tunnels
 def test_join_leaves_the_paths_to_node_add(variables, count, monkeypatch):
     monkeypatch.setattr(cluster, "current_app", lambda: Mock(host=""))
     monkeypatch.setattr(joining, "join", Mock())
-    monkeypatch.setattr(tunnels, "own_paths", AsyncMock(return_value=["Path to m1: direct"]))
+    monkeypatch.setattr(
+        tunnels, "own_paths", AsyncMock(return_value={"cut_off": False, "lines": ["Path to m1: direct"]})
+    )
     result = CliRunner().invoke(cluster.join, ["--token", "t", "127.0.0.1"], env=variables)
     assert result.exit_code == 0, result.exception
     assert result.stderr.count("Path to m1") == count

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from contextlib import nullcontext
 from dataclasses import replace
 
 import pytest
@@ -14,9 +15,9 @@ from manager.keys.sealer import Sealer, new_key
 from manager.store import Delete, Put
 from pyswarm.api import Empty, IssueRequest, RenewRequest
 from pyswarm.errors import Conflict, Invalid, NotFound, PermissionDenied
-from pyswarm.objects import Cluster, ManagerStatus, Node, NodeStatus
+from pyswarm.objects import Cluster, ManagerStatus, Node, NodeDescription, NodeStatus
 from pyswarm.plumbing.hostport import host_of
-from pyswarm.specs import ClusterSpec, NodeSpec
+from pyswarm.specs import ClusterSpec, EncryptionMode, NodeSpec
 from pyswarm.transport import pki
 from pyswarm.transport.rpc import Peer
 from tests.memory_store import MemoryStore
@@ -164,6 +165,26 @@ async def test_joining_creates_a_node_record_and_a_certificate(
         assert isinstance(node, Node)
         assert (node.role, node.spec.role, node.spec.availability) == (role, role, "pause")
         assert node.certificate_serial == who.serial
+
+
+@pytest.mark.parametrize("mode", ["always", "auto", "off", None])
+@pytest.mark.parametrize(
+    ("key", "lacks_wireguard", "missing_on"),
+    [("key", False, ""), ("key", True, "this machine"), ("", False, "node m1")],
+)
+async def test_a_cluster_that_always_encrypts_needs_wireguard_on_both_sides_of_a_join(
+    authority: Authority, mode: EncryptionMode | None, key: str, lacks_wireguard: bool, missing_on: str
+) -> None:
+    store, cluster = MemoryStore(), authority.create_cluster("c", ClusterSpec(data_path_encryption=mode))
+    description = NodeDescription(wireguard_key=key)
+    first = Node(id="m1", description=description, data_path_addr="10.0.0.1", manager_status=ManagerStatus())
+    await store.commit([Put(cluster), Put(first)])
+    asked = replace(request(authority.tokens(cluster)[0]), manager_id="m1", lacks_wireguard=lacks_wireguard)
+    is_refused = mode == "always" and bool(missing_on)
+    refusal = pytest.raises(Conflict, match=f"missing on {missing_on}\\. .*--data-path-encryption off")
+    with refusal if is_refused else nullcontext():
+        await CAService(store, authority, Clock(), list).issue(asked, ANYONE)
+    assert len((await store.list("node")).objects) == (1 if is_refused else 2)
 
 
 async def test_a_repeated_join_request_creates_only_one_node(

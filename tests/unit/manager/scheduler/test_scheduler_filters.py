@@ -16,7 +16,7 @@ from manager.scheduler.filters import (
     static_reason,
 )
 from manager.scheduler.usage import Usage
-from pyswarm.objects import Node, NodeState, Service, Task, TaskState, Volume
+from pyswarm.objects import Node, NodeState, NodeStatus, Service, Task, TaskState, Volume
 from pyswarm.specs import (
     ContainerSpec,
     Driver,
@@ -252,12 +252,14 @@ def test_an_encrypted_network_needs_wireguard_where_there_are_other_nodes() -> N
     assert static_reason(request_of(task, rounds.view).static, bare) is None, (
         "a single node sends no traffic to other nodes"
     )
+    rounds.put(replace(node("gone"), status=NodeStatus(state=NodeState.DOWN)))
+    assert static_reason(request_of(task, rounds.view).static, bare) is None
     able = node("able")
     able = replace(able, description=replace(able.description, wireguard_key="k"))
     rounds.put(able)
     static = request_of(task, rounds.view).static
     assert static_reason(static, able) is None
-    assert static_reason(static, bare).text.startswith("without WireGuard for an encrypted network (packages")
+    assert static_reason(static, bare).text.startswith("without WireGuard to encrypt its traffic (packages")
 
 
 def test_claims_named_resources_in_the_nodes_order() -> None:

@@ -37,3 +37,10 @@ async def test_every_view_names_the_cause_of_a_path_that_is_down(tmp_path, monke
             assert not status["node/m1"], "a path is one problem, not two"
             await asyncio.to_thread(ui.manager, "node", "rm", "--force", "m1")
             await wait_for_state(lambda state: not state["status"]["node/w1"])
+
+
+async def test_the_paths_of_an_older_cluster_name_the_command_that_encrypts(tmp_path):
+    cluster = Cluster(id="c", spec=ClusterSpec(data_path_encryption="auto"))
+    nodes = (node(f"m{number}", data_path_addr=f"10.0.0.{number}") for number in (1, 2))
+    async with web_client_over(tmp_path, cluster, *nodes) as ui:
+        assert "--data-path-encryption always" in (await ui("GET", "/api/paths"))["notes"][0]

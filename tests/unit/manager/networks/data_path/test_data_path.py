@@ -6,6 +6,7 @@ import asyncio
 from dataclasses import replace
 from functools import partial
 from itertools import product
+from unittest import mock
 
 import pytest
 
@@ -37,7 +38,8 @@ from pyswarm.objects import (
 )
 from pyswarm.plumbing.clock import SystemClock
 from pyswarm.rules.networks.data_path import needs_tunnel
-from pyswarm.specs import ENCRYPTION_MODES, NetworkSpec
+from pyswarm.rules.networks.encryption import plain_text_reminder
+from pyswarm.specs import ENCRYPTION_MODES, ClusterSpec, NetworkSpec
 from pyswarm.status.codes import Code
 from pyswarm.transport.rpc import Peer, source_address
 from tests.unit.cli_manager import CliManager
@@ -271,6 +273,25 @@ def test_a_switch_that_cannot_work_changes_nothing(second, error, tmp_path, monk
             None,
             "off",
         )
+
+
+@pytest.mark.parametrize(("stored", "choice"), [(None, "off"), ("auto", "auto"), ("auto", "always")])
+def test_status_names_the_command_that_encrypts_until_a_mode_is_chosen(stored, choice, tmp_path):
+    one = Node(id="n1", description=NodeDescription(wireguard_key=KEY), data_path_addr="10.0.0.1")
+    cluster = Cluster(id="c", spec=ClusterSpec(data_path_encryption=stored))
+    objects = [cluster, one, replace(one, id="n2", data_path_addr="10.0.0.2")]
+    assert plain_text_reminder(cluster.spec, [one]) is None, "a single node sends nothing"
+    with CliManager(tmp_path, objects=objects) as pyswarm:
+
+        def reminded():
+            return "swarm update --data-path-encryption always" in " ".join(pyswarm("status").stdout.split())
+
+        pyswarm("swarm", "update", "--task-history-limit", "3")
+        assert pyswarm.objects(lambda view: view.settings.data_path_encryption) == stored
+        assert reminded()
+        with mock.patch("cli.output.encryption.follow_switch"):  # these nodes have no agents
+            pyswarm("swarm", "update", "--data-path-encryption", choice)
+        assert not reminded()
 
 
 def test_an_upgraded_cluster_warns_until_a_mode_is_chosen(tmp_path):

@@ -69,7 +69,7 @@ async def test_join_waits_for_its_tunnels(tmp_path):
     async with asyncio.TaskGroup() as group:
         serving = group.create_task(agent.serve())
         await asyncio.sleep(0)
-        assert await own_paths(config) == ["Path to m1: direct, encrypted"]
+        assert (await own_paths(config))["lines"] == ["Path to m1: direct, encrypted"]
         serving.cancel()
 
 
