@@ -14,7 +14,7 @@ from pyswarm.errors import Invalid, PyswarmError
 from pyswarm.identity.stack_names import stack_filter, stack_of
 from pyswarm.images.references import tagged
 from pyswarm.objects import Config, Network, Secret, Service, Volume
-from pyswarm.rules.secrets.values import find_placeholders, without_values
+from pyswarm.rules.secrets.values import lacks_values, without_values
 from pyswarm.specs import ServiceSpec, with_container
 from pyswarm.status.risks import name_refusing, select_questions
 
@@ -184,7 +184,7 @@ async def planned(
 
 def _are_values_withheld(current: StackState, stack: str) -> bool:
     objects = (*current.services, *current.networks, *current.volumes, *current.configs)
-    return any(any(find_placeholders(obj.spec)) for obj in objects if stack_of(obj) == stack)
+    return lacks_values(obj.spec for obj in objects if stack_of(obj) == stack)
 
 
 def _without_values(specs: StackSpecs) -> StackSpecs:

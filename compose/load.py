@@ -901,7 +901,7 @@ class _Loader:
         except ComposeErrors as error:
             return Content(missing=error.problems[0].message, path=path if self._exists(path) else "")
         try:
-            # A config stays encrypted, because viewers can read it.
+            # A config stays encrypted, because configs are stored in plain text.
             plaintext = decrypt_secret(path, data, self._disk) if kind == "secret" else data
         except ComposeErrors as error:
             return Content(missing=error.problems[0].message)

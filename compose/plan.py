@@ -6,7 +6,6 @@ dry run (`stack plan`), and shows any drift between the Compose file and the run
 
 from __future__ import annotations
 
-import hashlib
 import json
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field, replace
@@ -20,7 +19,7 @@ from pyswarm.identity.workloads import ONE_OFF, workload_of
 from pyswarm.objects import Config, Network, Secret, Service, Volume
 from pyswarm.plumbing.printable import escaped
 from pyswarm.rules.domains.dns_status import by_type
-from pyswarm.rules.secrets.values import HIDDEN
+from pyswarm.rules.secrets.values import HIDDEN, lacks_values
 from pyswarm.rules.services.change_sentences import sentences
 from pyswarm.rules.services.spec_diff import FieldChange, diff, size_and_digest
 from pyswarm.rules.volumes.group_settings import own_spec
@@ -238,21 +237,22 @@ def versions_in(request: DeployRequest, answer: DeployResponse) -> Versions:
 def presume_versions(desired: StackSpecs, current: StackState) -> Versions:
     """Stand in for `versions_in` if the managers have refused the dry run.
 
-    A config's content can be compared here. A secret's cannot, so it counts as unchanged."""
+    An operator can compare a config's content here. A secret, and a config for a viewer, count as unchanged."""
     versions: dict[Key, Version] = {}
-    for spec in desired.configs:
-        for config in current.configs:
-            if base_name(config.spec) == spec.name and config.spec.data == spec.data:
-                versions["config", spec.name] = Version(name=config.spec.name, id=config.id)
-        if any(base_name(config.spec) == spec.name for config in current.configs):
-            changed = Version(name=f"{spec.name}-{hashlib.sha256(spec.data).hexdigest()[:10]}")
-            versions.setdefault(("config", spec.name), changed)
     services = [service.spec for service in current.services if stack_of(service) == desired.stack]
-    in_use = {name for service in services for kind, name in _dependencies(service) if kind == "secret"}
-    for spec in desired.secrets:
-        if stored := [secret for secret in current.secrets if base_name(secret.spec) == spec.name]:
-            secret = max(stored, key=lambda secret: (secret.spec.name in in_use, secret.meta.created_at))
-            versions["secret", spec.name] = Version(name=secret.spec.name, id=secret.id, is_presumed=True)
+    in_use = {key for service in services for key in _dependencies(service)}
+    for spec in (*desired.configs, *desired.secrets):
+        kind: Kind = "config" if isinstance(spec, ConfigSpec) else "secret"
+        files = current.configs if kind == "config" else current.secrets
+        if not (stored := [file for file in files if base_name(file.spec) == spec.name]):
+            continue
+        if kind == "secret" or lacks_values(file.spec for file in stored):
+            file = max(stored, key=lambda file: ((kind, file.spec.name) in in_use, file.meta.created_at))
+            versions[kind, spec.name] = Version(name=file.spec.name, id=file.id, is_presumed=True)
+        elif same := [file for file in stored if file.spec.data == spec.data]:
+            versions[kind, spec.name] = Version(name=same[-1].spec.name, id=same[-1].id)
+        else:
+            versions[kind, spec.name] = Version(name=f"{spec.name}-new")
     return versions
 
 

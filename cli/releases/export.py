@@ -15,7 +15,9 @@ from cli.project import stack_argument
 from cli.releases.history import REVISION, history_of
 from pyswarm.api import KEPT_SECRET, StackSources
 from pyswarm.errors import Invalid, PermissionDenied
+from pyswarm.identity.stack_names import stack_of
 from pyswarm.objects import StackRevision
+from pyswarm.rules.secrets.values import lacks_values
 from pyswarm.rules.stacks.revisions import current
 
 if TYPE_CHECKING:
@@ -49,7 +51,9 @@ async def export(client: Client, name: str, number: int | None, output: Path | N
     )
     assert found.revision is not None
     sources = found.content.sources
-    if sources is None and found.revision.has_sources:
+    members = (*found.content.services, *found.content.networks, *found.content.volumes)
+    specs = (*members, *(config.spec for config in found.content.configs if stack_of(config) == name))
+    if sources is None and (found.revision.has_sources or lacks_values(specs)):
         raise PermissionDenied(
             f"the files of stack {name} may contain passwords: you need the operator role for the stack to export them"
         )

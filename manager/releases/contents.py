@@ -110,7 +110,7 @@ def with_current_scale(
 
 
 def digest(content: RevisionContent) -> str:
-    """Return a digest of the services and the previews' settings. Viewers see it, so it omits registry logins."""
+    """Return a digest of the services and the previews' settings. Operators see it, so it omits registry logins."""
     specs = (replace(s, task=replace(s.task, force_update=0, registry_auth="")) for s in content.services)
     previews = content.previews if content.previews and content.previews.domain else None
     return hashlib.sha256(
@@ -119,7 +119,7 @@ def digest(content: RevisionContent) -> str:
 
 
 def digest_protection(content: RevisionContent) -> str:
-    """Return a digest of the volumes' replica and backup settings. Viewers see it, so it omits passwords."""
+    """Return a digest of the volumes' replica and backup settings. Operators see it, so it omits passwords."""
     settings = (
         VolumeSpec(
             name=spec.name,

@@ -1,6 +1,6 @@
 """Returns a stack's revisions to clients, filtered by their role. Does no I/O.
 
-Viewers see the history and the specs, as they see the running services. The files, which may hold passwords, are for
+Viewers see the history and the specs, without values. The files, which may hold passwords, are for
 the stack's operators. The values of secrets are for administrators who ask for them."""
 
 from __future__ import annotations

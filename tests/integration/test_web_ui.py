@@ -135,7 +135,7 @@ def test_a_service_is_found_by_typing_and_scaled(manager, page):
     page.get_by_role("combobox", name="Find").fill("web serv")
     page.keyboard.press("Enter")
     expect(page.get_by_role("heading", level=1, name="web")).to_be_visible()
-    expect(page.get_by_text("GREETING=••••••••")).to_be_visible()
+    expect(page.get_by_text("GREETING=(hidden)")).to_be_visible()
     page.get_by_role("button", name="Show values").click()
     expect(page.get_by_text("GREETING=<img src=x onerror=alert(1)>")).to_be_visible()
     page.get_by_role("button", name="Scale").click()

@@ -5,7 +5,7 @@ import { commaSeparated } from "./notices.js";
 
 const CLUSTER_ROLES = [
   { value: "guest", label: "None: only private apps and the stacks below" },
-  { value: "viewer", label: "Viewer: sees everything except secrets" },
+  { value: "viewer", label: "Viewer: sees everything except secrets and values" },
   { value: "operator", label: "Operator: deploys every stack" },
   { value: "admin", label: "Administrator: also manages nodes and users" },
 ];

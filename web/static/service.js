@@ -1,6 +1,7 @@
 // The view of one service: its status, configuration and actions.
 
 import { pause, promote, remove, restart, resume, rollBack, runNow, scale, start, stop, updateImage } from "./actions.js";
+import { act } from "./api.js";
 import { showCores } from "./chart.js";
 import { byName, cluster, nameOf } from "./cluster.js";
 import { h } from "./dom.js";
@@ -13,7 +14,7 @@ import { usageCharts } from "./usage_charts.js";
 import { icon } from "./icons.js";
 import { alive, badge, conditionOf, conditionOfService, cores, elapsed, empty, facts, formatDuration, imageOf, isLost, linkTo, listTable, nodeLink, plural, problemCard, quoted, removalCard, shortName, shouldRun, since, size, stackOf, stateOf, updateOf } from "./parts.js";
 import { go, title } from "./router.js";
-import { may } from "./session.js";
+import { may, mayReadValues } from "./session.js";
 import { addressList } from "./summary.js";
 import { View } from "./view.js";
 
@@ -22,7 +23,7 @@ customElements.define(
   class extends View {
     watches = ["service", "task", "node", "network", "status", "usage", "domain"];
     ticks = true;
-    #revealed = ""; // the id of the service whose environment values are shown
+    #revealed = null; // the service with its values, once the user has asked for them
     #following = "";
     #stop = null;
 
@@ -215,7 +216,6 @@ customElements.define(
           ["Autoscaling", service.spec.autoscale && `between ${service.spec.autoscale.min ?? 1} and ${service.spec.autoscale.max ?? 10}`],
           ["Depends on", (service.spec.depends_on ?? []).map((dep) => h("p", { key: dep.service }, h("a", { href: `/services/${encodeURIComponent(dep.service)}` }, dep.service), h("span", { class: "muted" }, ` (${(dep.condition ?? "service_started").replace("service_", "").replaceAll("_", " ")})`)))],
           ["Constraints", (placement.constraints ?? []).map((each) => h("p", { key: each }, h("code", {}, each)))],
-          ["Command", [...(container.command ?? []), ...(container.args ?? [])].map(quoted).join(" ")],
           ["User", container.user],
           ["Created", since(service.meta?.created_at) && [since(service.meta?.created_at), " ago"]],
           ["Updated", service.meta?.updated_at && service.meta.updated_at !== service.meta.created_at ? [since(service.meta.updated_at), " ago"] : ""],
@@ -224,24 +224,28 @@ customElements.define(
       );
     }
 
-    /** Values are masked until the user asks for them, because they often contain passwords. */
-    #environment(service, variables) {
-      if (variables.length === 0) return [];
-      const revealed = this.#revealed === service.id;
-      const toggle = () => {
-        this.#revealed = revealed ? "" : service.id;
+    /** Returns the service's spec. It has its values only if the user has asked for those of this version. */
+    #shownSpec(service) {
+      const isCurrent = this.#revealed?.id === service.id && this.#revealed.spec_version === service.spec_version;
+      return (isCurrent ? this.#revealed : service).spec;
+    }
+
+    #valuesButton(service) {
+      const isRevealed = this.#shownSpec(service) !== service.spec;
+      if (!isRevealed && !JSON.stringify(service.spec.task ?? {}).includes("(hidden)")) return null;
+      if (!mayReadValues(stackOf(service), service.preview_of)) return h("p", { class: "small muted" }, "Only operators can see the hidden values.");
+      const toggle = async () => {
+        this.#revealed = isRevealed ? null : await act("GET", `/api/objects/service/${service.id}`);
         this.update();
       };
-      return [
-        variables.map((each) => h("p", { class: "mono break" }, revealed ? each : each.replace(/=.+/s, "=••••••••"))),
-        h("button", { class: "link", key: "toggle", onclick: toggle }, revealed ? "Hide values" : "Show values"),
-      ];
+      return h("button", { class: "link", key: "toggle", onclick: toggle }, isRevealed ? "Hide values" : "Show values");
     }
 
     #configuration(service) {
-      const { container = {}, networks = [] } = service.spec.task ?? {};
+      const spec = this.#shownSpec(service);
+      const { container = {}, networks = [] } = spec.task ?? {};
       const health = container.healthcheck;
-      const labels = Object.entries(service.spec.labels ?? {}).filter(([name]) => !name.startsWith("com.docker.stack."));
+      const labels = Object.entries(spec.labels ?? {}).filter(([name]) => !name.startsWith("com.docker.stack."));
       const rows = [
         ["Networks", networks.map(({ target, aliases = [] }) => {
           const network = cluster.get("network", target) ?? cluster.named("network", target);
@@ -250,12 +254,13 @@ customElements.define(
         ["Mounts", (container.mounts ?? []).map((mount) => h("p", { key: mount.target }, h("code", {}, mount.target), " ", h("span", { class: "muted" }, mount.type ?? "volume"), " ", (mount.type ?? "volume") === "volume" && mount.source ? h("a", { href: `/volumes/${encodeURIComponent(mount.source)}` }, mount.source) : mount.source ?? mount.project_path, mount.read_only && h("span", { class: "muted" }, " read-only")))],
         ["Secrets", (container.secrets ?? []).map((each) => h("p", { key: each.source_name }, h("a", { href: `/secrets?name=${encodeURIComponent(each.source_name)}` }, each.source_name)))],
         ["Configs", (container.configs ?? []).map((each) => h("p", { key: each.source_name }, h("a", { href: `/secrets?name=${encodeURIComponent(each.source_name)}` }, each.source_name), h("span", { class: "muted" }, ` at ${each.target}`)))],
-        ["Environment", this.#environment(service, container.env ?? [])],
+        ["Command", [...(container.command ?? []), ...(container.args ?? [])].map((word) => (word === "(hidden)" ? word : quoted(word))).join(" ")],
+        ["Environment", (container.env ?? []).map((each) => h("p", { class: "mono break" }, each))],
         ["Health check", health?.test && [h("code", {}, health.test.slice(1).join(" ") || health.test[0]), health.interval && h("span", { class: "muted" }, ` every ${formatDuration(health.interval)}`)]],
         ["Labels", labels.map(([name, value]) => h("p", { key: name, class: "mono break" }, `${name}=${value}`))],
       ];
       if (!rows.some(([, value]) => value?.length)) return null;
-      return h("section", { class: "card", key: "inside", "aria-label": "Configuration" }, h("h2", {}, "Configuration"), facts(rows));
+      return h("section", { class: "card", key: "inside", "aria-label": "Configuration" }, h("h2", {}, "Configuration"), facts(rows), this.#valuesButton(service));
     }
   },
 );

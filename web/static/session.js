@@ -8,3 +8,9 @@ export const session = { user: null, cluster: {}, node: "", version: "", auth: "
 export function may(role) {
   return session.user !== null && RANK[session.user.role] >= RANK[role];
 }
+
+/** Returns whether the managers give the user the values of a stack's objects. A role for a stack covers its previews. */
+export function mayReadValues(stack, previewOf) {
+  const { stacks = [] } = session.user ?? {};
+  return may("operator") && (stacks.length === 0 || stacks.includes(stack) || stacks.includes(previewOf));
+}

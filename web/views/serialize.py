@@ -11,8 +11,10 @@ from collections.abc import Callable, Mapping
 from functools import cache
 from typing import Any
 
+from pyswarm import specs
 from pyswarm.objects import Cluster, Config, Node, NodeDescription, Object, Secret, Service, Task, TaskState
 from pyswarm.plumbing.message import default_of, own_fields
+from pyswarm.rules.secrets.values import without_values
 from pyswarm.transport import wire
 
 # `Any` is used because, like the wire codec, this module is generic over all message classes and fields.
@@ -33,7 +35,7 @@ Write = Callable[[Any], Any]
 
 
 def brief(obj: Object) -> dict[str, Any]:
-    """Serialize an object for a list, without bulky fields and the content of configs."""
+    """Serialize an object for a list, without bulky fields and values. A page fetches those when its user asks."""
     if isinstance(obj, Task):
         return _task(obj)
     found = _writer(type(obj), True)(obj)
@@ -111,9 +113,13 @@ def _value(field: wire.Field, in_list: bool) -> Write | None:
     if field.shape == "map":
         return dict
     if dataclasses.is_dataclass(field.item):
-        if field.shape == "message":
-            return lambda value: _writer(field.item, in_list)(value)
-        return lambda values: [_writer(field.item, in_list)(value) for value in values]
+
+        def write(value: Any) -> Any:
+            if in_list and field.item.__module__ == specs.__name__:
+                return _writer(field.item, False)(without_values(value))
+            return _writer(field.item, in_list)(value)
+
+        return write if field.shape == "message" else lambda values: list(map(write, values))
     if field.shape != "scalar":
         return list
     return {float: _rounded, bytes: _text}.get(field.item)

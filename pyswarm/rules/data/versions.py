@@ -13,6 +13,7 @@ from pyswarm.images import references
 from pyswarm.objects import DatabaseFiles
 from pyswarm.objects.anonymous_volumes import clean_path
 from pyswarm.rules.data.engines import MARIADB, MONGODB, MYSQL, POSTGRESQL, REDIS, VALKEY, Engine, describe
+from pyswarm.rules.secrets.values import HIDDEN
 from pyswarm.specs import TaskSpec
 
 Series = tuple[int, ...]
@@ -186,7 +187,7 @@ def find_data_directory(task: TaskSpec) -> str | None:
     """Return where a task's PostgreSQL server looks for its files, or None if that is unknown."""
     container = task.container
     words = " ".join((*(container.command or ()), *(container.args or ())))
-    if _NAMES_DIRECTORY.search(words):
+    if _NAMES_DIRECTORY.search(words) or HIDDEN in words:
         return None
     if directory := read_variables((*task.image_env, *container.env)).get("PGDATA"):
         return clean_path(directory)

@@ -6,7 +6,7 @@ Each text field of a spec is in `SHOWN` or in `VALUES`; one that is in neither i
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import replace
 from functools import cache
 from typing import Any, TypeVar
@@ -238,6 +238,11 @@ def find_placeholders(spec: Message) -> Iterator[tuple[str, ...]]:
             placeholders = tuple(text for text in _list_texts(hide(value)) if HIDDEN in text)
             if any(text.startswith(placeholders) for text in suspects):  # a revision's end with a tag
                 yield (name,)
+
+
+def lacks_values(specs: Iterable[Message]) -> bool:
+    """Return whether the leader has withheld values of these specs from their reader."""
+    return any(path for spec in specs for path in find_placeholders(spec))
 
 
 def list_settings(spec: Message) -> Iterator[str]:

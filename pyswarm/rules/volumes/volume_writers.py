@@ -12,6 +12,7 @@ from pyswarm.rules.data.contents import place_of, server_contents
 from pyswarm.rules.data.engines import SERVER_PROGRAMS
 from pyswarm.rules.data.mounts import is_written
 from pyswarm.rules.data.versions import list_data_directories
+from pyswarm.rules.secrets.values import HIDDEN
 from pyswarm.rules.services.steps import find_steps
 from pyswarm.rules.tasks.states import running, wanted
 from pyswarm.rules.volumes.volume_groups import needs_several_nodes
@@ -83,7 +84,9 @@ def _identify_program(spec: ServiceSpec, mount: Mount) -> tuple[str, ...]:
 def _list_own_words(spec: ServiceSpec) -> tuple[str, ...]:
     """Return the service's command, or nothing if it runs its image's own program, perhaps with other options."""
     words = (*(spec.task.container.command or ()), *(spec.task.container.args or ()))
-    is_default = not words or words[0].startswith("-") or posixpath.basename(words[0]) in SERVER_PROGRAMS
+    is_default = (
+        not words or words[0].startswith(("-", HIDDEN)) or posixpath.basename(words[0]) in SERVER_PROGRAMS
+    )
     return () if is_default else words
 
 
@@ -170,6 +173,8 @@ def shared_database(service: Service, tasks: Sequence[Task], services: Collectio
 def _runs_copy(service: Service, writer: Writer, node_ids: Collection[str | None]) -> bool:
     """Return whether another service runs the writer's program on the same files."""
     if service.spec.name == writer.service or service.spec.stopped or not lasting_specs([service]):
+        return False
+    if HIDDEN in writer.program:  # a viewer cannot tell two scripts apart
         return False
     if writer.volume.startswith("/") and service.path_nodes.get(writer.volume) not in node_ids:
         return False

@@ -161,3 +161,17 @@ def test_a_viewer_learns_which_variables_changed_but_cannot_reveal_them(callers,
     assert "nothing to do" in plan.stdout and "does not compare values" in plan.stderr
     for command in (("plan", str(app)), ("diff", "app")):
         assert "requires the operator role" in swarm("stack", *command, "--reveal", code=1).stderr
+
+
+def test_a_viewer_compares_no_config_and_exports_no_placeholders(callers, swarm, project):
+    text = "services: {web: {image: web, environment: [COLOUR=%s], configs: [site]}}\nconfigs: {site: {content: %s}}"
+    for colour in ("red", "blue"):
+        deploy(swarm, app := create(project / "app", text % (colour, colour)))
+    swarm("service", "update", "--detach", "--label-add", "team=a", "app_web")
+    swarm("user", "create", "vera", "--role", "viewer")
+    (vera,) = swarm.objects(lambda view: view.cluster.users)
+    callers.append(Peer("user", vera.id))
+    plan, diff = swarm("stack", "plan", str(app)), swarm("stack", "diff", "app", "1", "2")
+    assert "COLOUR" not in plan.stdout and "replace" not in plan.stdout
+    assert "COLOUR" in diff.stdout and "blue" not in diff.stdout
+    assert "operator role" in swarm("stack", "export", "app", code=1).stderr
