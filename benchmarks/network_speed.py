@@ -8,12 +8,14 @@ affects both equally. The results are medians.
 from __future__ import annotations
 
 import argparse
+import asyncio
 import contextlib
 import json
 import socket
 import subprocess
 import sys
 from collections.abc import Callable, Iterator
+from dataclasses import replace
 from functools import partial
 from pathlib import Path
 
@@ -27,8 +29,11 @@ from cli.machine.lab import Machine
 from cli.machine.lab_hardware import call
 from node_agent.network import namespaces, netlink
 from node_agent.network.tunnel.device import enlarge_buffers
+from pyswarm.objects import EncryptionPolicy, PeerEntry, PeerTable
+from pyswarm.specs import EncryptionMode
 from tests.e2e.internet import Namespace
 from tests.e2e.lab_cluster import LabCluster
+from tests.integration import network_lab
 
 _TRAFFIC = (sys.executable, str(Path(__file__).parent / "network_traffic.py"))
 _WIREGUARD_PORT = "51820"
@@ -87,6 +92,34 @@ def _containers(make: Callable[[], Cluster]) -> Iterator[Measure]:
 
 
 @contextlib.contextmanager
+def _overlay(mode: EncryptionMode) -> Iterator[Measure]:
+    """Connect two tasks with only the agents' network code, which starts quickly even in an emulated guest."""
+    with contextlib.closing(network_lab.Lab(machines=2)) as lab:
+        address = asyncio.run(_attach_tasks(lab, mode))
+        client, server = (Namespace(machine.paths.netns(machine.name)) for machine in lab.machines)
+        with _traffic(client, server, address) as measure:
+            yield measure
+
+
+async def _attach_tasks(lab: network_lab.Lab, mode: EncryptionMode) -> str:
+    """Give each machine a task that is named after it. Returns the last task's address."""
+    await lab.open()
+    network = network_lab.Net("app", 4097, "10.0.1.0/24")
+    addresses: list[str] = []
+    peers: list[PeerEntry] = []
+    for number, machine in enumerate(lab.machines, 1):
+        addresses.append(network.member(machine.name, SERVICE, machine, 10 + number))
+        peer = PeerEntry(node_id=machine.name, node_addr=machine.addr, local_addr=machine.addr, number=number)
+        peers.append(replace(peer, key=await machine.call("wireguard_key")))
+    table = PeerTable(policy=EncryptionPolicy(prepare=mode, send=mode, require=mode), peers=tuple(peers))
+    for machine in lab.machines:
+        task = network_lab.task(machine.name, network)
+        await machine.call("apply", network_lab.tables(network), [], network_lab.by_id(task), table)
+        await machine.call("attach", task)
+    return addresses[-1]
+
+
+@contextlib.contextmanager
 def _bare_tunnel() -> Iterator[Measure]:
     """Connect two empty machines by WireGuard alone."""
     with contextlib.ExitStack() as stack:
@@ -121,14 +154,7 @@ def _wireguard(machine: Machine, address: str) -> Iterator[str]:
 def _sides(args: argparse.Namespace) -> dict[str, contextlib.AbstractContextManager[Measure]]:
     """Return the side under test and its baseline, if any, by title."""
     if args.encrypted:
-        cluster = partial(Pyswarm, workers=1, version=None)  # a guest has no package index to install from
-        encrypted = partial(cluster, letter="r", init_flags=("--data-path-encryption", "always"))
-        plain = partial(cluster, letter="k")
-        return {
-            "encrypted": _containers(encrypted),
-            "plain": _containers(plain),
-            "bare tunnel": _bare_tunnel(),
-        }
+        return {"encrypted": _overlay("always"), "plain": _overlay("off"), "bare tunnel": _bare_tunnel()}
     if args.previous:
         compared = (rounds.CHECKOUT, args.previous[-1])
         return {version: _containers(partial(Pyswarm, workers=1, version=version)) for version in compared}

@@ -32,7 +32,7 @@ import subprocess
 import sys
 import tempfile
 import time
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Mapping
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
@@ -222,20 +222,16 @@ class Pyswarm:
         managers: int = 1,
         workers: int = NODES - 1,
         *,
-        init_flags: Sequence[str] = (),
-        version: str | None = rounds.CHECKOUT,
-        letter: str = "",
+        version: str = rounds.CHECKOUT,
     ) -> None:
-        """The lab of an earlier `version` can run beside that of the checkout, and so can one with its own `letter`.
-        With None for a version, nothing is installed, and the nodes use this Python."""
-        self._swarm = LabCluster(letter or ("r" if version == rounds.CHECKOUT else "j"), managers, workers)
+        """The lab of an earlier `version` can run beside that of the checkout."""
+        self._swarm = LabCluster("r" if version == rounds.CHECKOUT else "j", managers, workers)
         self._dead = ""
         self._writes = itertools.count()
         self._loop = asyncio.new_event_loop()
         try:
-            if version is not None:
-                rounds.install(self._swarm.lab, version)
-            self._swarm.lab.init(*init_flags)
+            rounds.install(self._swarm.lab, version)
+            self._swarm.lab.init()
             self._swarm.lab.join_all()
             self._swarm.build(IMAGE, web_context(self._swarm.directory))
             self._spread_image()
