@@ -99,7 +99,8 @@ class Masker:
         options.encoding = re2.Options.Encoding.LATIN1
         options.longest_match = True
         options.log_errors = False  # they would quote the pattern
-        options.max_mem += 256 * len(pattern)  # a limit, of which RE2 uses what the text needs
+        # Only a limit. With an eighth of it, RE2 gives up its automaton and becomes 100 times slower.
+        options.max_mem += 2048 * len(pattern)
         return re2.compile(pattern, options).sub
 
 
