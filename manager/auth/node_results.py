@@ -1,7 +1,7 @@
 """Removes values from what nodes report about processes, images, volumes and builds. Does no I/O.
 
-These results are JSON in Docker's form. Each is rebuilt from lists of keys, and a command that is not listed here gives
-no result to a viewer. See `manager.auth.withholding`."""
+These results are JSON in Docker's form. A command that is not listed here gives no result to a viewer.
+See `manager.auth.withholding`."""
 
 from __future__ import annotations
 
@@ -43,13 +43,14 @@ _CONFIG_KEYS = ("User", "ExposedPorts", "Volumes", "WorkingDir", "StopSignal", "
 _WITHOUT_VALUES = frozenset(
     request.verb
     for request in (
+        ask.Health,  # its output is masked like a log
         *(ask.Stats, ask.Sizes, ask.DiskUse, ask.ReplacedBinds),
         *(ask.ListImages, ask.VolumeCopies, ask.ListTrash, ask.ReadAccessLog),
     )
 )
 
 
-def without_values(access: Access, view: View, command: NodeCommand, text: str, mask: Mask) -> object:
+def filter_result(access: Access, view: View, command: NodeCommand, text: str, mask: Mask) -> object:
     """Return a command's result for a user who is no operator of the whole cluster, or None if she may read it all."""
     arguments = arguments_of(command)
     task = view.get(Task, str(arguments.get("task")))
@@ -77,9 +78,6 @@ class _Result:
     stack: str
     """That of the command's task."""
     mask: Mask
-
-    def health(self, health: Struct) -> Struct:
-        return self.mask(health, self.stack)
 
     def processes(self, result: Any) -> object:  # `Any`: see `ask.Top`
         """In each format that a viewer may ask for, the command is the last column."""
@@ -131,7 +129,6 @@ def _hide_config(config: Struct) -> Struct:
 
 
 _RESULTS: Mapping[str, Callable[[_Result, Any], object]] = {  # `Any`: the command's JSON result
-    ask.Health.verb: _Result.health,
     ask.Top.verb: _Result.processes,
     ask.InspectImage.verb: _Result.image,
     ask.ImageHistory.verb: _Result.history,

@@ -35,6 +35,8 @@ T = TypeVar("T")
 
 _IDENTIFIERS = frozenset({"id", "code", "addr", "addresses", "subnet", "gateway"})
 """The fields whose text pyswarm makes and clients parse, like those that end in `_id`."""
+_REVISION_DIGESTS = ("digest", "protection_digest", "settings_hashes", "bundles")
+"""They are unsalted hashes of specs and files. Clients only compare them."""
 
 
 class Withholding:
@@ -93,7 +95,7 @@ class _Reader:
         self._maskers = maskers
         self._key = key
         self._operates = cache(lambda stack: stack == preview or access.may("operator", stack))
-        self._text = cache(self._mask)
+        self._texts: dict[tuple[str, str], str] = {}
         self._specs: dict[tuple[int, str | None], tuple[Message, Message]] = {}
         """A service's tasks share their spec. Each original is kept, so that its `id` is not used again."""
 
@@ -104,7 +106,7 @@ class _Reader:
     def node_reply(self, command: NodeCommand, reply: NodeReply) -> Any:
         if reply.kind != "result":
             return reply
-        result = node_results.without_values(self._access, self._view, command, reply.text, self.value)
+        result = node_results.filter_result(self._access, self._view, command, reply.text, self.value)
         return reply if result is None else replace(reply, text=json.dumps(result))
 
     def value(self, value: Any, stack: str | None) -> Any:
@@ -112,7 +114,7 @@ class _Reader:
         if isinstance(value, Message):
             return self._message(value, self._find_stack(value, stack))
         if isinstance(value, str):
-            return self._text(value, stack)
+            return self._mask(value, stack)
         if isinstance(value, (tuple, list)):
             return type(value)([self.value(item, stack) for item in value])
         if isinstance(value, Mapping):
@@ -132,13 +134,13 @@ class _Reader:
 
     def _message(self, message: Any, stack: str | None) -> Any:
         if self._operates(stack or ""):
-            is_own = type(message) in KIND_OF or _is_spec(message)
-            return message if is_own else self._fields(message, stack)  # it may hold other stacks' objects
+            holds_no_other_object = type(message) in KIND_OF or _is_spec(message)
+            return message if holds_no_other_object else self._fields(message, stack, self.value)
         if _is_spec(message):
             if (key := (id(message), stack)) not in self._specs:
                 self._specs[key] = message, self._mask_spec(without_values(message), stack)
             return self._specs[key][1]
-        shown = self._fields(message, stack)
+        shown = self._fields(message, stack, self.value)
         match message:
             case RevisionContent():
                 return self._mark_changes(message, replace(shown, sources=None), stack)
@@ -152,11 +154,11 @@ class _Reader:
             case _:
                 return shown
 
-    def _fields(self, message: Any, stack: str | None, render: Any = None) -> Any:
+    def _fields(self, message: Any, stack: str | None, render: Callable[[Any, str | None], Any]) -> Any:
         changes = {
             name: new
             for name in _list_text_fields(type(message))
-            if (old := getattr(message, name)) and (new := (render or self.value)(old, stack)) != old
+            if (old := getattr(message, name)) and (new := render(old, stack)) != old
         }
         return replace(message, **changes) if changes else message
 
@@ -171,7 +173,9 @@ class _Reader:
     def _mask(self, text: str, stack: str | None) -> str:
         if stack is None or self._operates(stack):
             return text
-        return self._maskers.get(self._view, stack).mask_text(mask_passwords(text))
+        if (key := (text, stack)) not in self._texts:
+            self._texts[key] = self._maskers.get(self._view, stack).mask_text(mask_passwords(text))
+        return self._texts[key]
 
     def _mark_changes(self, full: Any, shown: Any, stack: str | None) -> Any:
         """Append a tag to whatever was hidden, so that comparing two revisions shows which values differ."""
@@ -200,10 +204,6 @@ class _Reader:
     def _digest(self, value: object, stack: str | None) -> str:
         """Return a digest that is equal for equal values of one stack, and that no reader can compute."""
         return hmac.new(self._key, repr((stack, value)).encode(), "sha256").hexdigest()
-
-
-_REVISION_DIGESTS = ("digest", "protection_digest", "settings_hashes", "bundles")
-"""They are unsalted hashes of specs and files. Clients only compare them."""
 
 
 def _is_spec(message: Message) -> bool:

@@ -18,6 +18,7 @@ from pyswarm.identity.stack_names import stack_of
 from pyswarm.objects import Config, Secret, Service
 from pyswarm.plumbing.url_passwords import find_passwords
 from pyswarm.rules.masking import Masker
+from pyswarm.rules.users.label_registry import LABELS
 from pyswarm.specs import ContainerSpec
 
 _MACHINE_VARIABLES = ("HOME", "PWD", "COMPOSE_PROJECT_NAME", "COMPOSE_PROFILES")
@@ -85,7 +86,16 @@ def _list_variable_values(content: RevisionContent) -> Iterator[str]:
     )
     written = b"\n".join(yaml_files).decode(errors="replace").replace("$$", "$")
     values = {value for service in content.services for value in _list_values(service.task.container)}
+    values.update(_list_shown_values(content))
     yield from (line for value in values for line in value.splitlines() if line.strip() not in written)
+
+
+def _list_shown_values(content: RevisionContent) -> Iterator[str]:
+    """Yield the labels and URL paths, which viewers read. They may hold a password's hash or a webhook's token."""
+    containers = (service.task.container for service in content.services)
+    for spec in (*content.services, *containers, *content.networks, *content.volumes):
+        yield from (text for key, text in spec.labels.items() if key not in LABELS)
+    yield from (route.path for service in content.services for route in service.domains)
 
 
 def _list_values(container: ContainerSpec) -> Iterator[str]:

@@ -139,11 +139,15 @@ def callers(monkeypatch):
     return peers
 
 
-def test_a_viewer_can_plan_although_the_deployed_files_are_hidden(callers, swarm, project):
-    deploy(swarm, app := create(project / "app"))
+def become_viewer(callers, swarm):
     swarm("user", "create", "vera", "--role", "viewer")
     (vera,) = swarm.objects(lambda view: view.cluster.users)
     callers.append(Peer("user", vera.id))
+
+
+def test_a_viewer_can_plan_although_the_deployed_files_are_hidden(callers, swarm, project):
+    deploy(swarm, app := create(project / "app"))
+    become_viewer(callers, swarm)
     assert "nothing to do" in swarm("stack", "plan", str(app)).stdout
     create(app, "services: {web: {image: other}}")
     assert "operator role" in deploy(swarm, app, code=1).stderr
@@ -153,9 +157,7 @@ def test_a_viewer_learns_which_variables_changed_but_cannot_reveal_them(callers,
     file = "name: app\nservices: {{web: {{image: app, command: [run, a], environment: [A=1, B={}]}}}}"
     for value in ("old", "new"):
         deploy(swarm, app := create(project / "app", file.format(value)))
-    swarm("user", "create", "vera", "--role", "viewer")
-    (vera,) = swarm.objects(lambda view: view.cluster.users)
-    callers.append(Peer("user", vera.id))
+    become_viewer(callers, swarm)
     assert "~ service app_web\n    change variable B\napp: 1" in swarm("stack", "diff", "app").stdout
     plan = swarm("stack", "plan", str(app))
     assert "nothing to do" in plan.stdout and "does not compare values" in plan.stderr
@@ -163,14 +165,23 @@ def test_a_viewer_learns_which_variables_changed_but_cannot_reveal_them(callers,
         assert "requires the operator role" in swarm("stack", *command, "--reveal", code=1).stderr
 
 
+def test_a_viewer_reads_a_label_unless_it_came_from_a_variable(callers, swarm, project):
+    app = create(
+        project / "app", "services: {web: {image: app, labels: ['users=a:${HASH}', team=checkout-team]}}"
+    )
+    (app / ".env").write_text("HASH=marked-value")
+    deploy(swarm, app)
+    become_viewer(callers, swarm)
+    shown = swarm("service", "inspect", "app_web").stdout
+    assert "checkout-team" in shown and "marked-value" not in shown
+
+
 def test_a_viewer_compares_no_config_and_exports_no_placeholders(callers, swarm, project):
     text = "services: {web: {image: web, environment: [COLOUR=%s], configs: [site]}}\nconfigs: {site: {content: %s}}"
     for colour in ("red", "blue"):
         deploy(swarm, app := create(project / "app", text % (colour, colour)))
     swarm("service", "update", "--detach", "--label-add", "team=a", "app_web")
-    swarm("user", "create", "vera", "--role", "viewer")
-    (vera,) = swarm.objects(lambda view: view.cluster.users)
-    callers.append(Peer("user", vera.id))
+    become_viewer(callers, swarm)
     plan, diff = swarm("stack", "plan", str(app)), swarm("stack", "diff", "app", "1", "2")
     assert "COLOUR" not in plan.stdout and "replace" not in plan.stdout
     assert "COLOUR" in diff.stdout and "blue" not in diff.stdout
