@@ -586,6 +586,13 @@ def test_a_namespace_can_be_shared_by_the_name_of_a_container(stack: Convert) ->
     assert specs.services[0].task.networks == ()
 
 
+def test_cloud_metadata_belongs_to_the_service_that_owns_the_network(stack: Convert) -> None:
+    text = "services:\n  a: {image: x, x-pyswarm: {cloud_metadata: true}%s}\n  vpn: {image: x}"
+    assert [service.task.container.cloud_metadata for service in stack(text % "").services] == [True, False]
+    with pytest.raises(ComposeErrors, match="set cloud_metadata on that service"):
+        stack(text % ", network_mode: 'service:vpn'")
+
+
 def test_dnsrr_cannot_publish_in_ingress(stack: Convert) -> None:
     with pytest.raises(ComposeErrors, match="endpoint_mode dnsrr has no virtual IP"):
         stack("services: {a: {image: x, ports: ['80:80'], deploy: {endpoint_mode: dnsrr}}}")
