@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Protocol
@@ -124,7 +123,7 @@ class Planned:
 
 
 Planner = Callable[[StackSpecs, "StackState", bool, "Versions"], Awaitable["StackPlan"]]
-"""A function that makes the plan in place of `plan_stack`."""
+"""A function that runs `plan_stack` elsewhere, such as in another thread. It passes `reveal` itself."""
 
 
 async def planned(
@@ -173,7 +172,7 @@ async def planned(
     images = {name: each.image for name, each in services.items() if each.image}
     pinned = (with_container(s, image=images.get(s.name, s.task.container.image)) for s in specs.services)
     given = replace(specs, services=tuple(pinned)), current, prune, versions
-    plan = await (planner(*given) if planner else asyncio.to_thread(plan_stack, *given, reveal=reveal))
+    plan = await planner(*given) if planner else plan_stack(*given, reveal=reveal)
     if not refused:
         plan = without_needed_secrets(plan, {each.name for each in answer.actions if each.action == "remove"})
     retried = {name for name, each in services.items() if each.retry}

@@ -233,15 +233,16 @@ class Deployment:
 
         `skips_builds` plans a `submit` without `build`, which takes an image that was never built from its registry.
         Only with `reveal` does the plan have values. That raises PermissionDenied for a viewer."""
+        from compose.plan import plan_stack
+
         if reveal:  # the leader decides who may see a stack's values
             await self.client.variables(self.stack.name, reveal=True)
         await self._find_own_risks()
         request = replace(self.request, skips_builds=skips_builds)
         if skips_builds:
             request = replace(request, unbuilt_images=request.unbuilt_images + request.built_images)
-        planned = await requests.planned(
-            self.client, self.stack.specs, self.options.prune, request=request, reveal=reveal
-        )
+        planner = partial(asyncio.to_thread, plan_stack, reveal=reveal)
+        planned = await requests.planned(self.client, self.stack.specs, self.options.prune, planner, request)
         warnings = dict.fromkeys((*planned.warnings, *await platform_warnings(self.client, self.stack.specs)))
         return replace(planned, warnings=tuple(warnings), refused=await self._refusal() or planned.refused)
 
