@@ -8,7 +8,18 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import dataclass
 
-from node_agent.proxy import attempts, balancer, clients, gate, lua, relay, rules, spellings, trailers
+from node_agent.proxy import (
+    attempts,
+    balancer,
+    clients,
+    gate,
+    lua,
+    relay,
+    rules,
+    spellings,
+    streams,
+    trailers,
+)
 from node_agent.proxy.layout import Layout
 from node_agent.proxy.log_socket import MAX_LINE
 from node_agent.proxy.syntax import JAIL, quoted, section
@@ -46,6 +57,7 @@ def files(layout: Layout, process: Process) -> dict[str, str]:
         CONFIG: "\n".join(_sections(layout, process)),
         **lua.FILES,
         **trailers.FILES,
+        **streams.FILES,
         **clients.files(layout.settings),
         CERTIFICATES: "".join(f"{name} {' '.join(each.names)}\n" for name, each in certificates),
         **dict(file for backend in layout.backends for file in backend.options.files),
@@ -58,11 +70,11 @@ def files(layout: Layout, process: Process) -> dict[str, str]:
 
 
 def _sections(layout: Layout, process: Process) -> Iterator[str]:
-    yield section("global", *lua.load(), *trailers.load())
+    yield section("global", *lua.load(), *trailers.load(), *streams.load())
     yield section("global", *(balancer.start(backend.name) for backend in layout.backends))
     yield _global(process)
     yield from _frontends(process, layout)
-    yield from gate.sections(layout.gate_keys) if layout.gate_keys else ()
+    yield from gate.sections(layout.sessions.keys) if layout.sessions.keys else ()
     yield from relay.sections()
     yield from attempts.frontends()
     for users in sorted({backend.options.users for backend in layout.backends if backend.options.users}):
@@ -154,7 +166,7 @@ def _routing(layout: Layout) -> tuple[str, ...]:
         f"http-request return status 200 content-type text/plain lf-string %[{challenge}] "
         f"if {{ path_beg {rules.CHALLENGE_PATH} }} {{ {challenge} -m found }}",
         *spellings.routing_rules(),
-        *(gate.frontend_rules() if layout.gate_keys else ()),
+        *(gate.frontend_rules() if layout.sessions.keys else ()),
         'http-request return status 404 content-type text/plain string "No service has this address.\\n" '
         "if !{ var(txn.backend) -m found }",
         "http-request set-var(txn.route) var(txn.backend),map(names.map)",

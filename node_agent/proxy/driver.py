@@ -49,6 +49,7 @@ class Driver:
         """The problems with certificates and password files."""
         self._sites: dict[str, tuple[ProxyService, list[Site], list[Reason]]] = {}
         self._certificates: dict[ProxyCertificate, tuple[str, Certificate] | None] = {}
+        self._sessions = gate.Sessions()
         self._traffic = Traffic()
         self._totals = ""
         """The frontend's counters at the last reading."""
@@ -67,14 +68,17 @@ class Driver:
         """
         self._unusable, self._failure = [], None
         sites = self._plan_sites(table.services, reachable)
+        if (sessions := gate.of_services(table.services)) != self._sessions:
+            self._sessions = sessions  # the previous object has cached its entries and files
         wanted = Layout(
             (),
             self._usable(table.certificates),
             layout.challenge_answers(table.challenges),
             table.settings or ProxySettings(),
-            *gate.of_services(table.services),
+            self._sessions,
         )
         try:
+            self._haproxy.write_sessions(self._sessions.files)
             if not sites:
                 self.stop()
             elif self._lacks_free_port() or not self._change(wanted, sites):
@@ -158,7 +162,7 @@ class Driver:
         if (
             old is None
             or backends is None
-            or (old.settings, old.gate_keys) != (wanted.settings, wanted.gate_keys)
+            or (old.settings, old.sessions.keys) != (wanted.settings, wanted.sessions.keys)
         ):
             return False
         new = replace(wanted, backends=backends)

@@ -6,19 +6,22 @@ admit nobody while those are missing. The sessions are in a map, which changes w
 from __future__ import annotations
 
 import base64
+import hashlib
 import re
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
+from functools import cached_property
 from urllib.parse import quote
 
-from node_agent.proxy import trailers
+from node_agent.proxy import spellings, streams, trailers
 from node_agent.proxy.syntax import quoted, section, substitute
 from pyswarm.objects import ProxyService, Visitor
 from pyswarm.rules.domains import sign_in
+from pyswarm.rules.domains.syntax import route_id
 from pyswarm.specs import EVERYONE, GROUP_PREFIX, Route
 
 VISITORS_MAP = "visitors.map"
-"""Maps a session's id to `LIMIT|NAME|EMAIL|GROUPS`, URL-encoded."""
+"""Maps a session's id to `LIMIT|NAME|EMAIL|GROUPS|FILE`, URL-encoded. `streams` explains the file."""
 COOKIE, STATE_COOKIE = "__Host-pyswarm-app", "__Host-pyswarm-state"
 """The prefix keeps other hosts and plain HTTP from setting them. The second ties a ticket to its browser."""
 RENEW_AFTER = 300
@@ -36,8 +39,6 @@ _CLAIMED = (
 """The headers from which apps take a visitor's identity or path. Many servers read any punctuation as `-`."""
 _ATTRIBUTES = "Path=/; Secure; HttpOnly; SameSite=Lax"
 _JWT_HEADER = base64.urlsafe_b64encode(b'{"alg":"HS256"}').decode()
-_SEGMENT = "[A-Za-z0-9_~@:+=,()$!-][A-Za-z0-9._~@:+=,()$!-]*"
-"""A segment that no server reads as a step up: without `%`, `;`, `\\` or a leading dot."""
 _UI = "https://%[var(proc.ui_host)]" + sign_in.UI_PATH
 _START = "https://%[var(txn.host),url_enc]" + sign_in.TICKET_PATH
 """Without a ticket, this address starts a sign-in, which returns to the parameter `path`."""
@@ -55,13 +56,50 @@ class Keys:
     proxy_credentials: bytes = field(repr=False)
 
 
-def of_services(services: Iterable[ProxyService]) -> tuple[Keys | None, dict[str, str]]:
-    """Return the gate's keys and the entries of `VISITORS_MAP`, which come with the web UI's service."""
+@dataclass(frozen=True)
+class Sessions:
+    """The gate's sessions, and the routes that they may open."""
+
+    keys: Keys | None = None
+    visitors: tuple[Visitor, ...] = ()
+    lists: tuple[tuple[str, tuple[str, ...]], ...] = ()
+    """The id and `sign_in` of each private route."""
+
+    @cached_property
+    def entries(self) -> Mapping[str, str]:
+        """The entries of `VISITORS_MAP`."""
+        return {
+            visitor.session_id: f"{_entry(visitor)}|{self._file_name(visitor)}" for visitor in self.visitors
+        }
+
+    @cached_property
+    def files(self) -> Mapping[str, str]:
+        """The content of each file in `streams.DIRECTORY`, by name."""
+        return {
+            self._file_name(visitor): "".join(
+                f"{route}\n" for route, entries in self.lists if not _admits(entries, visitor)
+            )
+            for visitor in self.visitors
+        }
+
+    def _file_name(self, visitor: Visitor) -> str:
+        """Return a name that changes with the keys and with all that apps learn of the visitor, to end her streams."""
+        key = self.keys.proxy_credentials if self.keys else b""
+        return hashlib.sha256(key + f"{visitor.session_id}|{_entry(visitor)}".encode()).hexdigest()[:32]
+
+
+def of_services(services: Sequence[ProxyService]) -> Sessions:
+    """Return the sessions, which come with the web UI's service."""
+    lists = tuple(
+        (route_id(service.service_id, route), route.sign_in)
+        for service in services
+        for route in service.routes
+        if route.sign_in
+    )
     for service in services:
         if service.link and service.link.proxy and service.gate:
-            visitors = {each.session_id: _entry(each) for each in service.gate.visitors}
-            return Keys(service.routes[0].host, service.link.proxy), visitors
-    return None, {}
+            return Sessions(Keys(service.routes[0].host, service.link.proxy), service.gate.visitors, lists)
+    return Sessions()
 
 
 def _entry(visitor: Visitor) -> str:
@@ -175,9 +213,11 @@ def route_rules(route: Route) -> Iterator[str]:
     yield f"http-request set-var(txn.user) var(txn.visitor),field(2,|) if {is_current}"
     yield from _admitted(route.sign_in)
     for path in route.open_paths:
-        yield f"acl open path -m reg {quoted(rf'^{re.escape(path)}(/{_SEGMENT})*/?$')}"
+        yield f"acl open path -m reg {quoted(spellings.plainly_below(path))}"
     yield from _refusals(" !open" if route.open_paths else "")
     yield f"http-request set-var(txn.public) int(1) if !{_KNOWN}"
+    yield "http-request set-var(txn.watched) var(txn.visitor) if admitted"
+    yield streams.FILTER
 
 
 def _detect_foreign_request() -> Iterator[str]:
@@ -215,6 +255,16 @@ def _admitted(entries: Iterable[str]) -> Iterator[str]:
             yield f"acl admitted var(txn.groups) -m reg {quoted(f'(^|,){group}(,|$)')}"
         else:
             yield f"acl admitted var(txn.user) -i -m str {quoted(entry)}"
+
+
+def _admits(entries: Iterable[str], visitor: Visitor) -> bool:
+    """Return the verdict of `_admitted`, for a stream that is already open."""
+    return any(
+        entry.removeprefix(GROUP_PREFIX) in visitor.groups
+        if entry.startswith(GROUP_PREFIX)
+        else entry.lower() in (EVERYONE, visitor.name.lower())
+        for entry in entries
+    )
 
 
 def _refusals(closed: str) -> Iterator[str]:

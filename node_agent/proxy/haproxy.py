@@ -16,11 +16,11 @@ import shutil
 import signal
 import socket
 import subprocess
-from collections.abc import Collection
+from collections.abc import Collection, Mapping
 from contextlib import suppress
 from pathlib import Path
 
-from node_agent.proxy import config, default_certificate
+from node_agent.proxy import config, default_certificate, streams
 from node_agent.proxy.commands import Command
 from node_agent.proxy.layout import Layout
 from node_agent.proxy.log_socket import log_socket
@@ -45,6 +45,8 @@ class HAProxy:
         self._access_log = access_log
         self.http_port, self.https_port = http_port, https_port
         self._generation = max(self._generations(), default=0)
+        self._sessions: Mapping[str, str] = {}
+        """The session files that are known to be written."""
 
     # ------------------------------------------------------------------------------------ processes
 
@@ -109,11 +111,9 @@ class HAProxy:
                 self._remove_generation_files(older)
 
     def _write(self, layout: Layout, generation: int, held: Collection[int]) -> None:
-        self._directory.mkdir(mode=0o700, parents=True, exist_ok=True)
+        self._make_directories()
         shutil.rmtree(self._directory / "certs", ignore_errors=True)
         (self._directory / "certs").mkdir()
-        (self._directory / JAIL).mkdir(exist_ok=True)
-        (self._directory / JAIL).chmod(0o711)
         user, group = _account()
         http, https = (() if port in held else _binds(port) for port in (self.http_port, self.https_port))
         process = config.Process(
@@ -129,6 +129,25 @@ class HAProxy:
         (self._directory / config.DEFAULT_CERTIFICATE).write_bytes(default_certificate.create())
         ports = (str(port) for port in (self.http_port, self.https_port) if port not in held)
         self._file(generation, "ports").write_text(" ".join(ports))
+
+    def write_sessions(self, files: Mapping[str, str]) -> None:
+        """Make these the only session files, for the running processes and the next. See `streams`."""
+        directory = self._directory / JAIL / streams.DIRECTORY
+        for path in directory.glob("*"):
+            if path.name not in files:
+                path.unlink()
+        for name, text in files.items():
+            if self._sessions.get(name) != text:
+                self._make_directories()
+                (directory / name).write_text(text)
+                (directory / name).chmod(0o644)
+        self._sessions = files
+
+    def _make_directories(self) -> None:
+        self._directory.mkdir(mode=0o700, parents=True, exist_ok=True)
+        for directory in (self._directory / JAIL, self._directory / JAIL / streams.DIRECTORY):
+            directory.mkdir(exist_ok=True)
+            directory.chmod(0o711)
 
     def _remove_generation_files(self, generation: int) -> None:
         for suffix in ("pid", "sock", "ports"):
@@ -153,6 +172,7 @@ class HAProxy:
             with suppress(ProcessLookupError):
                 _end(pid, signal.SIGKILL, TIMEOUT)
         shutil.rmtree(self._directory, ignore_errors=True)
+        self._sessions = {}
 
     # ------------------------------------------------------------------------------------ the runtime API
 

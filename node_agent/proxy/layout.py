@@ -110,8 +110,7 @@ class Layout:
     """By file name."""
     challenges: Mapping[str, str] = field(default_factory=dict[str, str])
     settings: ProxySettings = field(default_factory=ProxySettings)
-    gate_keys: gate.Keys | None = None
-    visitors: Mapping[str, str] = field(default_factory=dict[str, str])
+    sessions: gate.Sessions = field(default_factory=gate.Sessions)
 
     def maps(self) -> dict[str, Mapping[str, str]]:
         """Return the entries of HAProxy's maps, by file name, in the order in which to change them."""
@@ -129,7 +128,7 @@ class Layout:
                 backend.site.key: backend.name for backend in self.backends if backend.site is not None
             },
             "challenges.map": self.challenges,
-            gate.VISITORS_MAP: self.visitors,
+            gate.VISITORS_MAP: self.sessions.entries,
             rules.STICKY_MAP: dict(entry for each in self.backends for entry in _cookies(each)),
         }
 

@@ -34,6 +34,30 @@ _FOLD = (
     substitute(r"\xc5\xbf", "s"),
     substitute(r"\xe2\x84\xaa", "k"),
 )
+_TAIL = "%[89ab][0-9a-f]"
+_LOOKALIKES = (
+    "%e2%80%a[4-6]|%e2%84%8[0156]|%e2%88%9[56]|%e2%81%84|%cd%be"
+    "|%ef%b8%(9[49]|b0)|%ef%b9%(9[24]|a[8a])|%ef%bc%(8[5ef]|9b|bc)"
+)
+"""The characters that some servers turn into `.`, `/`, `\\`, `;` or `%`, as Unicode normalization does."""
+_PLAIN_CHARACTER = "|".join(
+    (
+        r"[\w.~@:+=,()$!&'*\[\]|^-]",
+        "%(2[0-46-9a-d]|3[0-9ac-f]|[46][0-9a-f]|5[0-9abd-f]|7[0-9a-e])",  # printable ASCII, except ./\;%
+        # Well-formed UTF-8 (RFC 3629, section 4), except the control characters U+0080 to U+009F.
+        "%c2%[ab][0-9a-f]",
+        f"%(c[3-9a-f]|d[0-9a-f]){_TAIL}",
+        f"(%e0%[ab][0-9a-f]|%ed%[89][0-9a-f]|%e[1-9abcef]{_TAIL}){_TAIL}",
+        f"(%f0%[9ab][0-9a-f]|%f4%8[0-9a-f]|%f[1-3]{_TAIL}){_TAIL}{_TAIL}",
+    )
+)
+_PLAIN_SEGMENT = f"(?!(%20)*+([./]|$))((?!{_LOOKALIKES})({_PLAIN_CHARACTER}))++"
+"""A segment that no server reads as a step up or as two. Some trim spaces, so those cannot hide a leading dot."""
+
+
+def plainly_below(prefix: str) -> str:
+    """Return the pattern of the paths that every server reads as `prefix` or as a path below it."""
+    return f"^{re.escape(prefix)}(?i:/{_PLAIN_SEGMENT})*+/?$"
 
 
 def has_guard(route: Route) -> bool:

@@ -22,6 +22,7 @@ from joserfc import jwk, jwt
 from manager.domains.ui_domain import new_link
 from node_agent.proxy.gate import COOKIE, STATE_COOKIE
 from pyswarm.objects import Visitor
+from pyswarm.plumbing.concurrency import Background
 from pyswarm.rules.domains.sign_in import TICKET_PATH, signing_key
 from pyswarm.specs import Route
 from tests.integration.gate_requests import AMBIGUOUS, LINK, SPELLINGS, chunked, private, web_ui
@@ -268,12 +269,6 @@ async def test_the_identity_is_in_each_documented_header(rig):
     assert seen["remote-groups"] == seen["x-forwarded-groups"] == "5%25,a%2Cb,c%7Cd"
 
 
-async def test_an_open_path_has_only_the_documented_characters(rig):
-    expected = {"hooks/aZ0._~@:+=,()$!-": 200}
-    expected |= dict.fromkeys(("hooks/.env", "hooks//a", "hooks/a*", "hooks/a%20b"), 401)
-    assert await statuses_at(rig, "app.test", expected) == expected
-
-
 async def test_a_sibling_host_may_use_the_methods_that_only_read(rig):
     headers = {"Origin": "https://blog.app.test", **cookie()}
     for method in ("GET", "HEAD", "OPTIONS"):
@@ -473,3 +468,70 @@ async def test_streams_without_trailers_pass_over_http2(rig):
     assert await succeeds_over_http2(
         {":method": "CONNECT", ":path": "/ws", ":protocol": "websocket", "sec-websocket-version": "13"}
     )
+
+
+async def test_an_open_path_takes_file_names_but_nothing_that_changes_its_structure(rig):
+    names = ("My%20Report.pdf", "caf%C3%A9.jpg", "caf%c3%a9/", "users/ann%40x.org", "%E6%97%A5%E6%9C%AC")
+    names += (
+        "%F0%9F%8E%89.png",
+        "Q&A's%20%5B1%5D%20%232%3F.txt",
+        "a[1]*.txt",
+        "a..b",
+        "aZ0._~@:+=,()$!-",
+        "x%20" * 2000,
+    )
+    assert await statuses_at(rig, "app.test/hooks", names) == dict.fromkeys(names, 200)
+    closed = ("%2e%2e/x", "a%2Eb", "a%2Fb", "a%5cb", "a;b", "a%3Bb", "a%2541", "a%", "a%4", "%u002e", ".env")
+    closed += ("a%00", "a%0A", "a%7f", "a%C2%85", "%20../x", "%20/x", "/x", "%E9", "%80", "%ED%A0%80")
+    closed += ("%C0%AE%C0%AE/x", "%E0%80%AF", "%F0%80%80%AF", "%F4%90%80%80", "%EF%BC%8E%EF%BC%8E/x")
+    assert set((await statuses_at(rig, "app.test/hooks", closed)).values()) == {400, 401}
+    assert (await rig.fetch("app.test/HOOKS/a")).status == 401
+
+
+class Streams:
+    """One visitor's WebSocket, and her event streams over HTTP/1.1 and HTTP/2. All are silent."""
+
+    @classmethod
+    async def open(cls, rig, background, visitor):
+        self, headers = cls(), cookie(aud="team.test", sid=visitor.session_id)
+        self.socket = await rig.client.ws_connect(rig.url("team.test/ws"), headers=headers)
+        self.events = await rig.client.get(rig.url("team.test/events"), headers=headers)
+        await self.events.content.readuntil(b"\n\n")
+        count = len(rig.task.seen)
+        self.http2 = background.start(curl(rig, "team.test/events", "--http2", "-b", headers["Cookie"]))
+        await until(lambda: len(rig.task.seen) > count)
+        return self
+
+    async def wait_for_end(self):
+        async with asyncio.timeout(DEADLINE):
+            assert (await self.socket.receive()).type != aiohttp.WSMsgType.TEXT
+            with pytest.raises(aiohttp.ClientPayloadError):
+                await self.events.read()
+            assert await self.http2 == "2 200"
+
+    async def are_open(self):
+        await self.socket.send_str("hello")
+        return await self.socket.receive_str() == "hello" and not (self.events.closed or self.http2.done())
+
+
+async def test_streams_end_with_their_session_also_in_a_replaced_process(rig):
+    def team(*admitted):
+        return service("app", [private("team.test", *admitted, compress=True)], rig.task)
+
+    stays, removed, regrouped = (replace(ANN, session_id=id) for id in ("a1", "a2", "a3"))
+    expiring = replace(ANN, session_id="a4", limit=time.time() + 8)
+    visitors, background = (expiring, removed, regrouped, BOB, stays), Background()
+    await rig.serve(team("BOB", "group:devs"), web_ui(*visitors))
+    try:
+        *ending, staying = [await Streams.open(rig, background, visitor) for visitor in visitors]
+        await rig.stop_agent()
+        rig.start_agent()
+        await rig.serve(
+            team("group:devs"), web_ui(expiring, replace(regrouped, groups=("devs",)), BOB, stays)
+        )
+        await asyncio.gather(*(streams.wait_for_end() for streams in ending))
+        assert await staying.are_open()
+        await rig.serve(team("group:devs"), web_ui(stays, link=new_link("c1", time.time(), bytes)))
+        await staying.wait_for_end()
+    finally:
+        await background.end()
