@@ -34,7 +34,8 @@ _NO_TASK = "127.0.0.1:+1"
 _HOLD = f"server hold {_NO_TASK} backup"
 """Used only while there is no task. It refuses the connection, so HAProxy tries again a second later."""
 _RETRY = f"{address('retry')} proxy-v2-options unique-id pool-max-conn 0"
-_CONNECTOR = f"{address('connector')} proxy-v2-options unique-id pool-max-conn 0 proto h2"
+_CONNECTOR = f"{address('connector')} proxy-v2-options unique-id pool-max-conn 0 proto h2 ws h1"
+"""Few servers accept a WebSocket over HTTP/2, so it uses HTTP/1.1."""
 
 
 def frontends() -> Iterator[str]:

@@ -1,6 +1,9 @@
-"""The Lua scripts with which HAProxy 2.6 can answer a request whose body is still arriving."""
+"""The Lua scripts with which HAProxy 2.6 can respond to a request whose body is still arriving."""
 
 from collections.abc import Iterator
+
+NEVER = 20 * 86_400_000
+"""Milliseconds for a filter's timer that is no longer needed. Lua cannot clear one, and HAProxy spins if it expires."""
 
 TOO_LARGE = r"""-- Answers 413, then discards the body for up to 30 seconds. Before HAProxy 3.0, `deny` closes the
 -- connection with the body unread, and the resulting TCP reset can destroy the response.
@@ -46,7 +49,42 @@ end
 core.register_filter("linger", Linger, function(linger) return linger end)
 """
 
-FILES = {"too_large.lua": TOO_LARGE, "linger.lua": LINGER}
+PAUSE = f"""-- Holds back a large body for a moment after its first bytes, so that a task can refuse it.
+-- If the task closes the connection and a write fails, HAProxy before 3.0 no longer reads the response.
+local LARGE, MILLISECONDS = 1048576, 200
+local Pause = {{id = "pause", flags = filter.FLT_CFG_FL_HTX}}
+Pause.__index = Pause
+
+function Pause:new()
+  return setmetatable({{}}, Pause)
+end
+
+function Pause:http_headers(txn, message)
+  if not message:is_resp() and (txn.f:req_hdr_val("content-length") or 0) > LARGE then
+    filter.register_data_filter(self, message.channel)
+  end
+end
+
+function Pause:http_payload(txn, message)
+  local time = core.now()
+  local now = time.sec * 1000 + time.usec // 1000
+  if not self.deadline then
+    self.deadline = now + MILLISECONDS
+  elseif now < self.deadline then
+    filter.wake_time(self.deadline - now)
+    return 0
+  end
+  filter.wake_time({NEVER})
+end
+
+function Pause:end_analyze(txn, channel)
+  filter.wake_time({NEVER})
+end
+
+core.register_filter("pause", Pause, function(pause) return pause end)
+"""
+
+FILES = {"too_large.lua": TOO_LARGE, "linger.lua": LINGER, "pause.lua": PAUSE}
 
 
 def load() -> Iterator[str]:

@@ -47,6 +47,7 @@ def upload_listeners() -> Iterator[str]:
     yield from listeners("-upload")
     yield from trailers.upload_filter()
     yield "filter lua.linger"
+    yield from (".if version_before(3.0)", "filter lua.pause", ".endif")
 
 
 def frontend_rules(*, relay_first_requests: bool) -> Iterator[str]:

@@ -175,6 +175,18 @@ def _body_limit(route: Route) -> Iterator[str]:
     yield f"{refuse} chunked !{{ req.body_len 0 }}"
 
 
+def _add_slash(route: Route) -> Iterator[str]:
+    """Yield the redirect from a stripped prefix to its slash, against which a page's relative links resolve.
+
+    Only a browser that opens a page gets it. Other clients may not follow redirects, and have no such links."""
+    if prefix := route.stripped_prefix:
+        yield f"acl bare_prefix path -m str {quoted(prefix)}"
+        yield "acl wants_page req.fhdr(accept) -m sub text/html"
+        # It is temporary, so that browsers forget it when the route changes.
+        redirect = "http-request redirect code 302 location %[path]/%[pathq,regsub(^[^?]*,)]"
+        yield f"{redirect} if bare_prefix wants_page METH_GET"
+
+
 def _strip_prefix(route: Route) -> Iterator[str]:
     if prefix := route.stripped_prefix:
         # Routing reads `%2F` as a slash. Otherwise `/api%2Fx/admin` would avoid the guard of `/api/admin`.
@@ -197,6 +209,7 @@ def _connection_reuse(route: Route) -> Iterator[str]:
 
 
 def _request(route: Route) -> Iterator[str]:
+    yield from _add_slash(route)
     yield from _strip_prefix(route)
     yield from _headers("http-request", route.request_headers)
 
@@ -210,6 +223,7 @@ def _tls(route: Route) -> Iterator[str]:
 def _response(route: Route) -> Iterator[str]:
     yield from _headers("http-after-response", route.response_headers)
     if route.compress:
+        yield "filter compression"  # it is implied only in a backend without other filters
         yield "compression algo gzip"
         yield f"compression type {_COMPRESSED_TYPES}"
         yield from (".if version_atleast(2.8.1)", f"compression type {_SOMETIMES_STREAMED_TYPES}", ".endif")

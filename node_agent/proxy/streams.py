@@ -8,6 +8,8 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from node_agent.proxy.lua import NEVER
+
 DIRECTORY = "sessions"
 """The directory in the chroot. Each file lists the ids of the routes that refuse its session, one per line."""
 FILTER = "filter lua.session"
@@ -16,8 +18,6 @@ FILTER = "filter lua.session"
 _SCRIPT_NAME = "session.lua"
 _SCRIPT = rf"""-- Ends a stream once its session has ended, or its route refuses that session.
 local PERIOD, ENOENT = 2, 2
--- HAProxy spins on a timer that has expired and is not set again, and Lua cannot clear one.
-local NEVER = 20 * 86400 * 1000
 
 local Session = {{id = "session", flags = filter.FLT_CFG_FL_HTX}}
 Session.__index = Session
@@ -51,7 +51,7 @@ function Session:http_payload(txn, data)
 end
 
 function Session:http_end(txn, data)
-  if data:is_resp() then filter.wake_time(NEVER) end
+  if data:is_resp() then filter.wake_time({NEVER}) end
 end
 
 Session.tcp_payload = Session.http_payload -- a WebSocket

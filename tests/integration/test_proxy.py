@@ -31,6 +31,7 @@ from pyswarm.status.codes import Code
 from tests.integration.proxy_rig import (
     PORTS,
     REFUSING,
+    App,
     certificate,
     client,
     curl,
@@ -717,3 +718,37 @@ async def test_a_hosts_rsa_certificate_wins_over_an_ecdsa_wildcard(rig):
             await rig.serve(service("web", routes[:count], app), certificates=served)
             assert await rig.seen(host, trust=records[-1])
             assert await rig.seen("other.shop.test", trust=wildcard)
+
+
+async def test_a_browser_is_sent_from_a_stripped_prefix_to_its_slash(rig):
+    await rig.serve(service("web", [plain("a.test/board", strip_prefix=True)], await rig.app("web")))
+    browser = {"Accept": "text/html,*/*"}
+    for query in ("", "?a=%2F&b=?"):
+        response = await rig.fetch(f"a.test/board{query}", headers=browser)
+        assert (response.status, response.headers["Location"]) == (302, f"/board/{query}")
+    assert (await rig.seen("a.test/board/", headers=browser))["path"] == "/"
+    assert (await rig.seen("a.test/board", method="POST", headers=browser))["path"] == "/"
+    assert (await rig.seen("a.test/board"))["path"] == "/"
+
+
+async def test_a_websocket_reaches_the_task_of_an_h2c_route_over_http1(rig):
+    await rig.serve(service("web", [plain("a.test", protocol="h2c")], await rig.app("web"), REFUSING))
+    for _ in range(2):
+        async with rig.client.ws_connect(rig.url("a.test/ws")) as stream:
+            await stream.send_str("hello")
+            assert await stream.receive_str() == "hello"
+
+
+async def test_a_task_may_refuse_a_large_upload_at_once_and_close(rig, tmp_path):
+    async def refuse(reader, writer):
+        await reader.readuntil(b"\r\n\r\n")
+        writer.write(b"HTTP/1.1 413 Too Large\r\nContent-Length: 0\r\nConnection: close\r\n\r\n")
+        writer.transport.abort()
+
+    (tmp_path / "body").write_bytes(bytes(10_000_000))
+    with closing(await asyncio.start_server(refuse, "127.0.0.1", 0)) as server:
+        await rig.serve(
+            service("web", [Route(host="shop.test")], App("web", server.sockets[0].getsockname()[1]))
+        )
+        upload = ("--http1.1", "-H", "Expect:", "-T", tmp_path / "body")
+        assert {await curl(rig, "shop.test/a", *upload) for _ in range(20)} == {"1.1 413"}
