@@ -12,7 +12,7 @@ from aiohttp import web
 from pyswarm.api import EventMessage
 from pyswarm.errors import PermissionDenied, Unavailable
 from pyswarm.plumbing.clock import Clock
-from pyswarm.plumbing.concurrency import run_concurrently
+from pyswarm.plumbing.concurrency import first_result
 from pyswarm.rules.domains.addresses import Entrance
 from web.auth.authenticator import Authenticator, SignedInUser
 from web.request import Call, Route
@@ -76,15 +76,15 @@ async def follow(call: Call) -> web.StreamResponse:
     if user is None:
         raise PermissionDenied(PERMISSIONS_CHANGED)
     watch = call.request.app[KEY].of(user)
-    async with (
-        call.socket() as socket,
-        run_concurrently(_wait_for_permission_change(call, user)) as (changed,),
-        aclosing(watch.messages()) as messages,
-    ):
-        async for message in messages:
-            if changed.done():
-                raise PermissionDenied(PERMISSIONS_CHANGED)
-            await socket.send_json(message)
+
+    async def send_state() -> None:
+        async with aclosing(watch.messages()) as messages:
+            async for message in messages:
+                await socket.send_json(message)
+
+    async with call.socket() as socket:
+        await first_result(send_state(), _wait_for_permission_change(call, user))
+        raise PermissionDenied(PERMISSIONS_CHANGED)
     return socket.response
 
 

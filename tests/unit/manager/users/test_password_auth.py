@@ -150,6 +150,15 @@ async def test_the_state_stream_follows_each_users_current_permissions(tmp_path)
             assert await seen(again) == {"shop_web"}
 
 
+async def test_the_state_stream_ends_with_its_session_while_nothing_else_changes(tmp_path):
+    async with page(tmp_path) as ask:
+        eve = (await sign_in(ask, "eve"))[1]
+        async with ask.state(eve) as socket, asyncio.timeout(DEADLINE):
+            await seen(socket)
+            await ask("DELETE", "/api/session", session=eve)
+            assert "changed" in [message.data async for message in socket][-1]
+
+
 async def test_administrators_manage_users_and_each_user_can_change_their_own_password(tmp_path):
     users = "/api/users"
     async with page(tmp_path) as ask:
