@@ -12,7 +12,7 @@ import logging
 import signal
 import subprocess
 import sys
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from dataclasses import replace
 from functools import partial
 from itertools import chain
@@ -59,7 +59,7 @@ from pyswarm.host import clones, full_disk, heap, manager_findings, nodeconfig, 
 from pyswarm.host.limits import keep_threads_at_fork, raise_file_limit, restart_after_thread_exhaustion
 from pyswarm.host.nodeconfig import DAMAGED_RECORDS, FORCE_NEW_CLUSTER, SOCKET_GROUP, NodeConfig
 from pyswarm.host.spans import timed, watch_stalls, write_on_signal
-from pyswarm.objects import Cluster, Object
+from pyswarm.objects import Cluster, Kind, Object
 from pyswarm.plumbing import hostport
 from pyswarm.plumbing.clock import RandomIds, SystemClock
 from pyswarm.plumbing.concurrency import run_isolated, within
@@ -191,7 +191,8 @@ class Manager:
             async with asyncio.TaskGroup() as group:
                 group.create_task(self._campaign_forever())
                 group.create_task(self._follow_leader())
-                group.create_task(self._follow_cluster())
+                group.create_task(self._follow("cluster", self._apply_cluster))
+                group.create_task(self._follow("certificate", ui_socket.follow_certificates))
                 group.create_task(ui_socket.run())
                 group.create_task(
                     follow_certificate(self._config, self._etcd, self._use_certificate, self._restart_etcd)
@@ -320,16 +321,15 @@ class Manager:
             for proxy in self._proxies.values():
                 proxy.leader_is(leader if leader != self._address else None)
 
-    async def _follow_cluster(self) -> None:
-        """Watch the cluster record and apply its changes: reject revoked certificates in this manager and in etcd, and
-        encrypt this manager's keys if autolock is on."""
+    async def _follow(self, kind: Kind, apply: Callable[[Iterable[Object | None]], None]) -> None:
+        """Apply the records of one kind to this manager, and then each change of them."""
         while True:
             try:
-                listing = await self._store.list("cluster")
-                self._apply_cluster(listing.objects)
-                async with self._store.watch(listing.revision, "cluster") as batches:
+                listing = await self._store.list(kind)
+                apply(listing.objects)
+                async with self._store.watch(listing.revision, kind) as batches:
                     async for batch in batches:
-                        self._apply_cluster(event.obj for event in batch.events)
+                        apply(event.obj for event in batch.events)
             except Compacted:
                 continue
             except Unavailable as error:
@@ -339,6 +339,7 @@ class Manager:
             await asyncio.sleep(CERTIFICATE_CHECK)
 
     def _apply_cluster(self, objects: Iterable[Object | None]) -> None:
+        """Reject revoked certificates here and in etcd, and encrypt this manager's keys if autolock is on."""
         for cluster in objects:
             if isinstance(cluster, Cluster):
                 self._revoke(frozenset(r.serial for r in cluster.root_ca.revoked))

@@ -12,7 +12,7 @@ from pyswarm import protocol
 from pyswarm.api import Empty, InfoResponse
 from pyswarm.api.methods import INFO, RequestT, ResponseT, Unary
 from pyswarm.errors import NotAdmitted, PyswarmError, Unavailable
-from pyswarm.objects import Node
+from pyswarm.objects import Node, NodeState
 
 
 def check_joining_manager(node_id: str, nodes: Iterable[Node]) -> None:
@@ -25,6 +25,15 @@ def check_joining_manager(node_id: str, nodes: Iterable[Node]) -> None:
     if not node.description.engine_version:
         raise Unavailable("waiting for this node's agent to register")
     protocol.check(f"node {node.hostname_or_id}", node.description.engine_version)
+
+
+def needs_ui_key(node: Node) -> bool:
+    """Return whether the web UI's domain would fail through this node if workers passed its TLS on to the managers.
+
+    A worker that is down does not count, because it may never return."""
+    version = node.description.engine_version
+    is_old = bool(protocol.release_numbers(version)) and protocol.number_of(version) < protocol.PROTOCOL
+    return is_old and (node.role == "manager" or node.status.state != NodeState.DOWN)
 
 
 class ServerCheck:

@@ -9,7 +9,6 @@ from __future__ import annotations
 
 import asyncio
 import logging
-import math
 import socket
 import ssl
 import sys
@@ -25,10 +24,12 @@ from pyswarm.host import memory_cap, nodeconfig, telemetry
 from pyswarm.host.limits import raise_file_limit
 from pyswarm.host.nodeconfig import NodeConfig
 from pyswarm.plumbing.clock import SystemClock
-from pyswarm.plumbing.concurrency import until_terminated
+from pyswarm.plumbing.concurrency import first_result, until_terminated
+from pyswarm.rules.domains.syntax import HEALTH_PATH
 from web import sign_in
-from web.app import Next, application, serving
+from web.app import application, serving
 from web.auth.password_auth import PasswordAuth
+from web.link import Link
 from web.routes import git_webhook
 
 log = logging.getLogger(__name__)
@@ -109,6 +110,11 @@ class IdleConnections:
             transport.abort()
         self._idle_before = WeakSet(idle)
 
+    async def keep_closing(self, server: web.Server) -> None:
+        while True:
+            await asyncio.sleep(CHECK_PERIOD)
+            self.close_idle(server)
+
 
 async def _run_until_idle(runner: web.AppRunner, certificate: Certificate, idle: IdleConnections) -> None:
     server = runner.server
@@ -125,35 +131,30 @@ async def _run_until_idle(runner: web.AppRunner, certificate: Certificate, idle:
         quiet, before = 0.0 if busy else quiet + CHECK_PERIOD, server.requests_count
 
 
-def link_context(credentials: Path) -> ssl.SSLContext:
-    """Return a TLS context that admits only the nodes' proxies."""
-    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
-    context.load_cert_chain(credentials)
-    context.load_verify_locations(credentials)
-    context.verify_mode = ssl.CERT_REQUIRED
-    return context
-
-
 async def serve_proxies(config: NodeConfig, control: str, listening: socket.socket) -> None:
     """Serve the web UI's domain until the process receives SIGTERM."""
-    clock, context = SystemClock(), link_context(config.ui_link_credentials)
+    clock, link = SystemClock(), Link(config)
     async with Client(control) as client:
         app = application(PasswordAuth(client, clock), clock, any_host)
-        app.middlewares.append(_as_visitor)
+        app.middlewares.append(link.as_visitor)
+        app.router.add_get(HEALTH_PATH, _answer_health_check)
         git_webhook.add_route(app, client)
         sign_in.add_routes(app, client)
+        idle = IdleConnections(app)
         runner = await serving(app)
+        assert runner.server is not None, "a runner that was set up has a server"
         try:
-            await web.SockSite(runner, listening, ssl_context=context, backlog=BACKLOG).start()
-            await until_terminated(asyncio.sleep(math.inf))
+            await until_terminated(
+                first_result(link.serve(listening, runner.server), idle.keep_closing(runner.server))
+            )
         finally:
             await runner.cleanup()
 
 
-@web.middleware
-async def _as_visitor(request: web.Request, handler: Next) -> web.StreamResponse:
-    """Take the client's address from the header that the proxy always overwrites."""
-    return await handler(request.clone(remote=request.headers.get("X-Real-IP", "")))
+async def _answer_health_check(request: web.Request) -> web.Response:
+    """Answer a load balancer in place of the worker that has passed its connection on."""
+    del request
+    return web.Response(text="OK")
 
 
 async def serve(config: NodeConfig, control: str, listening: socket.socket) -> None:

@@ -57,6 +57,8 @@ class _NodeState:
     """The version number of the ingress table, or None if the node does not serve ingress ports."""
     proxy: bool
     """Whether the node runs a proxy, and so has the proxy table."""
+    is_manager: bool
+    """Managers get more of the proxy table than workers."""
     successors: dict[str, Task]
     """The replacement tasks, by id, for which the node runs a preflight check (pulling images and checking mounts)."""
 
@@ -77,8 +79,15 @@ def _node_state(view: View, node_id: str, tables: Tables) -> _NodeState:
         needs.networks[tables.ingress.network_id] = None
     found = {id: table for id in sorted(needs.networks) if (table := tables.network(view, id)) is not None}
     successors = {task.id: task for task in preflight_successors(view, tasks.values())}
+    is_manager = node is not None and node.role == "manager"
     return _NodeState(
-        tasks, needs, {id: table.number for id, table in found.items()}, ingress, proxy, successors
+        tasks,
+        needs,
+        {id: table.number for id, table in found.items()},
+        ingress,
+        proxy,
+        is_manager,
+        successors,
     )
 
 
@@ -112,6 +121,9 @@ def _delta(before: _NodeState, current: _NodeState, tables: Tables) -> Assignmen
         for id, task in current.tasks.items()
         if (old := before.tasks.get(id)) is None or not same_for_agent(old, task)
     )
+    keeps_proxy_table = before.proxy == current.proxy and (
+        before.is_manager == current.is_manager or not current.proxy
+    )
     delta = Assignments(
         complete=False,
         tasks=tasks,
@@ -130,7 +142,7 @@ def _delta(before: _NodeState, current: _NodeState, tables: Tables) -> Assignmen
         removed_configs=_removed_ids(before.needs.configs, current.needs.configs),
         removed_volumes=_removed_ids(before.needs.volumes, current.needs.volumes),
         removed_networks=_removed_ids(before.networks, current.networks),
-        proxy=None if before.proxy == current.proxy else _whole_proxy_table(current, tables),
+        proxy=None if keeps_proxy_table else _whole_proxy_table(current, tables),
     )
     return None if delta == _NO_CHANGES else delta
 

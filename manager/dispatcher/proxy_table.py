@@ -76,6 +76,7 @@ class ProxyTracker:
             self._stale.add(UI_SERVICE_ID)
         elif isinstance(change.obj, Certificate):
             self._stale_tls = True
+            self._stale.add(UI_SERVICE_ID)
         elif isinstance(change.obj, (Secret, StackPreviews)):
             self._stale_previews = True
         elif any(service is not None and service.routes for service in change.of(Service)):

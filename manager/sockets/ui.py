@@ -3,15 +3,19 @@
 from __future__ import annotations
 
 import asyncio
+import json
 import logging
 import socket
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
+from dataclasses import asdict
+from pathlib import Path
 from typing import NamedTuple
 
 from manager.sockets.activation import serve
-from pyswarm.host.nodeconfig import NodeConfig, write_private
-from pyswarm.objects import Cluster, UiLink
+from pyswarm.host.nodeconfig import NodeConfig, UiPassthrough, write_private
+from pyswarm.objects import Certificate, Cluster, Object, UiLink
 from pyswarm.plumbing.concurrency import run_concurrently
+from pyswarm.rules.domains.sign_in import signing_key
 from pyswarm.rules.domains.syntax import UI_LINK_PORT
 
 log = logging.getLogger(__name__)
@@ -28,6 +32,7 @@ class Settings(NamedTuple):
     cert: str = ""
     key: bytes = b""
     link: UiLink | None = None
+    trusted_proxies: tuple[str, ...] = ()
 
 
 class WebUISocket:
@@ -44,10 +49,23 @@ class WebUISocket:
 
     def follow(self, cluster: Cluster) -> None:
         """Apply the web UI's address and certificate from the cluster's settings."""
-        wanted = Settings(cluster.spec.ui_addr, cluster.spec.ui_cert, cluster.spec.ui_key, cluster.ui_link)
+        spec = cluster.spec
+        trusted = spec.proxy.trusted_proxies if spec.proxy and cluster.ui_link else ()
+        wanted = Settings(spec.ui_addr, spec.ui_cert, spec.ui_key, cluster.ui_link, trusted)
         if wanted != self._wanted:
             self._wanted = wanted
             self._changed.set()
+
+    def follow_certificates(self, records: Iterable[Object | None]) -> None:
+        """Write the certificate of the web UI's domain, if it is among the records. New connections use it."""
+        for record in records:
+            if (
+                isinstance(record, Certificate)
+                and record.source.managers_only
+                and record.chain
+                and not record.unused
+            ):
+                self._write_certificate(self._config.ui_domain_certificate, record.chain, record.key)
 
     async def run(self) -> None:
         """Serve the web UI until cancelled."""
@@ -66,8 +84,8 @@ class WebUISocket:
             return
         while True:
             try:
-                self._write_certificate(wanted.cert, wanted.key)
-                self._write_link(wanted.link)
+                self._write_certificate(self._config.page_certificate, wanted.cert, wanted.key)
+                self._write_link(wanted.link, wanted.trusted_proxies)
                 listening = _listen(address)
                 break
             except OSError as error:
@@ -77,13 +95,16 @@ class WebUISocket:
         with listening:
             await serve("web.main", (self._config.state_dir, self._control), {kind: listening})
 
-    def _write_link(self, link: UiLink | None) -> None:
-        if link is not None:
-            write_private(self._config.ui_link_credentials, self._unseal(link.manager) + link.root.encode())
+    def _write_link(self, link: UiLink | None, trusted_proxies: tuple[str, ...]) -> None:
+        if link is None:
+            return
+        write_private(self._config.ui_link_credentials, self._unseal(link.manager) + link.root.encode())
+        key = signing_key(self._unseal(link.proxy), "address").decode()
+        passthrough = UiPassthrough(key=key, trusted_proxies=trusted_proxies)
+        write_private(self._config.ui_passthrough, json.dumps(asdict(passthrough)).encode())
 
-    def _write_certificate(self, cert: str, key: bytes) -> None:
+    def _write_certificate(self, path: Path, cert: str, key: bytes) -> None:
         """Write the certificate and key to the tmpfs, where the web UI's process reads them."""
-        path = self._config.page_certificate
         if cert:
             write_private(path, self._unseal(key).rstrip() + b"\n" + cert.encode())
         else:

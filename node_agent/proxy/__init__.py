@@ -11,6 +11,7 @@ The managers send a `ProxyTable` of routes, tasks and certificates. The module `
 - `balancer` supplies the rules and maps that choose a request's task.
 - `trailers` keeps forged trailers from services with `sign_in`, with a workaround for HAProxy before 3.2.
 - `gate` admits signed-in visitors, and `streams` ends their open requests with their sessions.
+- `passthrough` sends the web UI's TLS from a worker to the managers.
 - `commands` renders a change of layout as runtime API commands.
 - `traffic` adds up HAProxy's counters.
 """

@@ -96,9 +96,7 @@ def _new_certificates(old: Mapping[str, Certificate], new: Mapping[str, Certific
         yield Command(f"set ssl cert {name}", "Transaction created", certificate.pem)
         yield Command(f"commit ssl cert {name}", "Success!")
         if name not in old:
-            yield Command(
-                f"add ssl crt-list {CERTIFICATES}", "Success!", f"{name} {' '.join(certificate.names)}\n"
-            )
+            yield Command(f"add ssl crt-list {CERTIFICATES}", "Success!", f"{name} {certificate.listing}\n")
 
 
 def _old_certificates(old: Mapping[str, Certificate], new: Mapping[str, Certificate]) -> Iterator[Command]:

@@ -14,6 +14,7 @@ from node_agent.proxy import (
     clients,
     gate,
     lua,
+    passthrough,
     relay,
     rules,
     spellings,
@@ -59,7 +60,7 @@ def files(layout: Layout, process: Process) -> dict[str, str]:
         **trailers.FILES,
         **streams.FILES,
         **clients.files(layout.settings),
-        CERTIFICATES: "".join(f"{name} {' '.join(each.names)}\n" for name, each in certificates),
+        CERTIFICATES: "".join(f"{name} {each.listing}\n" for name, each in certificates),
         **dict(file for backend in layout.backends for file in backend.options.files),
         **{name: each.pem for name, each in certificates},
         **{
@@ -130,13 +131,18 @@ def _frontends(process: Process, layout: Layout) -> Iterator[str]:
     """Yield the public frontend, and its copy for relayed uploads, which alone pay for a Lua filter."""
     tls = f"ssl crt {DEFAULT_CERTIFICATE} crt-list {CERTIFICATES} alpn h2,http/1.1"
     routing = _routing(layout)
+    https = [f"bind {address}" for address in process.https]
+    ui = layout.passthrough
+    if ui and https:
+        yield from passthrough.sections(ui, (*https, *clients.proxy_protocol(layout.settings)))
     yield section(
         f"frontend {FRONTEND}",
         *(f"bind {address} name http" for address in process.http),
-        *(f"bind {address} name https {tls}" for address in process.https),
+        *(f"{listener} name https {tls}" for listener in ([passthrough.OWN_TLS] if ui else https)),
         *relay.listeners(),
         *clients.proxy_protocol(layout.settings),
         f"log-format '{_LOG_FORMAT}'",
+        *([passthrough.refuse_coalesced(ui)] if ui else ()),
         *routing,
     )
     yield section(

@@ -13,7 +13,7 @@ from dataclasses import replace
 from pathlib import Path
 
 from node_agent.network import port_owners
-from node_agent.proxy import gate, layout
+from node_agent.proxy import gate, layout, passthrough
 from node_agent.proxy.commands import commands
 from node_agent.proxy.config import FRONTEND
 from node_agent.proxy.haproxy import HAProxy, ask
@@ -72,10 +72,11 @@ class Driver:
             self._sessions = sessions  # the previous object has cached its entries and files
         wanted = Layout(
             (),
-            self._usable(table.certificates),
+            self._usable(passthrough.certificates(table)),
             layout.challenge_answers(table.challenges),
             table.settings or ProxySettings(),
             self._sessions,
+            passthrough.of_services(table.services),
         )
         try:
             self._haproxy.write_sessions(self._sessions.files)
@@ -159,11 +160,7 @@ class Driver:
         """
         old = self._layout if self._haproxy.pid else None
         backends = layout.refitted(old.backends, sites) if old is not None else None
-        if (
-            old is None
-            or backends is None
-            or (old.settings, old.sessions.keys) != (wanted.settings, wanted.sessions.keys)
-        ):
+        if old is None or backends is None or old.fixed_parts != wanted.fixed_parts:
             return False
         new = replace(wanted, backends=backends)
         try:
@@ -238,6 +235,8 @@ class Driver:
     def report(self) -> ProxyReport:
         served = self._layout or Layout()
         certificates = tuple(certificate.id for certificate in served.certificates.values())
+        if served.passthrough:
+            certificates += (served.passthrough.host,)
         return ProxyReport(
             challenges=() if self._haproxy.http_port in self._held else tuple(served.challenges),
             certificates=() if self._haproxy.https_port in self._held else certificates,

@@ -12,6 +12,7 @@ from dataclasses import dataclass, field, replace
 from functools import cached_property
 
 from node_agent.proxy import balancer, gate, rules, spellings, ui_link
+from node_agent.proxy.passthrough import Passthrough
 from node_agent.proxy.rules import Options
 from pyswarm.errors import Invalid
 from pyswarm.objects import ProxyCertificate, ProxyChallenge, ProxyService, ProxyTarget, Reason
@@ -97,8 +98,9 @@ class Backend:
 @dataclass(frozen=True, slots=True)
 class Certificate:
     id: str
-    names: tuple[str, ...]
     pem: str
+    listing: str
+    """What follows the file's name in the list of certificates: its options and host names."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -111,6 +113,12 @@ class Layout:
     challenges: Mapping[str, str] = field(default_factory=dict[str, str])
     settings: ProxySettings = field(default_factory=ProxySettings)
     sessions: gate.Sessions = field(default_factory=gate.Sessions)
+    passthrough: Passthrough | None = None
+
+    @property
+    def fixed_parts(self) -> object:
+        """The parts, besides the backends, that only a reload can change."""
+        return self.settings, self.sessions.keys, self.passthrough
 
     def maps(self) -> dict[str, Mapping[str, str]]:
         """Return the entries of HAProxy's maps, by file name, in the order in which to change them."""
@@ -205,8 +213,11 @@ def certificate_file(certificate: ProxyCertificate) -> tuple[str, Certificate]:
     HAProxy's runtime API treats an empty line as the end of the data."""
     text = f"{certificate.chain}\n{certificate.key.decode(errors='replace')}"
     pem = "".join(f"{line.strip()}\n" for line in text.splitlines() if line.strip())
-    name = rules.digest(" ".join((certificate.id, *certificate.names)))
-    return f"certs/{name}.pem", Certificate(certificate.id, certificate.names, pem)
+    # Over HTTP/2, a browser may send one host's requests on any connection whose certificate is valid for that host.
+    options = ("[alpn http/1.1]",) if certificate.covers_ui else ()
+    listing = " ".join((*options, *certificate.names))
+    name = rules.digest(f"{certificate.id} {listing}")
+    return f"certs/{name}.pem", Certificate(certificate.id, pem, listing)
 
 
 def challenge_answers(challenges: Iterable[ProxyChallenge]) -> dict[str, str]:

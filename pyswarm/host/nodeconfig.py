@@ -56,6 +56,15 @@ CgroupDriver = Literal["auto", "cgroupfs", "systemd"]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class UiPassthrough:
+    """What the web UI needs to find the visitors of the connections that workers pass on."""
+
+    key: str
+    """The key with which workers sign a client's address."""
+    trusted_proxies: tuple[str, ...]
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Ports:
     """TCP ports of a manager."""
 
@@ -170,6 +179,16 @@ class NodeConfig:
     def ui_link_credentials(self) -> Path:
         """The key, certificate and CA with which the web UI accepts the proxies' connections."""
         return self.page_certificate.with_name("ui-link.pem")
+
+    @property
+    def ui_domain_certificate(self) -> Path:
+        """The key and chain (PEM) of the web UI's domain, for the connections that workers pass on."""
+        return self.page_certificate.with_name("ui-domain.pem")
+
+    @property
+    def ui_passthrough(self) -> Path:
+        """The file with a `UiPassthrough`."""
+        return self.page_certificate.with_name("ui-passthrough.json")
 
     @property
     def page_certificate(self) -> Path:

@@ -19,6 +19,9 @@ class CertificateSource(Message):
     """For `acme`, the URL of the CA's directory."""
     secrets: tuple[str, ...] = ()
     """For `secret`, the names of the secrets that hold the chain and the key."""
+    managers_only: bool = False
+    """Whether no worker gets the key, as for the web UI's domain. As part of the source, it makes the cluster replace a
+    key that workers have had."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -92,6 +92,8 @@ class ProxyService(Message):
     """Set only for the web UI, whose targets are the managers' own addresses."""
     gate: Gate | None = None
     """Set only for the web UI, and only while a route has `sign_in`."""
+    passthrough: bool = False
+    """Set only for the web UI: whether the node passes its TLS on to the managers. Managers get it unset."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -106,6 +108,10 @@ class ProxyCertificate(Message):
     """The certificate chain in PEM, with the leaf certificate first."""
     key: bytes = b""
     """The private key in PEM. It stays encrypted, as in the store, until the dispatcher sends it to a node."""
+    managers_only: bool = False
+    """Whether the dispatcher keeps it from workers."""
+    covers_ui: bool = False
+    """Whether it belongs to another host, but is valid for the web UI's domain too."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -235,6 +235,7 @@ class Code(StrEnum):
     TASK_PORT_REFUSED = auto()
     TASK_PORT_SILENT = auto()
     UI_UNREACHABLE = auto()
+    UI_KEY_ON_WORKERS = auto()
     SIGN_IN_NEEDS_UI = auto()
     NO_HEALTHY_TASK = auto()
     CERTIFICATE_PENDING = auto()

@@ -466,6 +466,7 @@ TEXT: dict[str, Template] = {
     Code.TASK_PORT_REFUSED: "a task on {node} refuses connections to port {port} from {nodes}",
     Code.TASK_PORT_SILENT: "a task on {node} does not answer connections to port {port} from {nodes}",
     Code.UI_UNREACHABLE: "{nodes} cannot reach manager {node} on port {port}/tcp",
+    Code.UI_KEY_ON_WORKERS: "workers could pose as the web UI with the certificate of {host}",
     Code.SIGN_IN_NEEDS_UI: "nobody can sign in, because the web UI has no domain",
     Code.NO_HEALTHY_TASK: "{service} has no healthy task",
     Code.CERTIFICATE_PENDING: "waiting for its certificate",
@@ -839,6 +840,7 @@ ADVICE: Mapping[str, Template] = {
     Code.DOMAIN_RESOLVES_ELSEWHERE: "Point {host} at the nodes. If {address} is your CDN, load balancer or router, "
     "check that it forwards ports 80 and 443 to them.",
     Code.UI_UNREACHABLE: "Open port {port}/tcp on {node} to all nodes, and check that its manager runs.",
+    Code.UI_KEY_ON_WORKERS: "Choose a name that it does not cover, with `pyswarm swarm update --ui-domain`.",
     Code.CHALLENGE_FAILED: _challenge_advice,
     Code.WILDCARD_NEEDS_DNS: "Connect its zone with `pyswarm domain dns`, set a command with `pyswarm domain acme "
     "--dns-command PATH`, or use your own certificate.",

@@ -3164,14 +3164,16 @@ class Cluster(_message.Message):
     def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., spec: _Optional[_Union[ClusterSpec, _Mapping]] = ..., root_ca: _Optional[_Union[RootCA, _Mapping]] = ..., schema_version: _Optional[int] = ..., unlock_key: _Optional[bytes] = ..., users: _Optional[_Iterable[_Union[User, _Mapping]]] = ..., ui_link: _Optional[_Union[UiLink, _Mapping]] = ..., contexts: _Optional[_Iterable[_Union[IssuedContext, _Mapping]]] = ..., encryption: _Optional[_Union[EncryptionState, _Mapping]] = ..., backup_series: _Optional[str] = ..., new_backup_repository: _Optional[bool] = ..., image_backups: _Optional[_Iterable[_Union[ImageBackup, _Mapping]]] = ..., state_verification: _Optional[_Union[Verification, _Mapping]] = ..., image_verifications: _Optional[_Iterable[_Union[ImageVerification, _Mapping]]] = ..., dns_stop: _Optional[_Union[Reason, _Mapping]] = ..., restoring: _Optional[bool] = ..., unrestored_services: _Optional[_Iterable[str]] = ..., migrations: _Optional[int] = ...) -> None: ...
 
 class CertificateSource(_message.Message):
-    __slots__ = ("kind", "directory", "secrets")
+    __slots__ = ("kind", "directory", "secrets", "managers_only")
     KIND_FIELD_NUMBER: _ClassVar[int]
     DIRECTORY_FIELD_NUMBER: _ClassVar[int]
     SECRETS_FIELD_NUMBER: _ClassVar[int]
+    MANAGERS_ONLY_FIELD_NUMBER: _ClassVar[int]
     kind: str
     directory: str
     secrets: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, kind: _Optional[str] = ..., directory: _Optional[str] = ..., secrets: _Optional[_Iterable[str]] = ...) -> None: ...
+    managers_only: bool
+    def __init__(self, kind: _Optional[str] = ..., directory: _Optional[str] = ..., secrets: _Optional[_Iterable[str]] = ..., managers_only: _Optional[bool] = ...) -> None: ...
 
 class CertificateOrder(_message.Message):
     __slots__ = ("started_at", "url", "key", "challenges")
@@ -3292,7 +3294,7 @@ class Gate(_message.Message):
     def __init__(self, visitors: _Optional[_Iterable[_Union[Visitor, _Mapping]]] = ...) -> None: ...
 
 class ProxyService(_message.Message):
-    __slots__ = ("service_id", "name", "routes", "targets", "secrets", "rolled_back", "standby", "link", "gate")
+    __slots__ = ("service_id", "name", "routes", "targets", "secrets", "rolled_back", "standby", "link", "gate", "passthrough")
     SERVICE_ID_FIELD_NUMBER: _ClassVar[int]
     NAME_FIELD_NUMBER: _ClassVar[int]
     ROUTES_FIELD_NUMBER: _ClassVar[int]
@@ -3302,6 +3304,7 @@ class ProxyService(_message.Message):
     STANDBY_FIELD_NUMBER: _ClassVar[int]
     LINK_FIELD_NUMBER: _ClassVar[int]
     GATE_FIELD_NUMBER: _ClassVar[int]
+    PASSTHROUGH_FIELD_NUMBER: _ClassVar[int]
     service_id: str
     name: str
     routes: _containers.RepeatedCompositeFieldContainer[Route]
@@ -3311,19 +3314,24 @@ class ProxyService(_message.Message):
     standby: _containers.RepeatedCompositeFieldContainer[ProxyTarget]
     link: UiLink
     gate: Gate
-    def __init__(self, service_id: _Optional[str] = ..., name: _Optional[str] = ..., routes: _Optional[_Iterable[_Union[Route, _Mapping]]] = ..., targets: _Optional[_Iterable[_Union[ProxyTarget, _Mapping]]] = ..., secrets: _Optional[_Iterable[_Union[Secret, _Mapping]]] = ..., rolled_back: _Optional[bool] = ..., standby: _Optional[_Iterable[_Union[ProxyTarget, _Mapping]]] = ..., link: _Optional[_Union[UiLink, _Mapping]] = ..., gate: _Optional[_Union[Gate, _Mapping]] = ...) -> None: ...
+    passthrough: bool
+    def __init__(self, service_id: _Optional[str] = ..., name: _Optional[str] = ..., routes: _Optional[_Iterable[_Union[Route, _Mapping]]] = ..., targets: _Optional[_Iterable[_Union[ProxyTarget, _Mapping]]] = ..., secrets: _Optional[_Iterable[_Union[Secret, _Mapping]]] = ..., rolled_back: _Optional[bool] = ..., standby: _Optional[_Iterable[_Union[ProxyTarget, _Mapping]]] = ..., link: _Optional[_Union[UiLink, _Mapping]] = ..., gate: _Optional[_Union[Gate, _Mapping]] = ..., passthrough: _Optional[bool] = ...) -> None: ...
 
 class ProxyCertificate(_message.Message):
-    __slots__ = ("id", "names", "chain", "key")
+    __slots__ = ("id", "names", "chain", "key", "managers_only", "covers_ui")
     ID_FIELD_NUMBER: _ClassVar[int]
     NAMES_FIELD_NUMBER: _ClassVar[int]
     CHAIN_FIELD_NUMBER: _ClassVar[int]
     KEY_FIELD_NUMBER: _ClassVar[int]
+    MANAGERS_ONLY_FIELD_NUMBER: _ClassVar[int]
+    COVERS_UI_FIELD_NUMBER: _ClassVar[int]
     id: str
     names: _containers.RepeatedScalarFieldContainer[str]
     chain: str
     key: bytes
-    def __init__(self, id: _Optional[str] = ..., names: _Optional[_Iterable[str]] = ..., chain: _Optional[str] = ..., key: _Optional[bytes] = ...) -> None: ...
+    managers_only: bool
+    covers_ui: bool
+    def __init__(self, id: _Optional[str] = ..., names: _Optional[_Iterable[str]] = ..., chain: _Optional[str] = ..., key: _Optional[bytes] = ..., managers_only: _Optional[bool] = ..., covers_ui: _Optional[bool] = ...) -> None: ...
 
 class ProxyChallenge(_message.Message):
     __slots__ = ("token", "answer")

@@ -24,6 +24,7 @@ from manager.domains.certificates.schedule import DAY, HOUR, Issued
 from pyswarm.errors import Invalid
 from pyswarm.objects import Certificate, Issuer
 from pyswarm.rules.domains.descriptions import utc
+from pyswarm.rules.domains.syntax import wildcard_for
 from pyswarm.transport import pki
 
 CLUSTER_CA = "cluster"
@@ -90,9 +91,8 @@ def checked(text: bytes, host: str, now: float) -> Issued:
     )
     if leaf is None:
         raise Invalid("the private key does not belong to the certificate")
-    names = _names(leaf)
-    if host not in names and f"*.{host.partition('.')[2]}" not in names:
-        raise Invalid(f"the certificate is for {', '.join(names) or 'no DNS name'}, not for {host}")
+    if not is_valid_for(leaf, host):
+        raise Invalid(f"the certificate is for {', '.join(_names(leaf)) or 'no DNS name'}, not for {host}")
     if leaf.not_valid_after_utc.timestamp() <= now:
         raise Invalid(f"the certificate expired at {utc(leaf.not_valid_after_utc.timestamp())}")
     issued = _issued([leaf, *(other for other in chain if other not in leaves)], key)
@@ -140,6 +140,10 @@ def _private_key(pem: bytes) -> PrivateKeyTypes:
         raise Invalid("the private key has a passphrase: remove it with `openssl pkey`") from None
     except (ValueError, UnsupportedAlgorithm):
         raise Invalid("the private key is damaged, or of an unknown type") from None
+
+
+def is_valid_for(leaf: x509.Certificate, host: str) -> bool:
+    return not {host, wildcard_for(host)}.isdisjoint(_names(leaf))
 
 
 def _names(leaf: x509.Certificate) -> list[str]:

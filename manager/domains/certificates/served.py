@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 from manager.core.state import View
+from manager.domains.certificates.pem import is_valid_for
 from pyswarm.objects import Certificate, ProxyCertificate, ProxyChallenge
 from pyswarm.rules.domains.syntax import wildcard_for
+from pyswarm.transport import pki
 
 
 def proxy_certificates(view: View) -> tuple[ProxyCertificate, ...]:
@@ -17,9 +19,26 @@ def proxy_certificates(view: View) -> tuple[ProxyCertificate, ...]:
         if may_be_rsa and (wildcard := wildcard_for(record.id)) in names and wildcard != record.id:
             names[wildcard].append(f"!{record.id}")
     return tuple(
-        ProxyCertificate(id=record.id, names=tuple(names[record.id]), chain=record.chain, key=record.key)
+        ProxyCertificate(
+            id=record.id,
+            names=tuple(names[record.id]),
+            chain=record.chain,
+            key=record.key,
+            managers_only=record.source.managers_only,
+            covers_ui=covers_ui(view, record),
+        )
         for record in served
     )
+
+
+def covers_ui(view: View, record: Certificate) -> bool:
+    """Return whether workers have this certificate of another host, and it is valid for the web UI's domain too."""
+    host = view.settings.ui_domain
+    if not host or record.id == host or record.unused or record.issued_by is None:
+        return False
+    if record.issued_by.kind != "secret":  # the cluster orders one name per certificate
+        return record.id == wildcard_for(host)
+    return is_valid_for(pki.load_certificates(record.chain.encode())[0], host)
 
 
 def proxy_challenges(view: View) -> tuple[ProxyChallenge, ...]:

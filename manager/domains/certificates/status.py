@@ -10,6 +10,7 @@ from dataclasses import dataclass, replace
 from manager.core.state import View
 from manager.domains.certificates import schedule
 from manager.domains.certificates.reconciler import due_at, is_paused
+from manager.domains.certificates.served import covers_ui
 from manager.domains.dns_records import status as dns_status
 from manager.domains.routing import certificate_sources, dns_names, ui_domain
 from manager.domains.routing.previews import served_route
@@ -168,6 +169,7 @@ def _domain(view: View, service: Service, route: Route, proxies: _Proxies, now: 
     if service.id == UI_SERVICE_ID:
         tasks = len(ui_domain.targets(view))
         findings += ui_domain.findings(view, proxies.reports)
+        findings += _shared_key_findings(view)
     if not tasks and not route.redirect:
         overdue = (task for task in own if startup.starting(task) and not startup.is_warming_up(task, now))
         errors = (task_error(task.status) for task in overdue if previous is None)
@@ -205,6 +207,12 @@ def _domain(view: View, service: Service, route: Route, proxies: _Proxies, now: 
         renew_at=due_at(record) or 0.0,
         attempt_failed=record.reason is not None,
     )
+
+
+def _shared_key_findings(view: View) -> Iterator[_Finding]:
+    if any(node.role != "manager" for node in proxy_nodes(view)):
+        covering = (record for record in view.all(Certificate) if covers_ui(view, record))
+        yield from (("warning", reason(Code.UI_KEY_ON_WORKERS, host=record.id)) for record in covering)
 
 
 def _reach_findings(service: Service, reach: Reach, previous: Service | None) -> Iterator[_Finding]:

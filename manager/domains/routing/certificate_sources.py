@@ -50,11 +50,17 @@ def wanted(view: View) -> dict[str, CertificateSource]:
     ]
     secure += (r for s in view.services_handing_over() for r in s.outgoing_routes if r.tls != "off")
     secure.sort(key=lambda route: (_PRECEDENCE.index(route.tls), route.path), reverse=True)
-    return {route.host: source_of(route, view.settings.acme) for route in secure}
+    sources = {route.host: source_of(route, view.settings.acme) for route in secure}
+    if host := view.settings.ui_domain:
+        sources[host] = replace(sources[host], managers_only=ui_domain.should_withhold_key(view))
+    return sources
 
 
 def certified_name(view: View, service: Service, route: Route) -> str:
-    """Return the id of a route's certificate. Previews share a wildcard if the cluster can get one."""
+    """Return the id of a route's certificate. Previews share a wildcard if the cluster can get one, unless its key
+    would be valid for the web UI."""
+    if wildcard_for(route.host) == wildcard_for(view.settings.ui_domain or ""):
+        return route.host
     acme = view.settings.acme
     shares = service.preview_of and (
         acme.dns_command or zone_of(view.settings.dns, route.host) or source_of(route, acme).kind == "cluster"

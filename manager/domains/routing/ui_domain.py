@@ -8,8 +8,10 @@ from dataclasses import replace
 
 from manager.core.state import View
 from manager.domains.routing.targets import proxy_nodes
+from pyswarm import previous_release
 from pyswarm.api import DomainState
 from pyswarm.objects import (
+    Certificate,
     Gate,
     Node,
     ProxyReport,
@@ -41,6 +43,17 @@ def service(view: View) -> Service | None:
     return Service(id=UI_SERVICE_ID, spec=ServiceSpec(name=UI_SERVICE_NAME, domains=(route,)))
 
 
+def is_key_withheld(view: View) -> bool:
+    """Return whether workers pass the domain's TLS on to the managers, instead of having its key."""
+    record = view.get(Certificate, view.settings.ui_domain or "")
+    return record is not None and record.source.managers_only
+
+
+def should_withhold_key(view: View) -> bool:
+    """Once the key is withheld it stays so, or a worker would get it by claiming an old version."""
+    return is_key_withheld(view) or not any(map(previous_release.needs_ui_key, view.nodes()))
+
+
 def targets(view: View) -> tuple[ProxyTarget, ...]:
     """Return the live managers. A target's `task_id` is its node's id."""
     return tuple(
@@ -68,6 +81,7 @@ def proxy_service(view: View, *, gated: bool = False) -> ProxyService | None:
         targets=targets(view),
         link=replace(view.cluster.ui_link, manager=b""),
         gate=Gate(visitors=tuple(_visitors(view.cluster.users))) if gated else None,
+        passthrough=is_key_withheld(view),
     )
 
 
@@ -79,18 +93,27 @@ def _visitors(users: Iterable[User]) -> Iterator[Visitor]:
 
 
 def for_node(view: View, table: ProxyTable, node_id: str) -> ProxyTable:
-    """Return the table with the addresses at which one node reaches the managers."""
+    """Return the table for one node: with the addresses at which it reaches the managers, and for a worker without the
+    web UI's certificate."""
     node = view.node(node_id)
+    is_manager = node is not None and node.role == "manager"
 
     def reachable(target: ProxyTarget) -> ProxyTarget:
         manager = view.node(target.task_id)
         return replace(target, address=manager_host(node, manager)) if node and manager else target
 
-    services = (
-        replace(entry, targets=tuple(map(reachable, entry.targets))) if entry.link else entry
-        for entry in table.services
+    def adapted(ui: ProxyService) -> ProxyService:
+        return replace(
+            ui, targets=tuple(map(reachable, ui.targets)), passthrough=ui.passthrough and not is_manager
+        )
+
+    withheld = tuple(each.id for each in table.certificates if each.managers_only and not is_manager)
+    return replace(
+        table,
+        services=tuple(adapted(entry) if entry.link else entry for entry in table.services),
+        certificates=tuple(each for each in table.certificates if each.id not in withheld),
+        removed_certificates=(*table.removed_certificates, *withheld),
     )
-    return replace(table, services=tuple(services))
 
 
 def findings(view: View, reports: Mapping[str, ProxyReport]) -> Iterator[tuple[DomainState, Reason]]:

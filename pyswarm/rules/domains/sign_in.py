@@ -15,7 +15,7 @@ TICKET_LIFETIME, COOKIE_LIFETIME = 60, 3600
 MAX_RETURN_PATH = 4000
 
 
-def signing_key(proxy_credentials: bytes, purpose: Literal["ticket", "cookie", "state"]) -> bytes:
+def signing_key(proxy_credentials: bytes, purpose: Literal["ticket", "cookie", "state", "address"]) -> bytes:
     """Derive a key from the proxies' credentials for the web UI (`UiLink.proxy`), so that it is rotated with them."""
     return hmac.new(proxy_credentials, f"sign_in {purpose}".encode(), "sha256").hexdigest().encode()
 

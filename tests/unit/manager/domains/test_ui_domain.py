@@ -7,14 +7,29 @@ from dataclasses import replace
 import pytest
 
 from cli.releases.webhook import webhook_origin
+from manager.core.state import Changed
+from manager.dispatcher.assignments import Tracker
 from manager.dispatcher.proxy_table import ProxyTracker
 from manager.domains.certificates import status
 from manager.domains.certificates.reconciler import CertificateReconciler
+from manager.domains.routing.ui_domain import for_node
+from pyswarm import __version__
 from pyswarm.api import Domain, Empty, RotateCARequest, SpecBox, UpdateRequest
 from pyswarm.errors import Conflict, Invalid, PermissionDenied
-from pyswarm.objects import Cluster, Grant, ManagerStatus, ProbeResult, ProxyReport, UiLink
+from pyswarm.objects import (
+    Certificate,
+    Cluster,
+    Grant,
+    ManagerStatus,
+    Node,
+    ProbeResult,
+    ProxyReport,
+    Service,
+    UiLink,
+)
 from pyswarm.rules.domains.descriptions import problem
 from pyswarm.specs import ClusterSpec, EndpointSpec, PortConfig
+from pyswarm.status.codes import Code
 from tests.unit.certificate_leader import NODE
 from tests.unit.manager.auth.rbac_cluster import ROOT, cluster, service
 from tests.unit.manager.domains.routed_specs import routed
@@ -87,3 +102,46 @@ async def test_a_ca_rotation_replaces_the_links_keys() -> None:
         before = state.view.cluster.ui_link
         await leader.api.rotate_ca(RotateCARequest(), ROOT)
         assert state.view.cluster.ui_link.root != before.root
+
+
+def with_version(node: Node, version: str) -> Node:
+    return replace(node, description=replace(node.description, engine_version=version))
+
+
+def issue(rounds: Rounds, host: str) -> None:
+    record = rounds.view.get(Certificate, host)
+    issued = {"chain": "chain", "key": b"key", "renew_at": rounds.now + 1000, "not_after": rounds.now + 2000}
+    rounds.put(replace(record, order=None, issued_by=record.source, **issued))
+
+
+def test_only_managers_get_its_key_once_all_nodes_can_do_without() -> None:
+    rounds, worker = Rounds(CertificateReconciler()), replace(NODE, id="w1", role="worker")
+    cluster = Cluster(id="c1", spec=ClusterSpec(ui_domain=HOST), ui_link=UiLink())
+    rounds.put(cluster, MANAGER, with_version(worker, "0.9.0"))
+    issue(rounds, HOST)
+
+    def sent(node_id: str) -> tuple[bool, list[str]]:
+        table = for_node(rounds.view, ProxyTracker(rounds.view).value, node_id)
+        return table.services[0].passthrough, [each.id for each in table.certificates]
+
+    assert sent("w1") == sent("n1") == (False, [HOST])
+    for version in (__version__, "0.9.0"):
+        rounds.put(with_version(rounds.view.node("w1"), version))
+        assert (sent("w1"), sent("n1")) == ((True, []), (False, [HOST]))
+        assert rounds.view.get(Certificate, HOST).order is not None, "the worker knows the present key"
+
+    tracker, before = Tracker(), rounds.view.node("n1")
+    tracker.open(rounds.view, "n1")
+    rounds.put(replace(before, role="worker"))
+    tracker.changed(Changed(before, rounds.view.node("n1")))
+    assert tracker.collect(rounds.view)["n1"].proxy.complete, "a demoted manager must drop the key"
+
+
+def test_a_wildcard_that_covers_it_is_marked_and_reported() -> None:
+    rounds, wildcard = Rounds(CertificateReconciler()), "*.example.com"
+    cluster = Cluster(id="c1", spec=ClusterSpec(ui_domain=HOST), ui_link=UiLink())
+    rounds.put(cluster, replace(NODE, role="worker"), Service(id="s1", spec=routed(service(), wildcard)))
+    issue(rounds, wildcard)
+    assert [each.covers_ui for each in ProxyTracker(rounds.view).value.certificates] == [True]
+    _, ui = status.domains(rounds.view, {}, rounds.now, lambda service: True)
+    assert Code.UI_KEY_ON_WORKERS in [why.code for why in ui.reasons]
