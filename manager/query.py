@@ -9,13 +9,13 @@ from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import replace
 from itertools import accumulate, chain
 
-from manager.core.names import display_name
 from manager.core.state import View
 from manager.mounts import replica_volumes, shared_volumes
 from pyswarm.api import Filter, StackSize, TaskCounts
 from pyswarm.docker.labels import KEPT_OF, carries
 from pyswarm.docker.names import did_you_mean, part_of
 from pyswarm.errors import Conflict, Invalid, NoSuchObject, NotFound
+from pyswarm.identity.mentions import display_name
 from pyswarm.identity.stack_names import labels_of, stack_of
 from pyswarm.objects import (
     INTERNAL_KINDS,

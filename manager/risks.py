@@ -1,14 +1,14 @@
 """The table of risks, which every change by a user passes.
 
-A row yields reasons, and must return quickly for a change that does not concern it. It may name any object: see
-`manager.core.names`."""
+A row yields reasons, and must return quickly for a change that does not concern it. It may name any object with
+`mention`."""
 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import replace
 
-from manager.core.names import Names
+from manager.auth.readers import Reader
 from manager.core.staged import Staged
 from manager.databases import arrival_risks, password_risks, project_risks, version_risks
 from manager.domains import openings
@@ -36,7 +36,7 @@ ROWS: Sequence[Callable[[Staged], Iterable[Reason]]] = (
     project_risks.find_left_databases,
     data_risks.find_hidden_data,
     mount_risks.find_added_writers,
-    openings.find_shown,
+    openings.find_opened,
     openings.find_kept_guards,
     openings.find_database_ports,
     openings.find_ignored_traefik_guards,
@@ -76,12 +76,12 @@ ROWS: Sequence[Callable[[Staged], Iterable[Reason]]] = (
 
 def find(staged: Staged) -> tuple[Reason, ...]:
     """Return the risks as the transaction's user reads them, since she accepts each by the id of that form."""
-    names = Names(staged.view, staged.tx.sees)
+    reader = Reader(staged.view, staged.tx.sees)
     risks = [risk for row in ROWS for risk in row(staged)]
     # The warning about a second writer calls sharing fine for uploads, which is wrong between two stacks.
     foreign = {risk.argument("volume") for risk in risks if risk.code == RiskCode.FOREIGN_VOLUME_WRITTEN}
     kept = (risk for risk in risks if not (risk.code in ADDED_WRITERS and risk.argument("volume") in foreign))
-    return tuple(dict.fromkeys(map(names.in_reason, kept)))
+    return tuple(dict.fromkeys(map(reader.render, kept)))
 
 
 def add_to_response(

@@ -12,6 +12,9 @@ from typing import NamedTuple
 class PyswarmError(Exception):
     """The base class of every error that pyswarm raises deliberately. `str(error)` is the message for the user."""
 
+    def __format__(self, spec: str) -> str:
+        return format(str(self), spec)  # the message may be a `Phrase`, which guards its references
+
 
 class Invalid(PyswarmError):
     """The request or file is invalid, and will fail again until the caller corrects it."""

@@ -20,6 +20,7 @@ from pyswarm.api import PLAN_ATTEMPT, PRIVILEGED_PLAN_ATTEMPT, DeployRequest, Gi
 from pyswarm.errors import Invalid, PermissionDenied
 from pyswarm.images.references import registry_of
 from pyswarm.objects import GitSource, Grant, InputAuthor, Secret, Service
+from pyswarm.status.phrases import phrase
 
 Authors = tuple[InputAuthor, ...]
 
@@ -127,7 +128,9 @@ class LimitedAccess(Access):
                 Access(author.name or "an operator", author.user_id, (author.grant,)).authorize(view, changes)
                 self._authorize_logins(author, changes)
             except PermissionDenied as error:
-                raise InputDenied(f"{error}. {explanation(self.stack, author, self.inputs)}") from None
+                raise InputDenied(
+                    phrase("{}. {}", error, explanation(self.stack, author, self.inputs))
+                ) from None
 
     def _authorize_logins(self, author: InputAuthor, changes: Sequence[Changed]) -> None:
         """Keep an operator's variable from choosing the registry for which a service gets another user's login."""

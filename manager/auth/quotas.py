@@ -8,9 +8,9 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterable
 
-from manager.core.names import display_name
 from manager.core.state import Changed, View
 from pyswarm.errors import Invalid
+from pyswarm.identity.mentions import display_name
 from pyswarm.identity.stack_names import stack_of
 from pyswarm.objects import (
     KINDS,

@@ -24,6 +24,7 @@ from manager.secrets.backup_secrets import meant_for_backups
 from pyswarm.api import DeployRequest
 from pyswarm.docker.labels import LENT_TO, is_lent_to
 from pyswarm.errors import PermissionDenied
+from pyswarm.identity.mentions import mention
 from pyswarm.identity.stack_names import is_member_name, stack_of
 from pyswarm.identity.workloads import RUN, workload_of
 from pyswarm.objects import (
@@ -48,6 +49,7 @@ from pyswarm.objects.cluster import RANK
 from pyswarm.rules.domains.syntax import hosts_overlap, new_host_proxy_ports
 from pyswarm.rules.networks.lan_networks import lan_of
 from pyswarm.specs import Route, ServiceSpec, TaskSpec, VolumeSpec, with_container
+from pyswarm.status.phrases import join, phrase
 from pyswarm.transport.rpc import Peer
 
 
@@ -143,9 +145,10 @@ class Access:
         for changed in changes:
             if _is_side_effect(changed):
                 continue
-            for obj in (changed.before, changed.after):
-                if obj is not None:
-                    self.authorize_change(view, obj)
+            if changed.before is not None:
+                self.authorize_change(view, changed.before)
+            if changed.after is not None:
+                self.authorize_change(view, changed.after, is_requested=True)
             if changed.before is None or _names(changed.before) != _names(changed.obj):
                 self._authorize_name(changed.obj)
             if isinstance(changed.after, Network) and changed.after.spec.ingress:
@@ -164,9 +167,10 @@ class Access:
                     f"volume {_name(changed.after)}", privileges.of_volume(changed.after.spec, previous)
                 )
             if isinstance(changed.after, Secret):
-                backup_volumes = [v.spec.name for v in view.volumes() if meant_for_backups(changed.after, v)]
+                backup_volumes = [v for v in view.volumes() if meant_for_backups(changed.after, v)]
                 self._refuse(
-                    f"secret {_name(changed.after)}", [f"the backups of {name}" for name in backup_volumes]
+                    f"secret {_name(changed.after)}",
+                    [phrase("the backups of {}", mention(v)) for v in backup_volumes],
                 )
             if changed.after is not None:
                 claims.authorize(changed.before, changed.after)
@@ -194,9 +198,9 @@ class Access:
                 f"{setting}: this requires the admin role"
             )
 
-    def authorize_change(self, view: View, obj: Object) -> None:
+    def authorize_change(self, view: View, obj: Object, *, is_requested: bool = False) -> None:
         """Raise PermissionDenied unless the user may change the object, and it is not reserved."""
-        self.authorize_owner(obj)
+        self.authorize_owner(obj, is_requested=is_requested)
         if isinstance(obj, Secret):
             self._refuse_reserved(obj.spec.name, obj.reserved_for)  # a removed one has left the view
             self.authorize_secrets(view, [obj.spec.name])
@@ -210,8 +214,10 @@ class Access:
                 "stack, or the admin role if the cluster has no such volume"
             )
 
-    def authorize_owner(self, obj: Object) -> None:
-        """Raise PermissionDenied unless the user may change the object."""
+    def authorize_owner(self, obj: Object, *, is_requested: bool = False) -> None:
+        """Raise PermissionDenied unless the user may change the object.
+
+        With `is_requested`, its name and stack are those that she has asked for, so they are no secret to her."""
         if self.grants is None:
             return
         if isinstance(obj, (Node, Cluster)):
@@ -220,11 +226,18 @@ class Access:
             )
         stack = stack_of(obj)
         if not self.may("operator", stack):
-            location = f"in stack {stack}" if stack else "not in a stack"
+            name, shown_stack = (text if is_requested else mention(obj, text) for text in (_name(obj), stack))
+            location = phrase("in stack {}", shown_stack) if stack else "not in a stack"
             scope = "it" if stack else "the whole cluster (`pyswarm deploy` puts objects in a stack)"
             raise PermissionDenied(
-                f"{self.name} may not change {kind_of(obj)} {_name(obj)}, which is {location}: this requires the "
-                f"operator role for {scope}"
+                phrase(
+                    "{} may not change {} {}, which is {}: this requires the operator role for {}",
+                    self.name,
+                    kind_of(obj),
+                    name,
+                    location,
+                    scope,
+                )
             )
 
     def may_replace_image(self, view: View, service: Service) -> bool:
@@ -312,14 +325,19 @@ class Access:
             if isinstance(version, Service):
                 partners = _privileged_partners(view, version.spec.task)
                 self._refuse(
-                    f"service {after.spec.name}", [f"volumes shared with {name}" for name in partners]
+                    f"service {after.spec.name}",
+                    [phrase("volumes shared with {}", mention(partner)) for partner in partners],
                 )
 
-    def _refuse(self, subject: str, reasons: list[str]) -> None:
+    def _refuse(self, subject: str, reasons: Sequence[str]) -> None:
         if reasons:
             raise PermissionDenied(
-                f"{subject} needs more access to its node than {self.name} may grant ({', '.join(reasons)}): "
-                "this requires the admin role"
+                phrase(
+                    "{} needs more access to its node than {} may grant ({}): this requires the admin role",
+                    subject,
+                    self.name,
+                    join(", ", reasons),
+                )
             )
 
 
@@ -402,14 +420,14 @@ def _has_privileges(view: View, task: TaskSpec) -> bool:
     return bool(privileges.of_task(task) or reserved_secrets.mounted_by(view, task))
 
 
-def _privileged_partners(view: View, task: TaskSpec) -> list[str]:
-    """Return the names of the privileged services that `volumes_from` connects with the task, even indirectly."""
-    partners, pending = dict[str, TaskSpec](), sharing_partners(task.container)
+def _privileged_partners(view: View, task: TaskSpec) -> list[Service]:
+    """Return the privileged services that `volumes_from` connects with the task, even indirectly."""
+    partners, pending = dict[str, Service](), sharing_partners(task.container)
     while pending:
         if (name := pending.pop()) not in partners and (service := view.service_named(name)):
-            partners[name] = service.spec.task
+            partners[name] = service
             pending += sharing_partners(service.spec.task.container)
-    return sorted(name for name, partner in partners.items() if _has_privileges(view, partner))
+    return [partner for _, partner in sorted(partners.items()) if _has_privileges(view, partner.spec.task)]
 
 
 def access_of(view: View, peer: Peer, now: float, *, allow_idle: bool = False) -> Access:
@@ -438,6 +456,10 @@ def _with_previews(view: View, grants: tuple[Grant, ...]) -> tuple[Grant, ...]:
         for grant in grants
         for preview in view.stack(grant.stack).previews
     )
+
+
+def viewer_of(view: View, stacks: Iterable[str]) -> Access:
+    return Access(grants=_with_previews(view, tuple(Grant(role="viewer", stack=stack) for stack in stacks)))
 
 
 def operator_of(stack: str) -> tuple[Grant, ...]:

@@ -13,16 +13,17 @@ from typing import Any, TypeVar
 
 from manager.auth import images
 from manager.auth.rbac import Access
-from manager.core.names import HIDDEN_NAME, Names
+from manager.auth.readers import Reader
 from manager.core.state import View
-from pyswarm.api import EventMessage, InfoResponse, ListResponse, NodeReply, ObjectBox
+from pyswarm.api import EventMessage, InfoResponse, ListResponse, NodeCommand, NodeReply, ObjectBox
 from pyswarm.api.node_commands import DiskUse, ListImages, ListVolumes, Sizes, Struct, VolumeCopies
-from pyswarm.errors import PyswarmError
+from pyswarm.errors import Conflict, PyswarmError, reworded
 from pyswarm.identity.stack_names import member_name
 from pyswarm.objects import Cluster, Finding, Node, NodeDescription, NodeDrain, Service, Task, Volume
 from pyswarm.objects.anonymous_volumes import mounts_of
 from pyswarm.objects.nodes import RECORDS_CHECK
 from pyswarm.rules.nodes import disks
+from pyswarm.status.phrases import HIDDEN
 
 T = TypeVar("T")
 
@@ -37,16 +38,16 @@ _VOLUME_KEYS = ("Name", "Driver", "Mountpoint", "CreatedAt", "Labels", "Options"
 _COPY_KEYS = ("Name", "Size", "WrittenAt", "CopiedAt", "Open")
 
 
-def filter_response(access: Access, view: View, request: object, response: T) -> T:
+def filter_response(access: Access, view: View, response: T) -> T:
     """Return a response of the Control service as the user may see it."""
     if access.may("viewer"):
         return response
-    return Names(view, access.sees, request).in_reply(_Filter(access, view).message(response))
+    return Reader(view, access.sees).render(_Filter(access, view).message(response))
 
 
-def filter_error(access: Access, view: View, request: object, error: PyswarmError) -> PyswarmError:
+def filter_error(access: Access, view: View, error: PyswarmError) -> PyswarmError:
     """Return an error of the Control service as the user may see it."""
-    return error if access.may("viewer") else Names(view, access.sees, request).in_error(error)
+    return error if access.may("viewer") else Reader(view, access.sees).render_error(error)
 
 
 def filter_reply(access: Access, view: View, verb: str, reply: NodeReply) -> NodeReply:
@@ -56,6 +57,21 @@ def filter_reply(access: Access, view: View, verb: str, reply: NodeReply) -> Nod
     return replace(
         reply, text=json.dumps(RESULT_FILTERS[verb](_Filter(access, view), json.loads(reply.text)))
     )
+
+
+def filter_volume_error(access: Access, view: View, command: NodeCommand, reply: NodeReply) -> NodeReply:
+    """Return a node's refusal to work on a volume as the user may see it. A node names the volume's users."""
+    if access.may("viewer") or not isinstance(error := reply.error(), Conflict):
+        return reply
+    name = json.loads(command.args).get("name")
+    users = (
+        task
+        for task in view.tasks_of_node(command.node)
+        if any(mount.source == name for mount in mounts_of(task))
+    )
+    if all(map(access.sees, users)):
+        return reply
+    return NodeReply.of_error(reworded(error, f"volume {name} is in use by {HIDDEN}"))
 
 
 @dataclass
@@ -144,9 +160,7 @@ class _Filter:
             name, id = row.get("Writer", ""), row.get("WriterId", "")
             visible = self._sees(Task, id) or name.startswith(prefixes)
             return (
-                {"Writer": name, "WriterId": id}
-                if visible
-                else {"Writer": name and HIDDEN_NAME, "WriterId": ""}
+                {"Writer": name, "WriterId": id} if visible else {"Writer": name and HIDDEN, "WriterId": ""}
             )
 
         return [_only(_COPY_KEYS, row) | writer(row) for row in rows]

@@ -18,11 +18,11 @@ from manager.auth.rbac import Access, access_of
 from manager.auth.visibility import filter_error, filter_response
 from manager.auth.withholding import Withholding
 from manager.core.controller import Controller, requested_by
-from manager.core.names import display_name
 from manager.core.state import Changed, View
 from pyswarm.api import ExecInputMessage, NodeCommand, methods
 from pyswarm.api.methods import AnyMethod, Duplex, RequestT, ResponseT, ServerStream, Unary
 from pyswarm.errors import Conflict, PermissionDenied, PyswarmError
+from pyswarm.identity.mentions import display_name
 from pyswarm.objects import Cluster, Task
 from pyswarm.plumbing.clock import Clock
 from pyswarm.plumbing.concurrency import until_cut
@@ -54,7 +54,7 @@ class Authorizer:
     async def unary(self, method: Unary[RequestT, ResponseT], request: RequestT, peer: Peer) -> ResponseT:
         access = await self._admit(method, request, peer) if peer.role == "user" else Access(name=peer.by)
         author = "" if method in _SESSION_METHODS else access.name
-        with requested_by(author), self._filtering_errors(access, request):
+        with requested_by(author), self._filtering_errors(access):
             response = await self._control.unary(method, request, peer)
         return self._for_reader(access, request, response)
 
@@ -93,14 +93,14 @@ class Authorizer:
     def _for_reader(self, access: Access, request: object, reply: ResponseT) -> ResponseT:
         """Return a response or a stream's item as the caller may read it. All of them pass here."""
         view = self._controller.state.view
-        return self._withholding.reply(access, view, request, filter_response(access, view, request, reply))
+        return self._withholding.reply(access, view, request, filter_response(access, view, reply))
 
     @contextmanager
-    def _filtering_errors(self, access: Access, request: object) -> Generator[None]:
+    def _filtering_errors(self, access: Access) -> Generator[None]:
         try:
             yield
         except PyswarmError as error:
-            filtered = filter_error(access, self._controller.state.view, request, error)
+            filtered = filter_error(access, self._controller.state.view, error)
             if filtered is error:
                 raise
             raise filtered from None
@@ -177,7 +177,7 @@ class Authorizer:
         if access.until:
             end = asyncio.get_running_loop().call_later(0, cancel_when_session_ends)
         try:
-            with self._filtering_errors(access, request):
+            with self._filtering_errors(access):
                 async with aclosing(until_cut(stream, tasks, _access_changed_error)) as messages:
                     async for message in messages:
                         # A role for one stack also covers the previews that were opened since the stream began.

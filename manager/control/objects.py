@@ -17,7 +17,6 @@ from manager.cluster.settings import change_settings
 from manager.core.controller import Controller
 from manager.core.factory import ObjectFactory
 from manager.core.manager_info import ManagerInfo
-from manager.core.names import display_name
 from manager.core.planner import Transaction
 from manager.core.state import View
 from manager.core.writes import dry_run, when_free
@@ -51,6 +50,7 @@ from pyswarm.api import (
     Write,
 )
 from pyswarm.errors import Conflict, Fatal, Invalid, PermissionDenied
+from pyswarm.identity.mentions import display_name
 from pyswarm.identity.workloads import RUN, workload_of
 from pyswarm.objects import Cluster, Config, Kind, Node, Object, Reason, Secret, Service, Volume
 from pyswarm.plumbing.clock import Clock, encode_id

@@ -10,10 +10,10 @@ from functools import partial
 
 from manager.auth import images, visibility
 from manager.auth.permissions import Permissions
+from manager.auth.readers import Reader
 from manager.core.broker import Conversation, LogBroker
 from manager.core.controller import Controller
 from manager.core.factory import ObjectFactory
-from manager.core.names import Names
 from manager.core.state import View
 from manager.history.command_events import RECORDED, event_of_demand
 from manager.history.event_stream import Events
@@ -60,6 +60,8 @@ from pyswarm.errors import Conflict, Invalid, NoSuchObject, PyswarmError, Unavai
 from pyswarm.identity.stack_names import stack_of
 from pyswarm.objects import Task, TaskState
 from pyswarm.plumbing.concurrency import run_concurrently
+from pyswarm.status.phrases import phrase
+from pyswarm.status.reasons import quote, task_error
 from pyswarm.transport.rpc import Peer
 
 COMMAND_DEPTH = 32
@@ -102,8 +104,9 @@ class AgentStreams:
         task = await self.permissions.find("task", first.start.task, peer)
         assert isinstance(task, Task)
         if task.status.state != TaskState.RUNNING and task.status.state != TaskState.STARTING:
-            why = f": {task.status.err}" if task.status.err else ""
-            raise Conflict(f"task {task.name} is not running (it is {task.status.state.name.lower()}{why})")
+            error, state = task_error(task.status), task.status.state.name.lower()
+            why = phrase(": {}", quote(error)) if error else ""
+            raise Conflict(phrase("task {} is not running (it is {}{})", task.name, state, why))
         demand = Demand(id="", exec=replace(first.start, task=task.id))
         await self._record(demand, task.node_id, peer)
         async with (
@@ -127,7 +130,7 @@ class AgentStreams:
         transfer = Transfer(phase="waiting", done=0, total=0)
         if holder := find_holder():
             access = await self.controller.read(partial(self.permissions.access, peer=peer))
-            transfer["waits_for"] = Names(self.controller.state.view, access.sees).in_text(holder.describe())
+            transfer["waits_for"] = Reader(self.controller.state.view, access.sees).render(holder.describe())
         return transfer
 
     async def command(self, messages: AsyncIterator[NodeCommand], peer: Peer) -> AsyncGenerator[NodeReply]:
@@ -169,7 +172,7 @@ class AgentStreams:
                             await record_dump(self.controller, read(DumpDatabase, first.args).task)
                         if first.verb == Health.verb and reply.kind == "result":
                             reply = await self._mask_health_log(first, reply, peer)
-                        yield await self._filter_reply(first.verb, reply, peer)
+                        yield await self._filter_reply(first, reply, peer)
                         if reply.kind in ("result", "error"):
                             return
             raise Unavailable(f"the connection to node {conversation.node_name} was lost")
@@ -218,7 +221,14 @@ class AgentStreams:
 
         return await self.controller.read(mask)
 
-    async def _filter_reply(self, verb: str, reply: NodeReply, peer: Peer) -> NodeReply:
+    async def _filter_reply(self, command: NodeCommand, reply: NodeReply, peer: Peer) -> NodeReply:
+        verb = command.verb
+        if reply.kind == "error" and verb.startswith("volume."):
+            return await self.controller.read(
+                lambda view: visibility.filter_volume_error(
+                    self.permissions.access(view, peer), view, command, reply
+                )
+            )
         if verb not in visibility.RESULT_FILTERS or reply.kind != "result":
             return reply
         return await self.controller.read(

@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
-from manager.core.names import display_name
 from manager.core.state import View
 from pyswarm.errors import AlreadyExists, Conflict
+from pyswarm.identity.mentions import display_name, mention
 from pyswarm.objects import Config, Network, Secret, Service, Volume
 from pyswarm.rules.tasks.states import holds_resources, lost
+from pyswarm.status.phrases import join, phrase
 
 
 class RemovalPending(Conflict):
@@ -28,9 +29,14 @@ def check_free(view: View, cls: type[Service | Network | Volume | Secret | Confi
         return
     kind_name = cls.__name__.lower()
     if isinstance(taken, (Service, Network)) and taken.pending_delete:
-        left = ", ".join(_not_stopped(view, taken))
+        left = join(", ", _not_stopped(view, taken))
         raise RemovalPending(
-            f"{kind_name} {name} is still being removed{left and f': {left}'}: try again when it is gone",
+            phrase(
+                "{} {} is still being removed{}: try again when it is gone",
+                kind_name,
+                name,
+                left and phrase(": {}", left),
+            ),
             taken,
         )
     raise AlreadyExists(f"{kind_name} {name} already exists")
@@ -42,7 +48,7 @@ def _not_stopped(view: View, removed: Service | Network) -> list[str]:
     tasks = view.tasks_of_service(removed.id) if service else view.tasks_of_network(removed.id)
     blocking = [(task, view.node(task.node_id)) for task in tasks if holds_resources(task)]
     return sorted(
-        f"task {task.name} has not stopped on node {display_name(node)}"
+        phrase("task {} has not stopped on node {}", mention(task, task.name), display_name(node))
         for task, node in blocking
         if node is not None and not lost(node)
     )

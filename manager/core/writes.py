@@ -12,6 +12,7 @@ from manager.core.planner import Transaction
 from pyswarm.api import ALL_RISKS, DeployRequest, DeployResponse, RollbackStackRequest
 from pyswarm.plumbing.clock import Clock
 from pyswarm.plumbing.concurrency import within
+from pyswarm.status.reasons import quote
 
 T = TypeVar("T")
 REMOVAL_WAIT = 60.0
@@ -53,6 +54,6 @@ def with_all_warnings(response: DeployResponse) -> DeployResponse:
     texts = (
         *(warning.text for warning in response.image_warnings),
         *response.warnings,
-        *(risk.text for risk in response.all_risks),
+        *map(quote, response.all_risks),
     )
     return replace(response, warnings=texts, plain_warnings=response.warnings)

@@ -7,12 +7,14 @@ from collections.abc import Iterable, Mapping
 from manager.core.planner import Transaction
 from manager.core.state import View
 from pyswarm.errors import Conflict
+from pyswarm.identity.mentions import mention
 from pyswarm.identity.workloads import recorded_stack
 from pyswarm.objects import Service
 from pyswarm.rules.domains.syntax import HTTP_PORT, HTTPS_PORT, new_host_proxy_ports, published_proxy_ports
 from pyswarm.specs import ServiceSpec
 from pyswarm.status import wording
 from pyswarm.status.codes import Code
+from pyswarm.status.phrases import phrase
 from pyswarm.status.reasons import reason
 
 
@@ -43,10 +45,20 @@ def check_domains(tx: Transaction, service: Service, leftovers: Mapping[str, str
     for address in (route.address for route in spec.domains):
         for other in _staying(view.services_at_address(address)):
             if other.id != service.id:
-                advice = _how_to_move(spec, other.spec) if tx.sees(other) else "ask an administrator"
+                way = (
+                    mention(other, _how_to_move(spec, other.spec))
+                    if tx.sees(other)
+                    else "ask an administrator"
+                )
+                advice = leftovers.get(other.id) or phrase("use another host or path, or {}", way)
                 raise Conflict(
-                    f"service {spec.name}: domain {address} is already used by service {other.spec.name}: "
-                    + leftovers.get(other.id, f"use another host or path, or {advice}")
+                    phrase(
+                        "service {}: domain {} is already used by service {}: {}",
+                        spec.name,
+                        address,
+                        mention(other),
+                        advice,
+                    )
                 )
     publishers = (
         view.services_with_port(HTTP_PORT) + view.services_with_port(HTTPS_PORT) if spec.domains else []
@@ -55,14 +67,21 @@ def check_domains(tx: Transaction, service: Service, leftovers: Mapping[str, str
         other_port = _proxy_port(other.spec, "ingress" if had_domains else "")
         for routed, published, port in ((service, other, other_port), (other, service, own_port)):
             if routed.spec.domains and port:
-                host = routed.spec.domains[0].host
-                advice = f"give {published.spec.name} a domain instead"
+                host = mention(routed, routed.spec.domains[0].host)
+                advice = phrase("give {} a domain instead", mention(published))
                 if published.spec.domains and tx.sees(published):
                     advice = "remove that entry from its `ports`, because a domain needs none"
-                advice = leftovers.get(other.id, f"publish another port, or {advice}")
+                advice = leftovers.get(other.id) or phrase("publish another port, or {}", advice)
                 raise Conflict(
-                    f"service {published.spec.name} publishes port {port}, which every node's proxy needs for the "
-                    f"domain {host} of service {routed.spec.name}: {advice}"
+                    phrase(
+                        "service {} publishes port {}, which every node's proxy needs for the domain {} of "
+                        "service {}: {}",
+                        mention(published),
+                        port,
+                        host,
+                        mention(routed),
+                        advice,
+                    )
                 )
 
 

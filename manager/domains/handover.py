@@ -9,12 +9,14 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 
 from manager.core.planner import Transaction
+from pyswarm.identity.mentions import mention
 from pyswarm.identity.workloads import recorded_stack
 from pyswarm.objects import Service
 from pyswarm.rules.data.mounts import share_data
 from pyswarm.rules.domains.exposure import MAX_NEW_ADDRESSES, match_routes, narrow_route
 from pyswarm.rules.tasks.route_ports import published_port
 from pyswarm.specs import Route, ServiceSpec
+from pyswarm.status.phrases import phrase
 
 
 def begin(tx: Transaction, requested: Sequence[Service], stack: str = "") -> list[str]:
@@ -39,7 +41,7 @@ def begin(tx: Transaction, requested: Sequence[Service], stack: str = "") -> lis
         )
         if changed != old:
             tx.put(changed)
-            notes += (_note(route, old.spec, owners[route.address].spec) for route in changed.outgoing_routes)
+            notes += (_note(route, old, owners[route.address]) for route in changed.outgoing_routes)
     return notes
 
 
@@ -58,9 +60,15 @@ def _find_splits(
                 yield id, route
 
 
-def _note(route: Route, old: ServiceSpec, new: ServiceSpec) -> str:
-    note = f"domain {route.address} moves from {old.name} to {new.name} once that service is ready"
-    return f"{note}, without a canary" if new.canary else note
+def _note(route: Route, old: Service, new: Service) -> str:
+    ending = ", without a canary" if new.spec.canary else ""
+    return phrase(
+        "domain {} moves from {} to {} once that service is ready{}",
+        route.address,
+        mention(old),
+        mention(new),
+        ending,
+    )
 
 
 def _served_before(tx: Transaction) -> Mapping[str, Sequence[Route]]:

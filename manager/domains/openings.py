@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
 
-from manager.core.names import HIDDEN_NAME
 from manager.core.planner import Transaction
 from manager.core.staged import Staged
 from manager.domains.routing.previews import guard_preview
+from pyswarm.identity.mentions import mention
 from pyswarm.identity.stack_names import stack_of
 from pyswarm.identity.workloads import is_project_service
 from pyswarm.objects import Object, PreviewSettings, Reason, Service, StackPreviews
@@ -18,23 +18,13 @@ from pyswarm.rules.domains.private_domains import describe_openings
 from pyswarm.rules.domains.traefik_labels import list_ignored_guards
 from pyswarm.specs import ServiceSpec
 from pyswarm.status.codes import Code
+from pyswarm.status.phrases import phrase
 from pyswarm.status.reasons import reason
 from pyswarm.status.risks import RiskCode, new_risk
 
 
-def find_shown(staged: Staged) -> Iterator[Reason]:
-    """Find the openings as the user may see them: the path of another team's route is hidden."""
-    tx = staged.tx
-    for opening in find_staged(tx):
-        address = opening.argument("address")
-        host, _, path = address.partition("/")
-        services = [*tx.view.services_at_host(host), *(old for old, _ in staged.updated(Service))]
-        owners = [service for service in services if address in _list_addresses(service)]
-        if path and owners and not any(map(tx.sees, owners)):
-            arguments = {argument.name: argument.value for argument in opening.arguments}
-            yield reason(Code(opening.code), **arguments | {"address": f"{host}/{HIDDEN_NAME}"})
-        else:
-            yield opening
+def find_opened(staged: Staged) -> Iterable[Reason]:
+    return find_staged(staged.tx)
 
 
 def find_kept_guards(staged: Staged) -> Iterable[Reason]:
@@ -116,7 +106,21 @@ def find_staged(tx: Transaction) -> list[Reason]:
             openings += describe_openings(
                 as_specs(earlier.settings, settings.domain), as_specs(settings, settings.domain)
             )
-    return openings
+    return [
+        opening if opening.code == Code.GUARD_BYPASSED else _with_owner(tx, opening) for opening in openings
+    ]
+
+
+def _with_owner(tx: Transaction, opening: Reason) -> Reason:
+    """Return the opening with a reference to the service that has its path, which may be another team's."""
+    address = opening.argument("address")
+    host, slash, path = address.partition("/")
+    changed = (change.before for change in tx.changes if isinstance(change.before, Service))
+    owners = (s for s in (*changed, *tx.view.services_at_host(host)) if address in _list_addresses(s))
+    owner = next(owners, None)
+    arguments = {argument.name: argument.value for argument in opening.arguments}
+    arguments["address"] = phrase("{}{}{}", host, slash, mention(owner, path) if owner else path)
+    return reason(Code(opening.code), **arguments)
 
 
 def as_specs(settings: PreviewSettings, domain: str) -> Specs:

@@ -17,7 +17,6 @@ from manager.auth.rbac import Access, access_of
 from manager.auth.redaction import box, redacted
 from manager.auth.withholding import Withholding
 from manager.core.controller import Controller
-from manager.core.names import display_name
 from manager.core.state import Changed, View
 from manager.history.command_events import COMMAND_KINDS
 from manager.history.events import EventHistory
@@ -29,6 +28,7 @@ from pyswarm.api import (
 )
 from pyswarm.api.control import unbox
 from pyswarm.errors import Invalid, Unavailable
+from pyswarm.identity.mentions import display_name
 from pyswarm.identity.stack_names import stack_of
 from pyswarm.objects import (
     KINDS,

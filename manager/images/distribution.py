@@ -171,7 +171,7 @@ class ImageRelay:
                     return
                 elif reply.kind == "error":
                     raise NotFound(reply.text)
-            raise Unavailable(f"the connection to node {source} was lost")
+            raise Unavailable(f"the connection to node {conversation.node_name} was lost")
 
 
 def holders(view: View, reference: str, node_id: str) -> list[str]:

@@ -58,7 +58,15 @@ def control_handlers(parts: LeaderParts) -> Handlers:
         parts.withholding,
     )
     deploys = DeployService(
-        controller, clock, permissions, factory, pinning, supervisor, dispatcher.broker, parts.info.node_id
+        controller,
+        clock,
+        permissions,
+        factory,
+        pinning,
+        supervisor,
+        dispatcher.broker,
+        parts.info.node_id,
+        follower.preparations,
     )
     revisions = RevisionService(
         controller, clock, permissions, factory, supervisor, follower, parts.inventory

@@ -64,6 +64,7 @@ MIGRATIONS: Sequence[Migration] = (
     authors.record_identities,  # 18
     encodings.convert_deployed_env_files,  # 19
     revisions.mask_outputs,  # 20
+    reasons.withhold_refusals,  # 21
 )
 """A migration's number is its position. Never reorder or remove a released entry."""
 

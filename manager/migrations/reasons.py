@@ -1,4 +1,4 @@
-"""Gives each stored status text its `Reason`."""
+"""Brings stored status texts and reasons into today's form."""
 
 from __future__ import annotations
 
@@ -7,7 +7,10 @@ from dataclasses import replace
 
 from manager.migrations import status_texts
 from manager.migrations.old_state import OldState
-from pyswarm.objects import Object, Reason, UpdateStatus
+from pyswarm.objects import Object, Reason, StackRevision, UpdateStatus
+from pyswarm.status.codes import Code
+from pyswarm.status.phrases import restore
+from pyswarm.status.reasons import new_argument
 
 
 def add_reasons(old: OldState) -> Iterator[Object]:
@@ -32,6 +35,19 @@ def add_reasons(old: OldState) -> Iterator[Object]:
     for node in old.view.nodes():
         cause = _reason_for(node.status.message, node.status.reason, status_texts.other)
         yield replace(node, status=replace(node.status, reason=cause))
+
+
+def withhold_refusals(old: OldState) -> Iterator[Object]:
+    """Up to 0.9.0, the error that ended a revision or its rollback had no references, and it may name any object."""
+    for revision in old.view.all(StackRevision):
+        failure, refusal = map(_withheld, (revision.reason, revision.rollback_refusal))
+        yield replace(revision, reason=failure, rollback_refusal=refusal)
+
+
+def _withheld(stored: Reason | None) -> Reason | None:
+    if stored is None or stored.code != Code.ERROR or any(argument.parts for argument in stored.arguments):
+        return stored
+    return replace(stored, arguments=(new_argument("detail", restore(stored.text, ())),))
 
 
 def _reason_for(text: str, stored: Reason | None, parse: Callable[[str], Reason]) -> Reason | None:

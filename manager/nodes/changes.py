@@ -7,7 +7,6 @@ from contextlib import suppress
 from dataclasses import replace
 from ipaddress import ip_address
 
-from manager.core.names import display_name
 from manager.core.planner import Transaction
 from manager.core.state import View
 from manager.keys import trust
@@ -15,6 +14,7 @@ from manager.raft.addresses import check_promotion, voters
 from pyswarm import protocol
 from pyswarm.api import HeldVolumesResponse
 from pyswarm.errors import Conflict, Invalid, NotFound
+from pyswarm.identity.mentions import display_name
 from pyswarm.objects import Node, NodeState, RemovedNode, TaskState
 from pyswarm.rules import validate
 from pyswarm.rules.networks.node_addresses import MAX_EXTERNAL

@@ -32,8 +32,8 @@ from pyswarm.rules.stacks.revisions import (
 LOG_LINES = 5
 
 
-def unreported(view: View, since: float) -> Iterator[tuple[StackRevision, Notice]]:
-    """Yield (stack revision, notification) for each unreported deploy that finished at or after `since`, oldest first.
+def unreported(view: View, since: float) -> Iterator[tuple[StackRevision, StackRevision | None]]:
+    """Yield (revision, its rollback) for each unreported deploy that finished at or after `since`, oldest first.
 
     A failed deploy is not yielded until its automatic rollback has finished, so that one notification can report both.
     """
@@ -47,7 +47,7 @@ def unreported(view: View, since: float) -> Iterator[tuple[StackRevision, Notice
         history = view.revisions(revision.stack)
         rollback = next((each for each in history if each.number == revision.rolled_back_by), None)
         if rollback is None or not in_progress(rollback):
-            yield revision, _write_notice(view, revision, rollback)
+            yield revision, rollback
 
 
 def _has_news(revision: StackRevision) -> bool:
@@ -56,7 +56,7 @@ def _has_news(revision: StackRevision) -> bool:
     return revision.state in ("succeeded", "failed")
 
 
-def _write_notice(view: View, revision: StackRevision, rollback: StackRevision | None) -> Notice:
+def write_notice(view: View, revision: StackRevision, rollback: StackRevision | None) -> Notice:
     if revision.state == "succeeded":
         return _succeeded(view, revision)
     is_failure_sent = revision.state == "failed" and REPORTS_PROBLEMS.holds(view.stack(revision.stack).kind)

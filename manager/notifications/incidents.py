@@ -46,8 +46,11 @@ def _is_due(channel: Channel, incident: Incident, now: float) -> bool:
     return len(channel.outbox) < outbox.MAX_WAITING and undelivered.is_resend_due(channel, incident, now)
 
 
-def report(id: str, alarm: Alarm, notice: Notice, duration: float, tx: Transaction) -> None:
-    channels = not_notified(id, notice, tx.now, tx.view)
+def report(
+    id: str, alarm: Alarm, notice: Notice, duration: float, stacks: tuple[str, ...], tx: Transaction
+) -> None:
+    """Tell the channels that have this filter of `stacks`, for whose readers the notice is worded."""
+    channels = [channel for channel in not_notified(id, notice, tx.now, tx.view) if channel.stacks == stacks]
     outbox.post(tx, replace(notice, incident=id), channels)
     tx.put(_with_channels(tx.view, id, alarm, replace(notice, at=tx.now - duration), channels))
 

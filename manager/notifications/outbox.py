@@ -10,10 +10,14 @@ from __future__ import annotations
 from collections.abc import Iterable
 from dataclasses import replace
 
+from manager.auth.rbac import Access
+from manager.auth.readers import Reader
 from manager.core.planner import Transaction
+from manager.core.state import View
 from manager.notifications import undelivered
 from pyswarm.identity.stack_kinds import REPORTS_PROBLEMS
 from pyswarm.objects import Channel, Notice
+from pyswarm.plumbing.grouping import group_by
 
 MAX_WAITING = 50
 """The most messages that wait for one channel. Past that, the oldest are dropped."""
@@ -27,6 +31,17 @@ def wants(channel: Channel, notice: Notice) -> bool:
         and (not channel.topics or notice.topic in channel.topics)
         and (not channel.stacks or notice.stack in channel.stacks)
     )
+
+
+def group_by_reader(
+    view: View, channels: Iterable[Channel] | None = None
+) -> list[tuple[Reader, list[Channel]]]:
+    """Return the `channels` (by default, all) with their readers. A channel for some stacks reads as their viewer."""
+    groups = group_by(view.all(Channel) if channels is None else channels, lambda channel: channel.stacks)
+    return [
+        (Reader.of_stacks(view, stacks) if stacks else Reader(view, Access().sees), list(members))
+        for stacks, members in groups.items()
+    ]
 
 
 def post(tx: Transaction, notice: Notice, channels: Iterable[Channel] | None = None) -> None:

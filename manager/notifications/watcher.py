@@ -17,6 +17,7 @@ from manager.core.state import Changed, View
 from manager.networks.data_path.paths import list_paths
 from manager.notifications import deploys, incidents, outbox, problems
 from manager.notifications.alarms.alarm import Alarm
+from manager.notifications.stack_wording import StackWording
 from pyswarm.api import StateBackup
 from pyswarm.errors import Conflict, Unavailable
 from pyswarm.objects import Channel, Incident, Notice, PathReport, ProxyReport, StackRevision
@@ -74,9 +75,11 @@ class Watcher:
             log.exception("checking the cluster for events that need a notification failed unexpectedly")
 
     def _find_alarms(self, view: View) -> tuple[dict[str, Alarm], list[Incident]]:
+        return incidents.match(view, self._find_by_key(view).values()), list(view.all(Incident))
+
+    def _find_by_key(self, view: View) -> dict[str, Alarm]:
         paths = [*list_paths(view, self.path_reports)]
-        alarms = problems.find(view, self.reports, self.clock.now(), paths, self.state_backup())
-        return incidents.match(view, alarms.values()), list(view.all(Incident))
+        return problems.find(view, self.reports, self.clock.now(), paths, self.state_backup())
 
     async def _report_problems(self) -> None:
         alarms, stored = await self.controller.read(self._find_alarms)
@@ -92,13 +95,16 @@ class Watcher:
         self._gone = {
             incident.id: self._gone.get(incident.id, now) for incident in stored if incident.id not in alarms
         }
+        wording = StackWording(self._find_by_key)
         for id, since in self._seen.items():
-            await self._report(id, alarms[id], now - since, now - self._failing.get(id, since))
+            await self._report(id, alarms[id], wording, now - since, now - self._failing.get(id, since))
         for id, since in self._gone.items():
             if now - since >= RESOLVE_AFTER:
                 await self.controller.submit(partial(incidents.close, id, now - since))
 
-    async def _report(self, id: str, alarm: Alarm, duration: float, at_this_level: float) -> None:
+    async def _report(
+        self, id: str, alarm: Alarm, wording: StackWording, duration: float, at_this_level: float
+    ) -> None:
         if alarm.notice is None:
             return
         now = self.clock.now()
@@ -109,10 +115,12 @@ class Watcher:
         if at_this_level < OPEN_AFTER + alarm.extra_grace:
             return
         for notice in (alarm.notice, *alarm.other_stacks):
-            if await self.controller.read(partial(incidents.not_notified, id, notice, now)):
-                output = await self.last_lines(alarm.log_task_id) if alarm.log_task_id else ""
-                message = replace(notice, body=f"{notice.body}\n{deploys.log_excerpt(output)}".strip())
-                await self.controller.submit(partial(incidents.report, id, alarm, message, duration))
+            due = await self.controller.read(partial(incidents.not_notified, id, notice, now))
+            output = await self.last_lines(alarm.log_task_id) if due and alarm.log_task_id else ""
+            for stacks in dict.fromkeys(channel.stacks for channel in due):
+                body = await self.controller.read(partial(wording.body_for, stacks, alarm.key, notice))
+                message = replace(notice, body=f"{body}\n{deploys.log_excerpt(output)}".strip())
+                await self.controller.submit(partial(incidents.report, id, alarm, message, duration, stacks))
 
 
 def report_manager_return(tx: Transaction, node_id: str) -> None:
@@ -132,10 +140,10 @@ def _first_added(view: View) -> float:
 
 
 def _report_deploys(tx: Transaction) -> None:
-    for revision, notice in list(deploys.unreported(tx.view, _first_added(tx.view)))[:BATCH_SIZE]:
-        outbox.post(
-            tx, notice, (each for each in tx.view.all(Channel) if each.added_at <= revision.finished_at)
-        )
+    for revision, rollback in list(deploys.unreported(tx.view, _first_added(tx.view)))[:BATCH_SIZE]:
+        earlier = (channel for channel in tx.view.all(Channel) if channel.added_at <= revision.finished_at)
+        for reader, channels in outbox.group_by_reader(tx.view, earlier):
+            outbox.post(tx, deploys.write_notice(tx.view, *reader.render((revision, rollback))), channels)
         tx.put(replace(revision, reported=True))
 
 

@@ -15,6 +15,7 @@ from typing import NamedTuple
 
 from manager import risks
 from manager.auth.rbac import Access
+from manager.auth.readers import Reader
 from manager.core.controller import Controller
 from manager.core.factory import ObjectFactory
 from manager.core.planner import Transaction
@@ -35,6 +36,7 @@ from pyswarm.plumbing.concurrency import within
 from pyswarm.plumbing.grouping import group_by
 from pyswarm.rules.stacks.revisions import in_progress
 from pyswarm.specs import ServiceSpec
+from pyswarm.status.phrases import phrase
 from pyswarm.status.risks import require_accepted
 
 log = logging.getLogger(__name__)
@@ -190,6 +192,8 @@ class ImageUpdater:
             errors |= {service.id: str(error) for service, _ in moved}
         for service in services:
             error, has_failed = skipped.get(service.id, _Skip(errors[service.id]))
+            # The record keeps no references, and all the stack's viewers read it.
+            error = Reader.of_stacks(self.controller.state.view, [stack]).render(error)
             await self._note_result(stack, service.id, error, skips_newest=has_failed)
 
     async def _note_result(self, stack: str, id: str, error: str, *, skips_newest: bool) -> None:
@@ -257,7 +261,7 @@ def _find_refusals(tx: Transaction, factory: ObjectFactory, specs: Sequence[Serv
         except Unconfirmed as error:
             tag = tag_of(image_of(spec))
             command = f"pyswarm service update {accept_flags(error.names)} --image {tag} {spec.name}"
-            refusals[tag] = f"{error}\nTo update it anyway, run `{command}`"
+            refusals[tag] = phrase("{}\nTo update it anyway, run `{}`", error, command)
         tx.undo(mark)
     return refusals
 

@@ -25,6 +25,7 @@ from manager.stacks import notes as lasting_notes
 from manager.stacks.changes import remove_unused_networks
 from pyswarm.api import DeployAction, DeployRequest, DeployResponse, RevisionContent
 from pyswarm.errors import Invalid, NoSuchObject
+from pyswarm.identity.mentions import mention
 from pyswarm.identity.stack_names import has_stack_label
 from pyswarm.identity.workloads import recorded_stack
 from pyswarm.objects import Reason, StackRevision, UpdateStatus, Volume
@@ -46,6 +47,7 @@ from pyswarm.rules.stacks.revisions import (
 from pyswarm.rules.stacks.rollback import Change, restored_spec, same_version
 from pyswarm.specs import ServiceSpec, domain_secrets, with_replicas
 from pyswarm.status.codes import Code
+from pyswarm.status.phrases import phrase
 from pyswarm.status.reasons import reason, with_update_reason
 from pyswarm.status.risks import LEFT_DATA, RiskCode, name_refusing, require_accepted, risk_name
 
@@ -294,7 +296,9 @@ def _planned_content(
                 notes.add(_kept_count_warning(spec, count))
             spec = replace(with_replicas(spec, count), stopped=spec.stopped and running[name].stopped)
         if taken := _taken_routes(tx, plan.target.stack, spec):
-            notes.update(f"domain {address} stays with service {owner}" for address, owner in taken.items())
+            notes.update(
+                phrase("domain {} stays with service {}", address, owner) for address, owner in taken.items()
+            )
             spec = with_domains(spec, tuple(route for route in spec.domains if route.address not in taken))
         _refuse_removed_files(view, origin, content, spec)
         services.append(_with_current_login(view, spec))
@@ -361,7 +365,7 @@ def _taken_routes(tx: Transaction, stack: str, spec: ServiceSpec) -> dict[str, s
     A route that names the service in `take_from` moves instead."""
     sources = {route.address: route.take_from for route in spec.domains}
     return {
-        route.address: other.spec.name
+        route.address: mention(other)
         for other in tx.view.services_with_domains()
         if not other.pending_delete and recorded_stack(other.spec) != stack
         for route in other.spec.domains

@@ -21,6 +21,7 @@ from pyswarm.rules.stacks.revisions import (
     in_progress,
 )
 from pyswarm.status.codes import Code
+from pyswarm.status.phrases import phrase
 from pyswarm.status.reasons import reason
 from pyswarm.status.risks import require_accepted
 
@@ -133,5 +134,5 @@ def _attempt(
         raise
     except PyswarmError as error:
         tx.undo(mark)
-        return reason(Code.ERROR, detail=str(error))
+        return reason(Code.ERROR, detail=phrase("{}", error))
     return None

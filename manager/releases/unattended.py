@@ -14,6 +14,9 @@ from manager.releases import history
 from pyswarm.api import DeployRequest, DeployResponse
 from pyswarm.objects import GitSource
 from pyswarm.rules.stacks.revisions import in_progress
+from pyswarm.status.phrases import shorten
+from pyswarm.status.reasons import quote
+from pyswarm.status.stored_phrases import with_phrases
 
 MAX_WARNINGS, MAX_WARNING_LENGTH = 50, 500
 
@@ -23,7 +26,7 @@ def record_commit(tx: Transaction, request: DeployRequest, response: DeployRespo
     source = tx.view.stack(request.stack).repository
     assert source is not None
     warnings = _bound((*_list_warnings(response), *request.release.git_warnings))
-    tx.put(replace(source, warnings=warnings))
+    tx.put(with_phrases(replace(source, warnings=warnings), *warnings))
     sent_separately = (reason.text for reason in response.kept_protection)
     known = {*source.warnings, *sent_separately} - _find_effects(response)
     _send(tx, source, [text for text in warnings if text not in known])
@@ -45,9 +48,9 @@ def with_late_warnings(
 
     `reported` has all the job's warnings, and `previous` those of the deploy before it."""
     warnings = _bound((*source.warnings, *reported))
-    known = {*source.warnings, *previous}
-    _send(tx, source, [text for text in warnings if text not in known])
-    return replace(source, warnings=warnings)
+    added = [text for text in warnings if text not in source.warnings]
+    _send(tx, source, [text for text in added if text not in previous])
+    return with_phrases(replace(source, warnings=warnings), *added)
 
 
 def record_image_update(tx: Transaction, response: DeployResponse) -> None:
@@ -57,15 +60,16 @@ def record_image_update(tx: Transaction, response: DeployResponse) -> None:
     known = set(updates[-1].update_warnings if updates else ()) - _find_effects(response)
     warnings = _bound(_list_warnings(response))
     new = tuple(text for text in warnings if text not in known)
-    tx.put(replace(history.find(tx.view, stack, number), update_warnings=warnings, new_warnings=new))
+    revision = replace(history.find(tx.view, stack, number), update_warnings=warnings, new_warnings=new)
+    tx.put(with_phrases(revision, *warnings))
 
 
-def record_refusals(tx: Transaction, stack: str, refusals: Iterable[str]) -> None:
+def record_refusals(tx: Transaction, stack: str, refusals: Collection[str]) -> None:
     """Have `status` show why image updates were not made. An alarm sends that."""
     for newest in tx.view.revisions(stack)[-1:]:
         warnings = _bound((*newest.update_warnings, *refusals))
         if warnings != newest.update_warnings:
-            tx.put(replace(newest, update_warnings=warnings))
+            tx.put(with_phrases(replace(newest, update_warnings=warnings), *_bound(refusals)))
 
 
 def _send(tx: Transaction, source: GitSource, warnings: Sequence[str]) -> None:
@@ -73,16 +77,21 @@ def _send(tx: Transaction, source: GitSource, warnings: Sequence[str]) -> None:
         return
     for revision in tx.view.revisions(source.id):
         if revision.number == source.revision and in_progress(revision):
-            tx.put(replace(revision, new_warnings=_bound((*revision.new_warnings, *warnings))))
+            changed = replace(revision, new_warnings=_bound((*revision.new_warnings, *warnings)))
+            tx.put(with_phrases(changed, *warnings))
             return
     # The commit changed nothing or its rollout has ended, so no later message could carry the warnings.
-    outbox.post(tx, warnings_notice(tx.view, source.id, f"commit {source.commit[:7]}", warnings))
+    subject = f"commit {source.commit[:7]}"
+    for reader, channels in outbox.group_by_reader(tx.view):
+        outbox.post(
+            tx, warnings_notice(tx.view, source.id, subject, reader.render(tuple(warnings))), channels
+        )
 
 
 def _list_warnings(response: DeployResponse) -> list[str]:
     """Return the leader's warnings. Risks come first, because a long message is cut."""
     reasons = (*response.all_risks, *response.image_warnings)
-    return [*(reason.text for reason in reasons), *response.warnings]
+    return [*map(quote, reasons), *response.warnings]
 
 
 def _find_effects(response: DeployResponse) -> set[str]:
@@ -92,5 +101,5 @@ def _find_effects(response: DeployResponse) -> set[str]:
 
 
 def _bound(warnings: Iterable[str]) -> tuple[str, ...]:
-    distinct = dict.fromkeys(text[:MAX_WARNING_LENGTH] for text in warnings)
+    distinct = dict.fromkeys(shorten(text, MAX_WARNING_LENGTH) for text in warnings)
     return tuple(distinct)[:MAX_WARNINGS]

@@ -14,12 +14,14 @@ from manager.core.state import View
 from manager.mounts.volume_affinity import Homes, is_unbound, spread_out, writers
 from manager.scheduler.filters import Request, dynamic_reason, ports, request_of, resources, static_reason
 from manager.scheduler.usage import Usage
+from pyswarm.identity.mentions import mention
 from pyswarm.identity.workloads import WAITS_FOR_SHARED_TMPFS
 from pyswarm.objects import Node, Service, Task
 from pyswarm.objects.anonymous_volumes import sharing_partners
 from pyswarm.rules.tasks.constraints import meets_placement
 from pyswarm.rules.tasks.states import live
 from pyswarm.rules.volumes.volume_groups import namespace_owners, needs_several_nodes
+from pyswarm.status.phrases import phrase
 
 
 class VolumeGroups:
@@ -142,8 +144,8 @@ def tmpfs_obstacles(view: View, service: Service) -> Iterator[tuple[str, str]]:
 def _obstacle(view: View, homes: Homes, users: Sequence[Service]) -> str:
     if all(user.spec.mode.kind == "global" for user in users):
         return ""  # each node has its own set of tasks
-    if apart := sorted(user.spec.name for user in users if not _stays_together(user)):
-        return f"{apart[0]} runs on several nodes, and each node has its own tmpfs"
+    if apart := sorted(mention(user) for user in users if not _stays_together(user)):
+        return phrase("{} runs on several nodes, and each node has its own tmpfs", apart[0])
     requests = [_request(view, homes, user) for user in users]
     if len({node_id for request in requests for _, node_id in (*request.volumes, *request.paths)} - {""}) > 1:
         return "their other volumes or bind mounts are on different nodes"

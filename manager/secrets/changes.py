@@ -11,7 +11,9 @@ from manager.core.state import View
 from manager.mounts.volume_affinity import writers
 from manager.secrets.backup_secrets import backup_secret
 from pyswarm.errors import InUse, Invalid
+from pyswarm.identity.mentions import mention
 from pyswarm.objects import Config, Secret
+from pyswarm.status.phrases import join, phrase
 
 
 def update_labels(
@@ -36,10 +38,14 @@ def remove(tx: Transaction, obj: Secret | Config) -> None:
     services = (
         view.services_with_secret(obj.id) if isinstance(obj, Secret) else view.services_with_config(obj.id)
     )
-    if users := sorted({service.spec.name for service in services if not service.pending_delete}):
+    if users := sorted({mention(service) for service in services if not service.pending_delete}):
         # Docker's wording, which its clients show unchanged
         kind_name, noun = type(obj).__name__.lower(), "services" if len(users) > 1 else "service"
-        raise InUse(f"{kind_name} '{obj.spec.name}' is in use by the following {noun}: {', '.join(users)}")
+        raise InUse(
+            phrase(
+                "{} '{}' is in use by the following {}: {}", kind_name, obj.spec.name, noun, join(", ", users)
+            )
+        )
     if isinstance(obj, Secret):
         _refuse_in_settings(view, obj)
     tx.delete(obj)
@@ -59,5 +65,5 @@ def _refuse_in_settings(view: View, secret: Secret) -> None:
     if settings.sso is not None and settings.sso.provider.secret == name:
         raise InUse(f"secret {name} is in use by single sign-on: see `pyswarm user sso`")
     needed = (v for v in view.volumes() if backup_secret(view, v) == secret and writers(view, v.spec.name))
-    if names := ", ".join(volume.spec.name for volume in needed):
-        raise InUse(f"secret {name} is in use by the backups of the following volume(s): {names}")
+    if names := join(", ", map(mention, needed)):
+        raise InUse(phrase("secret {} is in use by the backups of the following volume(s): {}", name, names))

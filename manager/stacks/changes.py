@@ -8,7 +8,6 @@ from dataclasses import replace
 from manager import query
 from manager.core.factory import ObjectFactory
 from manager.core.free_names import RemovalPending
-from manager.core.names import display_name
 from manager.core.planner import Transaction
 from manager.core.staged import Staged
 from manager.core.state import View
@@ -33,6 +32,7 @@ from manager.volumes.notes import volume_warnings
 from pyswarm.api import DeployAction, DeployRequest, DeployResponse
 from pyswarm.docker.labels import BACKUP_LABEL
 from pyswarm.errors import Conflict, Invalid, NotFound, PyswarmError
+from pyswarm.identity.mentions import display_name, mention
 from pyswarm.identity.stack_names import stack_labels, stack_of
 from pyswarm.identity.workloads import ONE_OFF, is_project_service, keeps_replica_containers, workload_of
 from pyswarm.objects import (
@@ -68,6 +68,8 @@ from pyswarm.specs import (
     with_container,
 )
 from pyswarm.status.notes import select_new
+from pyswarm.status.phrases import join, phrase
+from pyswarm.status.reasons import quote
 from pyswarm.status.risks import OPENINGS
 
 
@@ -120,7 +122,7 @@ def deploy(tx: Transaction, factory: ObjectFactory, request: DeployRequest) -> D
     problems += _port_problems(tx, existing, leftovers.advise(tx, request))
     problems += _protection_problems(request)
     if problems:
-        raise Invalid(f"stack {request.stack}: " + "\n".join(problems))
+        raise Invalid(phrase("stack {}: {}", request.stack, join("\n", problems)))
     changed_ids = {action.id for action in actions if action.action != "unchanged"}
     changed = [service for service in existing if service.id in changed_ids]
     warnings += dict.fromkeys(volume_warnings(tx.view, existing))
@@ -129,7 +131,7 @@ def deploy(tx: Transaction, factory: ObjectFactory, request: DeployRequest) -> D
     if any(note.code in OPENINGS for note in shown):  # when it is new, such a note is shown as a risk
         shown = select_new(shown, openings.find_staged(tx))
     new_ports = {risk.text for risk in openings.find_database_ports(Staged(tx, factory))}  # likewise
-    warnings += (note.text for note in shown if note.text not in new_ports)
+    warnings += (quote(note) for note in shown if note.text not in new_ports)
     warnings += [*schedule_warnings(tx.view, existing), *ended_pauses(tx, request.stack)]
     leftovers.start_after_removed(tx, (service.id for service in changed))
     warnings += notes_on_named_volumes(tx, request.stack)
@@ -383,8 +385,12 @@ def _deploy_service(tx: Transaction, stack: str, spec: ServiceSpec) -> DeployAct
         return replace(done, id=new_service(tx, spec).id)
     if belongs_to_other(found, stack) and not found.pending_delete:  # a removed one soon frees its name
         raise Conflict(
-            f"service {spec.name} belongs to the stack or project {_owner(found)}: rename the service in the "
-            "Compose file, or choose another project name"
+            phrase(
+                "service {} belongs to the stack or project {}: rename the service in the Compose file, or choose "
+                "another project name",
+                spec.name,
+                mention(found, _owner(found)),
+            )
         )
     if found.retiring:
         found = replace(found, retiring=False)
@@ -439,7 +445,9 @@ def _remove_stack_objects(
             continue
         if users := users_of(tx.view, obj):
             warnings.append(
-                f"{kind} {name} was not removed: it is in use by the service(s) {', '.join(users)}"
+                phrase(
+                    "{} {} was not removed: it is in use by the service(s) {}", kind, name, join(", ", users)
+                )
             )
             continue
         if isinstance(obj, (Service, Network)):

@@ -91,7 +91,9 @@ def remember(
     `project_notes` is None for a rollback, which reads no files."""
     record = _read_record(tx.view, stack)
     # The leader words its own notes anew each time.
-    changed = replace(record, cluster_notes=_bound(replace(note, text="") for note in cluster_notes))
+    changed = replace(
+        record, cluster_notes=_bound(replace(note, text="", parts=()) for note in cluster_notes)
+    )
     if project_notes is not None:
         changed = replace(changed, project_notes=_bound(project_notes))
     if changed != record:

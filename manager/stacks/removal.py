@@ -15,6 +15,7 @@ from manager.nodes.changes import remove_node
 from manager.secrets import changes as secret_changes
 from manager.volumes.changes import forget_copies
 from pyswarm.errors import Conflict, InUse, Invalid
+from pyswarm.identity.mentions import mention
 from pyswarm.objects import (
     Cluster,
     Config,
@@ -29,6 +30,7 @@ from pyswarm.objects import (
 )
 from pyswarm.rules.volumes.data_loss import node_to_remove
 from pyswarm.specs import NetworkSpec
+from pyswarm.status.phrases import Phrase, join, phrase
 
 
 def remove(tx: Transaction, kind: Kind, ref: str, *, force: bool) -> None:
@@ -57,7 +59,7 @@ def remove(tx: Transaction, kind: Kind, ref: str, *, force: bool) -> None:
             raise Invalid(f"a {kind} cannot be removed directly")
 
 
-def users_of(view: View, obj: Object) -> list[str]:
+def users_of(view: View, obj: Object) -> list[Phrase]:
     match obj:
         case Network(spec=NetworkSpec(ingress=True)):
             services: Iterable[Service] = (s for s in view.services() if needs_ingress(s.spec))
@@ -71,13 +73,15 @@ def users_of(view: View, obj: Object) -> list[str]:
             services = query.services_with_volume(view, obj)
         case _:
             services = ()
-    return sorted({s.spec.name for s in services if not s.pending_delete})
+    return sorted({mention(s) for s in services if not s.pending_delete})
 
 
 def _refuse_in_use(view: View, obj: Volume | Network) -> None:
-    if users := ", ".join(users_of(view, obj)):
+    if users := join(", ", users_of(view, obj)):
         kind_name = type(obj).__name__.lower()
-        raise InUse(f"{kind_name} {obj.spec.name} is in use by the following service(s): {users}")
+        raise InUse(
+            phrase("{} {} is in use by the following service(s): {}", kind_name, obj.spec.name, users)
+        )
 
 
 def _remove_volume(tx: Transaction, volume: Volume) -> None:

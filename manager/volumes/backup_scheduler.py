@@ -40,7 +40,7 @@ from pyswarm.rules.backups.reference import LATEST, BackupReference
 from pyswarm.rules.volumes.backup_rules import choose_backup
 from pyswarm.rules.volumes.generations import generation_of
 from pyswarm.status.codes import Code
-from pyswarm.status.reasons import reason, with_backup_failure
+from pyswarm.status.reasons import with_backup_failure
 
 log = logging.getLogger(__name__)
 
@@ -76,11 +76,12 @@ class BackupScheduler(ScheduledWork):
                 dumps = await await_dumps(self._controller, self._clock, volumes)
                 at = self._clock.now()
                 done = await self._request_backup(volumes, status, at, dumps, requested=requested)
-            failure = reason(Code.PRUNE_FAILED, detail=done["prune_error"]) if done["prune_error"] else None
+            failure = None
+            if done["prune_error"]:
+                failure = await self._failure(Code.PRUNE_FAILED, done["prune_error"], volumes)
             if errors := await self._record_dumps(dumps, done.get("dump_errors", {})):
-                failure = reason(
-                    Code.BACKUP_FAILED, detail=f"{'; '.join(errors)} (only the files were saved)"
-                )
+                detail = f"{'; '.join(errors)} (only the files were saved)"
+                failure = await self._failure(Code.BACKUP_FAILED, detail, volumes)
             for volume, snapshot, to in zip(volumes, done["snapshots"], repositories, strict=True):
                 status[volume.id] = replace(
                     status[volume.id],
@@ -91,7 +92,7 @@ class BackupScheduler(ScheduledWork):
                     generation=generation_of(volume).id,
                 )
         except PyswarmError as error:
-            failure = reason(Code.BACKUP_FAILED, detail=await self._describe(error))
+            failure = await self._failure(Code.BACKUP_FAILED, error, volumes)
             log.warning(
                 "cannot back up volume(s) %s: %s", ", ".join(v.spec.name for v in volumes), failure.text
             )

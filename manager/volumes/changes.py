@@ -46,8 +46,10 @@ from pyswarm.rules.volumes.generations import generation_of, has_data
 from pyswarm.rules.volumes.group_settings import with_own_spec
 from pyswarm.rules.volumes.left_data import left_on, with_left_on
 from pyswarm.rules.volumes.volume_owners import display_name
+from pyswarm.rules.volumes.volume_titles import mention_name
 from pyswarm.specs import VolumeSpec
 from pyswarm.status import reasons
+from pyswarm.status.phrases import phrase
 
 
 def bind_volume(tx: Transaction, volume: Volume, node: str) -> Volume:
@@ -172,7 +174,7 @@ def move_volume(tx: Transaction, volume: Volume, node: str) -> Volume:
         live(task) for member in group for task in users(tx.view, member.spec.name, member.node_id)
     )
     if is_running and (reason := stranded_service(tx.view, group, to)):
-        raise Conflict(f"volume {name} cannot move to node {to.description.hostname}: {reason}")
+        raise Conflict(phrase("volume {} cannot move to node {}: {}", name, to.description.hostname, reason))
     for each in group:
         tx.put(with_new_move(each, to.id, volume.id, tx.now))
     return tx.view.by_name(Volume, name) or volume
@@ -247,8 +249,13 @@ def restore_volume(
     # After the loss of all machines no node may fit the services, but restoring the data comes first
     if eligible and to not in eligible and not (in_use and to.id == volume.node_id):
         raise Conflict(
-            f"volume {name} cannot be restored on node {hostname}: {stranded_service(tx.view, group, to)}; "
-            f"the volume's services can run on {eligible[0].description.hostname}"
+            phrase(
+                "volume {} cannot be restored on node {}: {}; the volume's services can run on {}",
+                name,
+                hostname,
+                stranded_service(tx.view, group, to),
+                eligible[0].description.hostname,
+            )
         )
     for member in members:
         if member.node_id not in ("", to.id) and not only:
@@ -289,10 +296,17 @@ def record_loaded_volume(tx: Transaction, volume: Volume, node: str) -> Volume:
 def _refuse_split(view: View, volume: Volume, restored: Sequence[Volume], hostname: str) -> None:
     """Raise Conflict if a restore on another node would part volumes that a service reads together."""
     if staying := [other for other in staged_group(view, volume) if other not in restored]:
-        name = display_name(volume)
+        name, other = mention_name(volume), mention_name(staying[0])
         raise Conflict(
-            f"volume {name} cannot be restored on node {hostname}: it must share a node with "
-            f"{display_name(staying[0])}, which is not restored. Run `pyswarm volume move {name} {hostname}` first"
+            phrase(
+                "volume {} cannot be restored on node {}: it must share a node with {}, which is not restored. Run "
+                "`pyswarm volume move {} {}` first",
+                name,
+                hostname,
+                other,
+                name,
+                hostname,
+            )
         )
 
 

@@ -13,22 +13,33 @@ from manager.mounts import replica_volumes, shared_volumes
 from manager.mounts.volume_affinity import writers
 from pyswarm.api.node_commands import CloneVolume
 from pyswarm.docker.labels import KEPT_OF
-from pyswarm.objects import SLOT_OF_LABEL, Task, Volume, VolumeMove
+from pyswarm.identity.mentions import mention
+from pyswarm.objects import SLOT_OF_LABEL, Service, Task, Volume, VolumeMove
 from pyswarm.objects.anonymous_volumes import clean_path
 from pyswarm.objects.volumes import writes_to
 from pyswarm.rules.backups.reference import BackupReference
 from pyswarm.rules.tasks.states import holds_resources
-from pyswarm.rules.volumes.volume_owners import display_name
+from pyswarm.rules.volumes.volume_titles import mention_name
 from pyswarm.specs import Mount
+from pyswarm.status.phrases import Phrase, join, phrase
+from pyswarm.status.reasons import move_failure, quote
 
 
 def writing_services(view: View, volume: Volume) -> list[str]:
     """Return the names of the services whose next tasks would write to the volume."""
+    return sorted(service.spec.name for service in _list_writers(view, volume))
+
+
+def mention_writers(view: View, volume: Volume) -> Phrase:
+    return join(", ", sorted(map(mention, _list_writers(view, volume))))
+
+
+def _list_writers(view: View, volume: Volume) -> list[Service]:
     base = volume.spec.labels.get(SLOT_OF_LABEL)
     services = [s for s in writers(view, base or volume.spec.name) if s.spec.volumes_per_slot == bool(base)]
     if owner := replica_volumes.owner(view, volume):
         services += [owner[0], *shared_volumes.sharers(view, volume, readers=False)]
-    return sorted(s.spec.name for s in services if not (s.pending_delete or s.retiring))
+    return [s for s in services if not (s.pending_delete or s.retiring)]
 
 
 def writing_tasks(view: View, volume: Volume) -> list[Task]:
@@ -43,9 +54,11 @@ def writing_tasks(view: View, volume: Volume) -> list[Task]:
 def source_obstacle(view: View, source: Volume) -> str:
     """Return why the volume cannot be copied to any other, or ""."""
     if not source.node_id or source.spec.driver.options:
-        return f"the data of {display_name(source)} is not stored on a single node"
-    if services := ", ".join(writing_services(view, source)):
-        return f"{services} can still write to {display_name(source)}: remove that mount or service first"
+        return phrase("the data of {} is not stored on a single node", mention_name(source))
+    if services := mention_writers(view, source):
+        return phrase(
+            "{} can still write to {}: remove that mount or service first", services, mention_name(source)
+        )
     return ""
 
 
@@ -54,7 +67,7 @@ def obstacle(view: View, source: Volume, target: Volume) -> str:
     if source.id == target.id:
         return "they are the same volume"
     if target.scattered or target.spec.per_node or target.spec.driver.options:
-        return f"the data of {display_name(target)} is not stored on a single node"
+        return phrase("the data of {} is not stored on a single node", mention_name(target))
     if problem := source_obstacle(view, source):
         return problem
     if source.move or target.move:
@@ -84,9 +97,11 @@ def failure(view: View, move: VolumeMove) -> str:
     """Return why a copy in progress cannot continue, or ""."""
     source = view.by_name(Volume, move.source)
     if source is None:
-        return f"volume {move.source} was removed"
+        return phrase("volume {} was removed", move.source)
     if (source.move.to if source.move else source.node_id) != move.to:
-        return source.trouble or f"{display_name(source)} did not reach node {view.hostname(move.to)}"
+        if cause := move_failure(source):
+            return quote(cause)
+        return phrase("{} did not reach node {}", mention_name(source), view.hostname(move.to))
     return source_obstacle(view, source)
 
 

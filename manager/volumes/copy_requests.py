@@ -21,7 +21,9 @@ from pyswarm.identity.workloads import keeps_anonymous_volumes
 from pyswarm.objects import Object, Volume, VolumeOwner
 from pyswarm.objects.anonymous_volumes import clean_path, renewal_count, unwritten_paths
 from pyswarm.rules.tasks.states import age_order
-from pyswarm.rules.volumes.volume_owners import display_name, inherited_volume
+from pyswarm.rules.volumes.volume_owners import inherited_volume
+from pyswarm.rules.volumes.volume_titles import mention_name
+from pyswarm.status.phrases import phrase
 
 
 def copy_volume(tx: Transaction, source: Volume, ref: str, visible: Callable[[Object], bool]) -> Volume:
@@ -42,7 +44,9 @@ def copy_volume(tx: Transaction, source: Volume, ref: str, visible: Callable[[Ob
     for data, member in copies:
         if problem := volume_copies.obstacle(tx.view, data, member):
             raise Conflict(
-                f"volume {display_name(data)} cannot be copied to {display_name(member)}: {problem}"
+                phrase(
+                    "volume {} cannot be copied to {}: {}", mention_name(data), mention_name(member), problem
+                )
             )
     admit_operation(tx, staged_group(tx.view, target), Operation.COPY)
     for (data, _), member in zip(copies, volume_copies.started_together(copies, tx.now), strict=True):

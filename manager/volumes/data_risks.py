@@ -8,6 +8,7 @@ from manager.core.staged import Staged, list_drained, list_queued
 from manager.core.state import View
 from manager.mounts.mount_contents import find_contents
 from manager.volumes.users import users
+from pyswarm.identity.mentions import mention, mention_stack
 from pyswarm.identity.stack_names import read_stack_label, stack_of
 from pyswarm.identity.workloads import SWARM, workload_of
 from pyswarm.objects import Reason, Service, Task, Volume
@@ -19,6 +20,7 @@ from pyswarm.rules.tasks.up_to_date import Matcher
 from pyswarm.rules.volumes.generations import has_data
 from pyswarm.rules.volumes.volume_titles import describe_volume
 from pyswarm.specs import ServiceSpec, VolumeSpec
+from pyswarm.status.phrases import phrase
 from pyswarm.status.risks import RiskCode, new_risk
 
 
@@ -36,14 +38,17 @@ def find_discarded_data(staged: Staged) -> Iterator[Reason]:
         }
         contents = filter(is_worth_keeping, find_contents(view, service.spec) if anonymous else ())
         if paths := ", ".join(content.target for content in contents if content.target in anonymous):
-            name = service.spec.name
-            text = (
-                f"service {name} loses the data in its anonymous volume at {paths}, which goes to the trash "
-                "(`pyswarm volume trash`). Only a named volume outlasts a task of a Swarm service"
-            )
-            text += f". If it is only a cache, give its containers the label `{DISCARD_LABEL}=true`"
+            name, paths = mention(service), mention(service, paths)
+            advice = f"If it is only a cache, give its containers the label `{DISCARD_LABEL}=true`"
             if stack_of(service):  # Docker's client drops this key, but sends the label
-                text += ", which `x-pyswarm: {keep_anonymous_volumes: false}` does in pyswarm's own deploys"
+                advice += ", which `x-pyswarm: {keep_anonymous_volumes: false}` does in pyswarm's own deploys"
+            text = phrase(
+                "service {} loses the data in its anonymous volume at {}, which goes to the trash "
+                "(`pyswarm volume trash`). Only a named volume outlasts a task of a Swarm service. {}",
+                name,
+                paths,
+                advice,
+            )
             yield new_risk(RiskCode.DATA_DISCARDED, text, service=name, paths=paths)
 
 
@@ -95,12 +100,16 @@ def find_foreign_volumes(staged: Staged) -> Iterator[Reason]:
                 continue
             if (owner := _find_other_owner(staged.view, volume, stack)) is None:
                 continue
-            text = (
-                f"stack {stack} would write to volume {name}, which has the data of stack {stack_of(owner)}. To give "
-                "it its own volume, remove the volume's `name` from the file. To share the data or take it over, "
-                "declare it with `external: true`"
+            text = phrase(
+                "stack {} would write to volume {}, which has the data of stack {}. To give it its own volume, "
+                "remove the volume's `name` from the file. To share the data or take it over, declare it with "
+                "`external: true`",
+                stack,
+                name,
+                mention(owner, stack_of(owner)),
             )
-            yield new_risk(RiskCode.FOREIGN_VOLUME_WRITTEN, text, stack=stack, volume=name)
+            subject = {"stack": mention_stack(stack), "volume": mention(service, name)}
+            yield new_risk(RiskCode.FOREIGN_VOLUME_WRITTEN, text, **subject)
 
 
 def _find_other_owner(view: View, volume: Volume, stack: str) -> Service | Volume | None:

@@ -18,6 +18,7 @@ from pyswarm.rules.volumes.volume_owners import display_name, inherited_at
 from pyswarm.rules.volumes.volume_titles import describe_volume
 from pyswarm.status.note_codes import NoteCode
 from pyswarm.status.notes import lasting_note
+from pyswarm.status.phrases import phrase
 
 
 def data_warnings(view: View, services: Iterable[Service]) -> Iterator[Reason]:
@@ -35,7 +36,12 @@ def data_warnings(view: View, services: Iterable[Service]) -> Iterator[Reason]:
             )
             yield lasting_note(NoteCode.ANONYMOUS_VOLUME_UNSHARED, text, service=name, volume=own.spec.name)
         for volume, obstacle in tmpfs_obstacles(view, service):
-            text = f"service {name} may not see the same files in tmpfs volume {volume} as other services: {obstacle}"
+            text = phrase(
+                "service {} may not see the same files in tmpfs volume {} as other services: {}",
+                name,
+                volume,
+                obstacle,
+            )
             yield lasting_note(NoteCode.TMPFS_UNSHARED, text, service=name, volume=volume)
 
 

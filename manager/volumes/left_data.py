@@ -195,7 +195,7 @@ def _judge(
         target=target and shlex.quote(target),
         returned="yes" if _has_earlier_data(view, target, use) else "",
         conflict=conflict,
-        writers=", ".join(in_use),
+        writers=volume_copies.mention_writers(view, volume),
         move_to=view.hostname(move_to) if move_to else "",
     )
     return replace(use, left=notice, left_in_version=version)

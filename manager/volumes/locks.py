@@ -10,7 +10,8 @@ from dataclasses import dataclass
 from typing import Literal
 
 from pyswarm.objects import Volume
-from pyswarm.rules.volumes.volume_owners import display_name
+from pyswarm.rules.volumes.volume_titles import mention_name
+from pyswarm.status.phrases import phrase
 
 
 @dataclass(frozen=True, slots=True)
@@ -22,7 +23,7 @@ class Holder:
     def describe(self) -> str:
         if self.volume is None:
             return f"the {self.work} of images"
-        return f"the {self.work} of volume {display_name(self.volume)}"
+        return phrase("the {} of volume {}", self.work, mention_name(self.volume))
 
 
 Waiting = dict[str, Callable[[], Holder | None]]

@@ -32,12 +32,14 @@ from manager.scheduler.filters import node_reason
 from manager.volumes import copies as volume_copies
 from manager.volumes.move_turns import may_stop_tasks
 from manager.volumes.users import (
+    about_work,
     arriving_tasks,
     eligible_targets,
     lack_of_room,
     move_group,
     users,
 )
+from pyswarm.identity.mentions import mention
 from pyswarm.objects import (
     MovePhase,
     Node,
@@ -52,6 +54,7 @@ from pyswarm.objects import (
 from pyswarm.rules.tasks.states import holds_resources, live
 from pyswarm.rules.volumes.left_data import left_on, with_left_on
 from pyswarm.status.codes import Code
+from pyswarm.status.phrases import phrase
 from pyswarm.status.reasons import reason, with_move_failure
 
 UNREACHABLE_TIMEOUT = 120.0
@@ -188,12 +191,14 @@ def _abandon_reason(view: View, volumes: Sequence[Volume], plan: Plan, key: Key,
     for volume in volumes:
         assert volume.move is not None, "it moves"
         if volume.move.error:
-            return reason(Code.MOVE_FAILED, volume=volume.spec.name, detail=volume.move.error)
+            return reason(
+                Code.MOVE_FAILED, volume=mention(volume), detail=about_work(view, volume.move.error, volumes)
+            )
         if volume.move.source and (detail := volume_copies.failure(view, volume.move)):
-            return reason(Code.MOVE_FAILED, volume=volume.spec.name, detail=detail)
+            return reason(Code.MOVE_FAILED, volume=mention(volume), detail=detail)
         if _target_drained(view, volume):
-            detail = f"node {view.hostname(volume.move.to)} was drained during the move"
-            return reason(Code.MOVE_FAILED, volume=volume.spec.name, detail=detail)
+            detail = phrase("node {} was drained during the move", view.hostname(volume.move.to))
+            return reason(Code.MOVE_FAILED, volume=mention(volume), detail=detail)
         for id in (volume.move.to,) if volume.move.snapshot else (volume.node_id, volume.move.to):
             node = view.get(Node, id)
             if node is None:
@@ -219,7 +224,7 @@ def _find_filled_target(view: View, volumes: Sequence[Volume]) -> Reason | None:
         return None
     is_in_use = any(users(view, volume.spec.name, home.id) for volume in volumes)
     if is_in_use and (detail := lack_of_room(view, volumes, target)):
-        return reason(Code.MOVE_FAILED, volume=first.spec.name, detail=detail)
+        return reason(Code.MOVE_FAILED, volume=mention(first), detail=phrase("{}", detail))
     return None
 
 

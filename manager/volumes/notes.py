@@ -12,18 +12,24 @@ from manager.scheduler.filters import node_reason
 from manager.volumes.changes import eligible_nodes
 from manager.volumes.groups import staged_group
 from manager.volumes.replication import replica_shortfall
+from pyswarm.identity.mentions import mention
 from pyswarm.objects import Node, Reason, Service, Volume
 from pyswarm.rules.bundles.names import FILE_LABEL
 from pyswarm.rules.volumes.backup_rules import exclusion
 from pyswarm.rules.volumes.group_settings import extend_settings, is_source
 from pyswarm.rules.volumes.volume_groups import advise_on_binds, declared_followers
 from pyswarm.rules.volumes.volume_state import SLOW_FREEZE, lacks_reflinks
-from pyswarm.rules.volumes.volume_titles import describe_volume, describe_volumes
+from pyswarm.rules.volumes.volume_titles import (
+    describe_volume,
+    mention_volume,
+    mention_volumes,
+)
 from pyswarm.specs import Mount, ServiceSpec, VolumeSpec
 from pyswarm.status.codes import Code
 from pyswarm.status.note_codes import NoteCode
 from pyswarm.status.notes import lasting_note, select_new
-from pyswarm.status.reasons import reason
+from pyswarm.status.phrases import join, phrase
+from pyswarm.status.reasons import quote, reason
 from pyswarm.status.wording import advice
 
 
@@ -37,7 +43,7 @@ def volume_warnings(view: View, services: Iterable[Service]) -> Iterator[str]:
             waiting = waiting_for_volume(view, mount.source, volume.node_id, obstacle)
             yield f"service {service.spec.name} is {waiting}. {advice(waiting)}"
         elif not volume.settings_from and (shortfall := replica_shortfall(view, volume)):
-            yield f"{describe_volume(volume)}: {shortfall}"
+            yield phrase("{}: {}", describe_volume(volume), quote(shortfall))
 
 
 def notes_on_spread_volumes(view: View, services: Iterable[Service]) -> Iterator[Reason]:
@@ -82,11 +88,14 @@ def notes_on_followers(
         group = extend_settings(staged_group(view, source))
         anonymous = [member for member in group if member.owner and member.settings_from == name]
         if named or anonymous:
-            text = (
-                f"`copies` and `failover` of {describe_volume(source)} also apply to "
-                f"{describe_volumes([*named, *anonymous])}, because they have to fail over together"
+            text = phrase(
+                "`copies` and `failover` of {} also apply to {}, because they have to fail over together",
+                mention_volume(source),
+                mention_volumes([*named, *anonymous]),
             )
-            yield lasting_note(NoteCode.FAILOVER_EXTENDED, text, volume=name, volumes=_join_names(named))
+            yield lasting_note(
+                NoteCode.FAILOVER_EXTENDED, text, volume=mention(source), volumes=_join_names(named)
+            )
 
 
 def notes_on_protection(view: View, specs: Iterable[VolumeSpec]) -> list[Reason]:
@@ -131,11 +140,14 @@ def _anonymous_members(view: View, volume: Volume, group: Sequence[Volume]) -> I
         if volume.spec.backup is not None and not destination_of(view, member):
             lacking.append("backups")
         if (owner := member.owner) and lacking:
-            text = (
-                f"{describe_volume(member)} has no {' or '.join(lacking)}, although it is "
-                f"used together with {describe_volume(volume)}: mount a named volume there"
+            text = phrase(
+                "{} has no {}, although it is used together with {}: mount a named volume there",
+                mention_volume(member),
+                " or ".join(lacking),
+                mention_volume(volume),
             )
-            yield lasting_note(NoteCode.GROUP_PARTLY_PROTECTED, text, service=owner.service, path=owner.path)
+            service, path = mention(member, owner.service), mention(member, owner.path)
+            yield lasting_note(NoteCode.GROUP_PARTLY_PROTECTED, text, service=service, path=path)
 
 
 def _unprotected_members(view: View, volume: Volume, group: Sequence[Volume]) -> Iterator[Reason]:
@@ -150,11 +162,16 @@ def _unprotected_members(view: View, volume: Volume, group: Sequence[Volume]) ->
     for key, members in lacking.items():
         if members:
             has, it_is = ("has", "it is") if len(members) == 1 else ("have", "they are")
-            text = (
-                f"{describe_volumes(members)} {has} no {key}, although {it_is} used together with "
-                f"{describe_volume(volume)}: set `{key}` on each"
+            text = phrase(
+                "{} {} no {}, although {} used together with {}: set `{}` on each",
+                mention_volumes(members),
+                has,
+                key,
+                it_is,
+                mention_volume(volume),
+                key,
             )
-            text = ". ".join((text, *advise_on_binds(members)))
+            text = join(". ", (text, *advise_on_binds(members)))
             yield lasting_note(NoteCode.GROUP_PARTLY_PROTECTED, text, key=key, volumes=_join_names(members))
 
 
@@ -165,9 +182,13 @@ def _slow_freeze(group: Sequence[Volume], nodes: Iterable[Node]) -> Iterator[Rea
     if filesystems and copied:
         # An anonymous volume that appears later must not make the note a new one.
         named = [member for member in copied if not member.owner] or copied
-        text = (
-            f"{describe_volumes(copied)}: {' and '.join(filesystems)} cannot clone files, so each copy or backup "
-            f"freezes the service {SLOW_FREEZE}. `pyswarm why {named[0].spec.name}` shows the measured time"
+        text = phrase(
+            "{}: {} cannot clone files, so each copy or backup freezes the service {}. `pyswarm why {}` shows the "
+            "measured time",
+            mention_volumes(copied),
+            " and ".join(filesystems),
+            SLOW_FREEZE,
+            mention(named[0]),
         )
         yield lasting_note(NoteCode.FREEZE_SLOW, text, volumes=_join_names(named))
 
@@ -177,4 +198,4 @@ def _is_protected(volume: Volume) -> bool:
 
 
 def _join_names(volumes: Iterable[Volume]) -> str:
-    return ", ".join(volume.spec.name for volume in volumes)
+    return join(", ", map(mention, volumes))

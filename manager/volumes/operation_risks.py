@@ -14,6 +14,7 @@ from manager.volumes.groups import restore_group, staged_group
 from manager.volumes.restore_sources import source_of
 from manager.volumes.users import is_data_missing, is_disk_awaited
 from pyswarm.docker.labels import KEPT_OF
+from pyswarm.identity.mentions import mention
 from pyswarm.identity.stack_names import stack_of
 from pyswarm.objects import SLOT_OF_LABEL, Node, Reason, Volume, VolumeMove, volume_name
 from pyswarm.objects.anonymous_volumes import mounts_of
@@ -25,6 +26,8 @@ from pyswarm.rules.volumes.generations import generation_of, has_data
 from pyswarm.rules.volumes.held_volumes import title
 from pyswarm.rules.volumes.left_data import format_moment
 from pyswarm.rules.volumes.volume_owners import display_name
+from pyswarm.rules.volumes.volume_titles import mention_name
+from pyswarm.status.phrases import join, phrase
 from pyswarm.status.risks import RiskCode, new_risk
 
 
@@ -60,9 +63,13 @@ def find_stopped_runs(staged: Staged) -> Iterator[Reason]:
         for task in filter(running, staged.view.tasks_of_node(volume.node_id)):
             mounted = (volume_name(task, mount) for mount in mounts_of(task))
             if task.job_iteration is not None and volume.spec.name in mounted:
-                job = task.service_name
-                text = f"{job} is working on {title(volume)}, and is stopped unless it ends before the final sync"
-                yield new_risk(RiskCode.RUN_STOPPED_BY_MOVE, text, service=job, volume=volume.spec.name)
+                job = mention(task, task.service_name)
+                text = phrase(
+                    "{} is working on {}, and is stopped unless it ends before the final sync",
+                    job,
+                    title(volume),
+                )
+                yield new_risk(RiskCode.RUN_STOPPED_BY_MOVE, text, service=job, volume=mention(volume))
 
 
 def find_empty_starts(staged: Staged) -> Iterator[Reason]:
@@ -126,11 +133,14 @@ def find_members_without_replica(staged: Staged) -> Iterator[Reason]:
             continue
         for member in staged_group(view, before):
             if member.id != before.id:
-                text = (
-                    f"{display_name(member)} is used together with {display_name(after)}, but has no copy on "
-                    f"{view.hostname(after.node_id)}. It stays behind, so their services cannot start"
+                text = phrase(
+                    "{} is used together with {}, but has no copy on {}. It stays behind, so their services cannot "
+                    "start",
+                    mention_name(member),
+                    display_name(after),
+                    view.hostname(after.node_id),
                 )
-                yield new_risk(RiskCode.GROUP_SPLIT, text, volume=after.spec.name, other=member.spec.name)
+                yield new_risk(RiskCode.GROUP_SPLIT, text, volume=mention(after), other=mention(member))
 
 
 def find_cut_off_writers(staged: Staged) -> Iterator[Reason]:
@@ -148,12 +158,15 @@ def find_other_services_data(staged: Staged) -> Iterator[Reason]:
         if not move.snapshot or move.group != named.id:
             continue
         for member in _list_restored_with(staged, named):
-            if others := ", ".join(sorted(_name_writers(staged, member) - _name_writers(staged, named))):
-                text = (
-                    f"this also takes the data of {others} in {display_name(member)} back, because services use "
-                    f"these volumes together; --only restores just {display_name(named)}"
+            if others := join(", ", sorted(_name_writers(staged, member) - _name_writers(staged, named))):
+                text = phrase(
+                    "this also takes the data of {} in {} back, because services use these volumes together; "
+                    "--only restores just {}",
+                    others,
+                    display_name(member),
+                    display_name(named),
                 )
-                yield new_risk(RiskCode.OTHER_DATA_RESTORED, text, volume=member.spec.name, services=others)
+                yield new_risk(RiskCode.OTHER_DATA_RESTORED, text, volume=mention(member), services=others)
 
 
 def find_unrestored_members(staged: Staged) -> Iterator[Reason]:
@@ -165,7 +178,9 @@ def find_unrestored_members(staged: Staged) -> Iterator[Reason]:
         texts = _describe_new_members(staged, restored)
         restored_sources = {source_of(staged.view, volume).spec.name for volume in restored}
         for name in sorted(set(move.backup_group) - restored_sources):
-            texts[name] = _describe_former_member(staged, named, name)
+            member = staged.view.by_name(Volume, name)
+            shown = mention(member) if member else mention(named, name)
+            texts[shown] = _describe_former_member(staged, named, shown)
         for name, text in texts.items():
             yield new_risk(RiskCode.MEMBER_NOT_RESTORED, text, volume=name)
 
@@ -177,9 +192,11 @@ def _describe_new_members(staged: Staged, restored: Sequence[Volume]) -> dict[st
     for volume in restored:
         for member in restore_group(staged.view, volume):
             if member.id not in restored_ids and exclusion(member) != "opted-out":
-                texts[member.spec.name] = (
-                    f"{display_name(member)} stays as it is: it is now written together with {display_name(volume)}, "
-                    "but is not part of this backup. --only restores just the volume that you name"
+                texts[mention(member)] = phrase(
+                    "{} stays as it is: it is now written together with {}, but is not part of this backup. "
+                    "--only restores just the volume that you name",
+                    mention_name(member),
+                    display_name(volume),
                 )
     return texts
 
@@ -196,7 +213,7 @@ def _describe_former_member(staged: Staged, named: Volume, name: str) -> str:
         cause = "its backups have been turned off"
     else:
         cause = f"it is now on another node, {view.hostname(member.node_id)}"
-    return f"{name} is part of this backup, but is not restored: {cause}"
+    return phrase("{} is part of this backup, but is not restored: {}", name, cause)
 
 
 def find_split_groups(staged: Staged) -> Iterator[Reason]:
@@ -210,18 +227,21 @@ def find_split_groups(staged: Staged) -> Iterator[Reason]:
         for member in restore_group(view, target):
             if member.move is not None:
                 continue
-            text = (
-                f"{display_name(target)} is written together with {display_name(member)}, which this copy does "
-                "not change"
+            text = phrase(
+                "{} is written together with {}, which this copy does not change",
+                display_name(target),
+                mention_name(member),
             )
             if member.spec.name in with_kept_data:
-                text += (
-                    ". Keep their services stopped until both have data of the same time: "
-                    f"`pyswarm why {member.spec.name}` lists its kept volumes"
+                text = phrase(
+                    "{}. Keep their services stopped until both have data of the same time: "
+                    "`pyswarm why {}` lists its kept volumes",
+                    text,
+                    mention(member),
                 )
             elif exclusion(member) == "opted-out":
                 continue  # its data is disposable
-            yield new_risk(RiskCode.GROUP_SPLIT, text, volume=target.spec.name, other=member.spec.name)
+            yield new_risk(RiskCode.GROUP_SPLIT, text, volume=mention(target), other=mention(member))
 
 
 def _list_started_moves(staged: Staged) -> list[tuple[Volume, VolumeMove]]:
@@ -240,6 +260,6 @@ def _list_restored_with(staged: Staged, named: Volume) -> list[Volume]:
 
 def _name_writers(staged: Staged, volume: Volume) -> set[str]:
     if volume.owner:
-        return {volume.owner.service}
+        return {mention(volume, volume.owner.service)}
     source = volume.spec.labels.get(SLOT_OF_LABEL, volume.spec.name)
-    return {service.spec.name for service in writers(staged.view, source)}
+    return {mention(service) for service in writers(staged.view, source)}

@@ -9,9 +9,11 @@ from enum import Enum
 from manager.core.planner import Transaction
 from manager.mounts.volume_generations import is_swapping, without_move
 from pyswarm.errors import Conflict
+from pyswarm.identity.mentions import mention
 from pyswarm.objects import Volume, VolumeMove
 from pyswarm.rules.tasks.states import lost
 from pyswarm.status.codes import Code
+from pyswarm.status.phrases import phrase
 from pyswarm.status.reasons import reason, with_move_failure
 
 
@@ -41,7 +43,7 @@ def admit_operation(tx: Transaction, group: Iterable[Volume], wanted: Operation)
             continue
         if running is not Operation.RESTORE and lost(tx.view.node(member.node_id)):
             continue  # it cannot finish without that node
-        raise Conflict(f"volume {member.spec.name} is {running.value}: wait for that to finish")
+        raise Conflict(phrase("volume {} is {}: wait for that to finish", mention(member), running.value))
 
 
 def cancel_operations(tx: Transaction, group: Iterable[Volume]) -> None:
@@ -51,13 +53,19 @@ def cancel_operations(tx: Transaction, group: Iterable[Volume]) -> None:
     for volume, move in cancelled:
         if move.refill and tx.view.is_ready(move.to):  # its jobs may have the volume open
             raise Conflict(
-                f"volume {volume.spec.name} is {Operation.REFILL.value}: wait for that to finish, or "
-                "interrupt its command"
+                phrase(
+                    "volume {} is {}: wait for that to finish, or interrupt its command",
+                    mention(volume),
+                    Operation.REFILL.value,
+                )
             )
         if len(cancelled) > 1 and is_swapping(volume) and tx.view.is_ready(move.to):
             raise Conflict(
-                f"volume {volume.spec.name} is {operation_of(move).value}, and a part of its group may have the "
-                "new data already: wait for that to finish"
+                phrase(
+                    "volume {} is {}, and a part of its group may have the new data already: wait for that to finish",
+                    mention(volume),
+                    operation_of(move).value,
+                )
             )
         stopped = without_move(volume)
         if move.snapshot:
@@ -66,7 +74,7 @@ def cancel_operations(tx: Transaction, group: Iterable[Volume]) -> None:
             )
         elif move.source:
             failure = reason(
-                Code.MOVE_FAILED, volume=volume.spec.name, detail="`volume update` cancelled the copy"
+                Code.MOVE_FAILED, volume=mention(volume), detail=phrase("`volume update` cancelled the copy")
             )
             stopped = with_move_failure(replace(stopped, stranded=False), failure, tx.now)
         tx.put(stopped)

@@ -14,7 +14,9 @@ from pyswarm.rules.backups.retention import STATE_KEEP, Keep, describe_keep, is_
 from pyswarm.rules.volumes.backup_rules import backup_settings, data_settings, exclusion
 from pyswarm.rules.volumes.group_settings import follow
 from pyswarm.rules.volumes.volume_owners import display_name
+from pyswarm.rules.volumes.volume_titles import mention_name
 from pyswarm.specs import BackupSpec
+from pyswarm.status.phrases import phrase
 from pyswarm.status.risks import RiskCode, new_risk
 
 
@@ -33,10 +35,13 @@ def find_ended_replicas(staged: Staged) -> Iterator[Reason]:
             if after.spec.copies == 1 or (source and not source.spec.failover):
                 yield new_risk(RiskCode.REPLICAS_END, text, volume=name)
             else:
-                cause = f"It took its settings from {display_name(source)}. " if source else ""
+                cause = phrase("It took its settings from {}. ", mention_name(source)) if source else ""
                 advice = "Give it `copies: 2` to keep a replica, or `copies: 1` to end that"
                 yield new_risk(
-                    RiskCode.PROTECTION_LOST, f"{text}. {cause}{advice}", volume=name, lost="replicas"
+                    RiskCode.PROTECTION_LOST,
+                    phrase("{}. {}{}", text, cause, advice),
+                    volume=name,
+                    lost="replicas",
                 )
         elif before.spec.failover and not after.spec.failover:
             text = f"volume {shown} no longer fails over, so its services wait while its node is down"

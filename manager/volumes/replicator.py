@@ -17,7 +17,7 @@ from manager.volumes.replication import DueReplication, due, retry_delay, with_c
 from manager.volumes.work import ScheduledWork
 from pyswarm.errors import NotFound, PyswarmError
 from pyswarm.status.codes import Code
-from pyswarm.status.reasons import copy_failure, reason, with_copy_failure
+from pyswarm.status.reasons import copy_failure, with_copy_failure
 
 log = logging.getLogger(__name__)
 
@@ -67,7 +67,7 @@ class VolumeReplicator(ScheduledWork):
             except PyswarmError as error:
                 backoff = min(BACKOFF_FACTOR * (self._clock.monotonic() - started_at), MAX_BACKOFF)
                 self._not_before[key] = self._clock.now() + max(min(map(retry_delay, volumes)), backoff)
-                failure = reason(Code.COPY_FAILED, detail=await self._describe(error))
+                failure = await self._failure(Code.COPY_FAILED, error, volumes)
                 log.warning(
                     "cannot replicate volume(s) %s: %s", ", ".join(v.spec.name for v in volumes), failure.text
                 )

@@ -13,10 +13,12 @@ from manager.mounts.volume_affinity import is_standalone_reader, local_volumes
 from manager.scheduler.filters import node_reason, reason_against, request_of
 from manager.scheduler.usage import Usage, volumes_of
 from manager.tasks.records import blank_task
+from pyswarm.identity.mentions import about, mention
 from pyswarm.identity.workloads import RUN, workload_of
 from pyswarm.objects import (
     SLOT_OF_LABEL,
     Node,
+    Reason,
     Service,
     Task,
     TaskState,
@@ -28,6 +30,7 @@ from pyswarm.rules.tasks.states import age_order, awaited_disk, holds_resources,
 from pyswarm.rules.volumes.volume_groups import connected
 from pyswarm.status import reasons
 from pyswarm.status.codes import Code
+from pyswarm.status.phrases import Phrase, phrase
 
 
 def move_group(view: View, volume: Volume) -> Sequence[Volume]:
@@ -81,6 +84,12 @@ def users(view: View, name: str, node_id: str) -> Sequence[Task]:
         and name in volumes_of(task)
         and not is_standalone_reader(task, name)
     ]
+
+
+def about_work(view: View, text: str, volumes: Sequence[Volume]) -> Phrase:
+    """Return a node's text about work on these volumes. It may name any of them, or any service that uses one."""
+    services = (service for volume in volumes for service in view.services_with_volume(volume.spec.name))
+    return about(text, *volumes, *services)
 
 
 def is_data_missing(view: View, volume: Volume) -> bool:
@@ -176,6 +185,12 @@ def _successor(view: View, task: Task) -> Task:
     return replace(task, spec=new.spec, endpoint=new.endpoint)
 
 
+def _quote_refusal(task: Task, refusal: Reason) -> Phrase:
+    """Return why a node refuses the task. The arguments are its settings, such as a constraint."""
+    settings = {argument.name: mention(task, argument.value) for argument in refusal.arguments}
+    return reasons.quote(reasons.reason(Code(refusal.code), **settings))
+
+
 def _refusal(view: View, node: Node, tasks: Sequence[Task]) -> str | None:
     """Return why the node cannot run all of these tasks."""
     if not tasks:
@@ -190,7 +205,10 @@ def _refusal(view: View, node: Node, tasks: Sequence[Task]) -> str | None:
         )
         request = replace(request, volumes=(), stopping=frozenset(), namespace_owners=remaining)
         if refusal := reason_against(request, node, usage):
-            return f"service {task.service_name} could not run on that node ({refusal})"
+            cause = _quote_refusal(task, refusal)
+            return phrase(
+                "service {} could not run on that node ({})", mention(task, task.service_name), cause
+            )
         placed = replace(task, node_id=node.id, status=replace(task.status, state=TaskState.ASSIGNED))
         usage.replace(f"{task.id}/{number}", placed)
     return None

@@ -15,11 +15,14 @@ from manager.core.planner import Transaction
 from manager.core.state import Changed, View
 from manager.mounts.volume_generations import kept_volume, moment_of_data, with_kept_data
 from manager.volumes.locks import Holder, Locks, Waiting
+from manager.volumes.users import about_work
 from pyswarm.docker.labels import KEPT_OF
 from pyswarm.errors import Conflict, PyswarmError, Unavailable
-from pyswarm.objects import Cluster, Node, NodeState, Volume
+from pyswarm.objects import Cluster, Node, NodeState, Reason, Volume
 from pyswarm.plumbing.clock import Clock, IdSource
 from pyswarm.plumbing.concurrency import within
+from pyswarm.status.codes import Code
+from pyswarm.status.reasons import reason
 
 POLL = 60.0
 """Seconds between checks of what is due when nothing changes."""
@@ -155,16 +158,10 @@ class ScheduledWork(VolumeWork, ABC):
         with suppress(Conflict, Unavailable):  # the next leader does the work again
             await self._controller.submit(write)
 
-    async def _describe(self, error: PyswarmError) -> str:
-        """Return the error's text with host names in place of node ids."""
-
-        def describe(view: View) -> str:
-            text = str(error) or type(error).__name__
-            for node in view.nodes():
-                text = text.replace(node.id, view.hostname(node.id))
-            return text
-
-        return await self._controller.read(describe)
+    async def _failure(self, code: Code, error: PyswarmError | str, volumes: Sequence[Volume]) -> Reason:
+        """Return the reason for a failure of work on these volumes."""
+        text = str(error) or type(error).__name__
+        return reason(code, detail=await self._controller.read(lambda view: about_work(view, text, volumes)))
 
 
 async def wait_for_reconnects(controller: Controller, broker: LogBroker) -> None:

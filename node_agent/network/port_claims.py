@@ -17,9 +17,11 @@ from node_agent.network.plan.published_ports import bound_host, port_key
 from node_agent.network.relay import open_listener
 from pyswarm.errors import Conflict, Invalid
 from pyswarm.host.limits import is_scarce
-from pyswarm.objects import IngressPort, Task
+from pyswarm.identity.mentions import mention, mention_stack
+from pyswarm.objects import IngressPort, Reference, Task
 from pyswarm.plumbing import hostport
 from pyswarm.specs import PortConfig
+from pyswarm.status.phrases import phrase, refer
 
 _log = logging.getLogger(__name__)
 
@@ -71,7 +73,9 @@ class PortClaims:
                     holders.get((port.protocol, port.published_port), ()) if port.published_port else ()
                 )
                 if holder := next((name for other, name in competitors if _overlap(port, other)), ""):
-                    raise Conflict(f"port {_text(port)} of this node is in use by {holder}; {_HINT}")
+                    raise Conflict(
+                        phrase("port {} of this node is in use by {}; {}", _text(port), holder, _HINT)
+                    )
                 try:
                     item = _bind(port)
                 except OSError as exc:
@@ -171,10 +175,16 @@ def _holders(
     named: list[tuple[Sequence[PortConfig], str]] = []
     for other_id, other in sorted(attached.items()):
         if other_id != task_id:
-            name = tasks[other_id].service_name if other_id in tasks else ""
-            named.append((other.ports, f"task {other_id}" + (f" of service {name}" if name else "")))
+            task = tasks.get(other_id)
+            name = (
+                mention(task, f"{other_id} of service {task.service_name}")
+                if task
+                else mention_stack("", other_id)
+            )
+            named.append((other.ports, phrase("task {}", name)))
     for entry in ingress:
-        holder = f"service {entry.service_id}, which publishes it in ingress mode"
+        service = refer(entry.service_id, [Reference(kind="service", id=entry.service_id)])
+        holder = phrase("service {}, which publishes it in ingress mode", service)
         named.append(((entry.port, *entry.more_ports), holder))
     found: dict[tuple[str, int], list[tuple[PortConfig, str]]] = {}
     for ports, holder in named:

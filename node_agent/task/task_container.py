@@ -25,6 +25,7 @@ from pyswarm.rules.tasks.states import awaited_disk
 from pyswarm.rules.tasks.stopping import grace_period
 from pyswarm.specs import ContainerSpec, PortConfig, ResourceRequirements
 from pyswarm.status.codes import Code
+from pyswarm.status.phrases import phrase
 from pyswarm.status.reasons import reason
 
 _log = logging.getLogger(__name__)
@@ -221,7 +222,9 @@ class TaskContainer:
                 ports = await self._context.network.publish(self._launch.task)
             except Conflict as error:
                 program = error.program if isinstance(error, PortInUse) else ""
-                raise StepFailed(reason(Code.PORT_IN_USE, detail=error, program=program)) from error
+                raise StepFailed(
+                    reason(Code.PORT_IN_USE, detail=phrase("{}", error), program=program)
+                ) from error
             pid = await self._create()
             # Start the container without releasing the start semaphore; otherwise the task would queue behind
             # the creation of all the other containers.

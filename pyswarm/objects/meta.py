@@ -20,11 +20,38 @@ class Meta(Message):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class Reference(Message):
+    """An object that a message reveals, or without `kind` and `id`, a stack."""
+
+    kind: str = ""
+    id: str = ""
+    stack: str = ""
+    """Says who may read of the object once it is gone. "" needs a role for the whole cluster."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Part(Message):
+    """A piece of a message, for the readers who may see all its `references`. See `pyswarm.status.phrases`."""
+
+    text: str = ""
+    references: tuple[Reference, ...] = ()
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class StoredPhrase(Message):
+    """The parts of a message that another field of the record has as plain text."""
+
+    parts: tuple[Part, ...] = ()
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Argument(Message):
     """One detail of a `Reason`, as a name and a value. An example is `nodes=3`."""
 
     name: str
     value: str = ""
+    parts: tuple[Part, ...] = ()
+    """The parts of `value`, if it was given as a phrase."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -45,6 +72,8 @@ class Reason(Message):
     text: str = ""
     """The reason as a sentence. The pyswarm version that creates the reason renders and stores this text, so that
     versions that do not know the code can still display it."""
+    parts: tuple[Part, ...] = ()
+    """The parts of `text`, if it was given as a phrase. A code with a template has them in its arguments."""
 
     def __str__(self) -> str:
         return self.text or self.code

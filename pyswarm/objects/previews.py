@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import field, replace
 from typing import Literal
 
-from pyswarm.objects.meta import Meta
+from pyswarm.objects.meta import Meta, StoredPhrase
 from pyswarm.plumbing.message import Message, dataclass
 from pyswarm.specs import Route
 
@@ -112,6 +112,8 @@ class StackPreviews(Message):
     """The objects of other stacks that an administrator lets the previews use, each as `KIND NAME`."""
     obstacle: str = ""
     """Why the waiting branches get no preview."""
+    phrases: tuple[StoredPhrase, ...] = ()
+    """The references in its messages. See `pyswarm.status.stored_phrases`."""
 
     @property
     def active(self) -> list[Preview]:

@@ -6,7 +6,7 @@ from dataclasses import field
 from typing import Literal
 
 from pyswarm.objects.cluster import Grant
-from pyswarm.objects.meta import Meta, Reason
+from pyswarm.objects.meta import Meta, Reason, StoredPhrase
 from pyswarm.plumbing.message import Message, dataclass
 from pyswarm.specs import StrMap
 
@@ -228,6 +228,8 @@ class StackRevision(Message):
     """The DNS names of the services in the stack's Compose files, whether or not those services exist."""
     working_routes: tuple[str, ...] = ()
     """The addresses of the routes that worked before the revision. It fails if one of them stops working."""
+    phrases: tuple[StoredPhrase, ...] = ()
+    """The references in its messages. See `pyswarm.status.stored_phrases`."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -347,6 +349,8 @@ class GitSource(Message):
     """The risks that the requested deploy accepts. See `pyswarm.api.CreateRequest`."""
     refused_risks: tuple[str, ...] = ()
     """The names of the risks that hold `commit` back, if that is its `failure`."""
+    phrases: tuple[StoredPhrase, ...] = ()
+    """The references in its messages. See `pyswarm.status.stored_phrases`."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -9,24 +9,28 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from pyswarm.objects import Argument, Reason
+from pyswarm.objects import Reason
 from pyswarm.status.note_codes import NoteCode
+from pyswarm.status.reasons import worded_reason
 
 
 def lasting_note(code: NoteCode, text: str, /, **cause: object) -> Reason:
     """Create a note. Its code and the arguments in `cause` identify it, so leave out those that change by themselves.
 
     `why SERVICE` shows the notes whose argument `service` names it. The stack's viewers can read every note."""
-    arguments = tuple(Argument(name=name, value=str(value)) for name, value in sorted(cause.items()))
-    return Reason(code=code.value, arguments=arguments, text=text)
+    return worded_reason(code.value, text, cause)
 
 
 def select_new(notes: Iterable[Reason], known: Iterable[Reason]) -> list[Reason]:
     """Return the notes that are not among the `known` ones, each once."""
-    seen = {(note.code, note.arguments) for note in known}
+    seen = set(map(_identify, known))
     new: list[Reason] = []
     for note in notes:
-        if (note.code, note.arguments) not in seen:
-            seen.add((note.code, note.arguments))
+        if _identify(note) not in seen:
+            seen.add(_identify(note))
             new.append(note)
     return new
+
+
+def _identify(note: Reason) -> tuple[object, ...]:
+    return note.code, *((argument.name, argument.value) for argument in note.arguments)

@@ -3,12 +3,14 @@
 Every field that holds a reason is paired with a plain text field, which Docker's clients read. The `with_*` functions
 set both fields.
 
-To add a kind of reason, add a member to `Code` and its text to `pyswarm.status.wording`."""
+To add a kind of reason, add a member to `Code`, its text to `pyswarm.status.wording`, and its arguments to
+`pyswarm.status.scopes`."""
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 from dataclasses import replace
+from string import Formatter
 
 from pyswarm.objects import (
     Argument,
@@ -20,8 +22,9 @@ from pyswarm.objects import (
     Volume,
     VolumeBackups,
 )
-from pyswarm.status import wording
+from pyswarm.status import scopes, wording
 from pyswarm.status.codes import Code
+from pyswarm.status.phrases import Phrase, phrase, refer, restore, split
 
 
 def reason(code: Code, /, *causes: Reason | None, **arguments: object) -> Reason:
@@ -29,11 +32,36 @@ def reason(code: Code, /, *causes: Reason | None, **arguments: object) -> Reason
     result = Reason(
         code=code.value,
         arguments=tuple(
-            Argument(name=name, value=str(value)) for name, value in sorted(arguments.items()) if value != ""
+            new_argument(name, value) for name, value in sorted(arguments.items()) if value != ""
         ),
         causes=tuple(filter(None, causes)),
     )
     return replace(result, text=wording.text(result))
+
+
+def new_argument(name: str, value: object) -> Argument:
+    text, parts = split(str(value))
+    return Argument(name=name, value=text, parts=parts)
+
+
+def worded_reason(code: str, message: str, arguments: Mapping[str, object]) -> Reason:
+    """Create a reason whose code has no template."""
+    text, parts = split(message)
+    named = tuple(new_argument(name, value) for name, value in sorted(arguments.items()))
+    return Reason(code=code, arguments=named, text=text, parts=parts)
+
+
+def quote(cause: Reason) -> Phrase:
+    """Return a reason's text with its references, for use in another message."""
+    template = wording.TEXT.get(cause.code)
+    if template is None:
+        return scopes.read_wording(cause)
+    values = {argument.name: scopes.read_argument(cause.code, argument) for argument in cause.arguments}
+    if isinstance(template, str) and not cause.causes and "volume_alias" not in values:
+        fields = (field for _, field, _, _ in Formatter().parse(template) if field)
+        return phrase(template, *(values.get(field, "") for field in fields))
+    pieces = (*values.values(), *map(quote, cause.causes))
+    return refer(cause.text, (ref for piece in pieces for part in piece.parts for ref in part.references))
 
 
 def no_suitable_node(refusals: Mapping[Reason, int]) -> Reason:
@@ -83,7 +111,7 @@ def _paired(stored: Reason | None, text: str) -> Reason | None:
     """Return the reason beside a text. A 0.9.0 leader may send only the text, which is then shown as it is."""
     if not text:
         return None
-    return stored or reason(Code.ERROR, detail=text)
+    return stored or reason(Code.ERROR, detail=restore(text, ()))
 
 
 def _text(found: Reason | None) -> str:

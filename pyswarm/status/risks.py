@@ -11,8 +11,10 @@ from enum import Enum, StrEnum, auto
 
 from pyswarm.api import ALL_RISKS
 from pyswarm.errors import Unconfirmed
-from pyswarm.objects import Argument, Reason
+from pyswarm.objects import Reason
 from pyswarm.status.codes import Code
+from pyswarm.status.phrases import join, phrase
+from pyswarm.status.reasons import quote, worded_reason
 
 
 class RiskCode(StrEnum):
@@ -163,8 +165,7 @@ RISK_NAMES = frozenset(map(risk_name, (*VERDICTS, *RiskCode)))
 
 def new_risk(code: RiskCode, text: str, /, **subject: str) -> Reason:
     """Create a risk. A user who accepts it accepts its code for this `subject`, and for no other."""
-    arguments = tuple(Argument(name=name, value=value) for name, value in sorted(subject.items()))
-    return Reason(code=code.value, arguments=arguments, text=text)
+    return worded_reason(code.value, text, subject)
 
 
 def risk_id(risk: Reason) -> str:
@@ -193,9 +194,12 @@ def require_accepted(risks: Iterable[Reason], accepted: Collection[str]) -> None
     """Raise Unconfirmed unless every refusing risk is accepted."""
     if refused := [risk for risk in risks if is_refusing(risk) and not _is_accepted(risk, accepted)]:
         cause = "these risks" if len(refused) > 1 else "this risk"
-        lines = (f"{risk_name(risk.code)}: {risk.text}{_describe_safe_way(risk)}" for risk in refused)
+        lines = (
+            phrase("{}: {}{}", risk_name(risk.code), quote(risk), _describe_safe_way(risk))
+            for risk in refused
+        )
         raise Unconfirmed(
-            "\n".join((f"nothing was changed, because of {cause}:", *lines)), name_refusing(refused)
+            join("\n", (f"nothing was changed, because of {cause}:", *lines)), name_refusing(refused)
         )
 
 

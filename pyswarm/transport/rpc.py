@@ -59,6 +59,7 @@ from pyswarm.errors import (
 )
 from pyswarm.plumbing.message import Message
 from pyswarm.previous_release import ServerCheck
+from pyswarm.status.phrases import split
 from pyswarm.transport import error_metadata, request_budget, wire
 from pyswarm.transport.congestion import BULK_SOCKETS
 from pyswarm.transport.error_metadata import CLASS_KEY
@@ -315,7 +316,7 @@ async def _abort(context: grpc.aio.ServicerContext[Any, Any], error: Exception, 
             break
     else:
         log.error("the RPC %s failed unexpectedly", method.path, exc_info=error)
-    text = str(error) if isinstance(error, PyswarmError) else f"{type(error).__name__}: {error}"
+    text, _ = split(str(error) if isinstance(error, PyswarmError) else f"{type(error).__name__}: {error}")
     await context.abort(code, _truncated(text), error_metadata.encode(error, name))
 
 

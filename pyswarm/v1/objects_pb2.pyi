@@ -1173,27 +1173,55 @@ class Meta(_message.Message):
     updated_at: float
     def __init__(self, version: _Optional[int] = ..., created_at: _Optional[float] = ..., updated_at: _Optional[float] = ...) -> None: ...
 
+class Reference(_message.Message):
+    __slots__ = ("kind", "id", "stack")
+    KIND_FIELD_NUMBER: _ClassVar[int]
+    ID_FIELD_NUMBER: _ClassVar[int]
+    STACK_FIELD_NUMBER: _ClassVar[int]
+    kind: str
+    id: str
+    stack: str
+    def __init__(self, kind: _Optional[str] = ..., id: _Optional[str] = ..., stack: _Optional[str] = ...) -> None: ...
+
+class Part(_message.Message):
+    __slots__ = ("text", "references")
+    TEXT_FIELD_NUMBER: _ClassVar[int]
+    REFERENCES_FIELD_NUMBER: _ClassVar[int]
+    text: str
+    references: _containers.RepeatedCompositeFieldContainer[Reference]
+    def __init__(self, text: _Optional[str] = ..., references: _Optional[_Iterable[_Union[Reference, _Mapping]]] = ...) -> None: ...
+
+class StoredPhrase(_message.Message):
+    __slots__ = ("parts",)
+    PARTS_FIELD_NUMBER: _ClassVar[int]
+    parts: _containers.RepeatedCompositeFieldContainer[Part]
+    def __init__(self, parts: _Optional[_Iterable[_Union[Part, _Mapping]]] = ...) -> None: ...
+
 class Argument(_message.Message):
-    __slots__ = ("name", "value")
+    __slots__ = ("name", "value", "parts")
     NAME_FIELD_NUMBER: _ClassVar[int]
     VALUE_FIELD_NUMBER: _ClassVar[int]
+    PARTS_FIELD_NUMBER: _ClassVar[int]
     name: str
     value: str
-    def __init__(self, name: _Optional[str] = ..., value: _Optional[str] = ...) -> None: ...
+    parts: _containers.RepeatedCompositeFieldContainer[Part]
+    def __init__(self, name: _Optional[str] = ..., value: _Optional[str] = ..., parts: _Optional[_Iterable[_Union[Part, _Mapping]]] = ...) -> None: ...
 
 class Reason(_message.Message):
-    __slots__ = ("code", "arguments", "causes", "since", "text")
+    __slots__ = ("code", "arguments", "causes", "since", "text", "parts")
     CODE_FIELD_NUMBER: _ClassVar[int]
     ARGUMENTS_FIELD_NUMBER: _ClassVar[int]
     CAUSES_FIELD_NUMBER: _ClassVar[int]
     SINCE_FIELD_NUMBER: _ClassVar[int]
     TEXT_FIELD_NUMBER: _ClassVar[int]
+    PARTS_FIELD_NUMBER: _ClassVar[int]
     code: str
     arguments: _containers.RepeatedCompositeFieldContainer[Argument]
     causes: _containers.RepeatedCompositeFieldContainer[Reason]
     since: float
     text: str
-    def __init__(self, code: _Optional[str] = ..., arguments: _Optional[_Iterable[_Union[Argument, _Mapping]]] = ..., causes: _Optional[_Iterable[_Union[Reason, _Mapping]]] = ..., since: _Optional[float] = ..., text: _Optional[str] = ...) -> None: ...
+    parts: _containers.RepeatedCompositeFieldContainer[Part]
+    def __init__(self, code: _Optional[str] = ..., arguments: _Optional[_Iterable[_Union[Argument, _Mapping]]] = ..., causes: _Optional[_Iterable[_Union[Reason, _Mapping]]] = ..., since: _Optional[float] = ..., text: _Optional[str] = ..., parts: _Optional[_Iterable[_Union[Part, _Mapping]]] = ...) -> None: ...
 
 class DatabaseFiles(_message.Message):
     __slots__ = ("engine", "version", "path", "c_library")
@@ -2637,7 +2665,7 @@ class ImageChange(_message.Message):
     def __init__(self, service: _Optional[str] = ..., old: _Optional[str] = ..., new: _Optional[str] = ..., with_settings: _Optional[bool] = ...) -> None: ...
 
 class StackRevision(_message.Message):
-    __slots__ = ("id", "meta", "stack", "number", "author", "author_id", "trigger", "commit", "message", "restores", "atomic", "timeout", "state", "reason", "output", "rolled_back_by", "rollback_refusal", "started_at", "applied_at", "finished_at", "services", "changed", "pre_deploy", "job", "started_early", "images", "files", "bundles", "reported", "has_sources", "content", "log", "commit_author", "min_wait", "start", "digest", "live_commit", "excused", "worked", "created", "rescaled", "declared_replicas", "guard", "automatic", "not_started", "build_node", "from_watch", "headlines", "missed_attempts", "image_changes", "update_warnings", "new_warnings", "settings_hashes", "update_obstacles", "protection_digest", "steps", "keeps_secrets", "skipped_steps", "accepted_risks", "declared_names", "working_routes")
+    __slots__ = ("id", "meta", "stack", "number", "author", "author_id", "trigger", "commit", "message", "restores", "atomic", "timeout", "state", "reason", "output", "rolled_back_by", "rollback_refusal", "started_at", "applied_at", "finished_at", "services", "changed", "pre_deploy", "job", "started_early", "images", "files", "bundles", "reported", "has_sources", "content", "log", "commit_author", "min_wait", "start", "digest", "live_commit", "excused", "worked", "created", "rescaled", "declared_replicas", "guard", "automatic", "not_started", "build_node", "from_watch", "headlines", "missed_attempts", "image_changes", "update_warnings", "new_warnings", "settings_hashes", "update_obstacles", "protection_digest", "steps", "keeps_secrets", "skipped_steps", "accepted_risks", "declared_names", "working_routes", "phrases")
     class SettingsHashesEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -2706,6 +2734,7 @@ class StackRevision(_message.Message):
     ACCEPTED_RISKS_FIELD_NUMBER: _ClassVar[int]
     DECLARED_NAMES_FIELD_NUMBER: _ClassVar[int]
     WORKING_ROUTES_FIELD_NUMBER: _ClassVar[int]
+    PHRASES_FIELD_NUMBER: _ClassVar[int]
     id: str
     meta: Meta
     stack: str
@@ -2767,7 +2796,8 @@ class StackRevision(_message.Message):
     accepted_risks: _containers.RepeatedScalarFieldContainer[str]
     declared_names: _containers.RepeatedScalarFieldContainer[str]
     working_routes: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., stack: _Optional[str] = ..., number: _Optional[int] = ..., author: _Optional[str] = ..., author_id: _Optional[str] = ..., trigger: _Optional[str] = ..., commit: _Optional[str] = ..., message: _Optional[str] = ..., restores: _Optional[int] = ..., atomic: _Optional[bool] = ..., timeout: _Optional[float] = ..., state: _Optional[str] = ..., reason: _Optional[_Union[Reason, _Mapping]] = ..., output: _Optional[str] = ..., rolled_back_by: _Optional[int] = ..., rollback_refusal: _Optional[_Union[Reason, _Mapping]] = ..., started_at: _Optional[float] = ..., applied_at: _Optional[float] = ..., finished_at: _Optional[float] = ..., services: _Optional[_Iterable[str]] = ..., changed: _Optional[_Iterable[str]] = ..., pre_deploy: _Optional[_Iterable[str]] = ..., job: _Optional[str] = ..., started_early: _Optional[_Iterable[str]] = ..., images: _Optional[_Iterable[str]] = ..., files: _Optional[_Iterable[str]] = ..., bundles: _Optional[_Iterable[str]] = ..., reported: _Optional[bool] = ..., has_sources: _Optional[bool] = ..., content: _Optional[bytes] = ..., log: _Optional[bytes] = ..., commit_author: _Optional[str] = ..., min_wait: _Optional[float] = ..., start: _Optional[_Union[DeployStart, _Mapping]] = ..., digest: _Optional[str] = ..., live_commit: _Optional[str] = ..., excused: _Optional[_Iterable[str]] = ..., worked: _Optional[_Iterable[str]] = ..., created: _Optional[_Iterable[str]] = ..., rescaled: _Optional[_Iterable[_Union[Rescaling, _Mapping]]] = ..., declared_replicas: _Optional[_Iterable[_Union[ServiceCount, _Mapping]]] = ..., guard: _Optional[_Union[InheritedChanges, _Mapping]] = ..., automatic: _Optional[bool] = ..., not_started: _Optional[_Iterable[str]] = ..., build_node: _Optional[str] = ..., from_watch: _Optional[bool] = ..., headlines: _Optional[_Iterable[str]] = ..., missed_attempts: _Optional[int] = ..., image_changes: _Optional[_Iterable[_Union[ImageChange, _Mapping]]] = ..., update_warnings: _Optional[_Iterable[str]] = ..., new_warnings: _Optional[_Iterable[str]] = ..., settings_hashes: _Optional[_Mapping[str, str]] = ..., update_obstacles: _Optional[_Iterable[str]] = ..., protection_digest: _Optional[str] = ..., steps: _Optional[_Iterable[str]] = ..., keeps_secrets: _Optional[bool] = ..., skipped_steps: _Optional[_Iterable[str]] = ..., accepted_risks: _Optional[_Iterable[str]] = ..., declared_names: _Optional[_Iterable[str]] = ..., working_routes: _Optional[_Iterable[str]] = ...) -> None: ...
+    phrases: _containers.RepeatedCompositeFieldContainer[StoredPhrase]
+    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., stack: _Optional[str] = ..., number: _Optional[int] = ..., author: _Optional[str] = ..., author_id: _Optional[str] = ..., trigger: _Optional[str] = ..., commit: _Optional[str] = ..., message: _Optional[str] = ..., restores: _Optional[int] = ..., atomic: _Optional[bool] = ..., timeout: _Optional[float] = ..., state: _Optional[str] = ..., reason: _Optional[_Union[Reason, _Mapping]] = ..., output: _Optional[str] = ..., rolled_back_by: _Optional[int] = ..., rollback_refusal: _Optional[_Union[Reason, _Mapping]] = ..., started_at: _Optional[float] = ..., applied_at: _Optional[float] = ..., finished_at: _Optional[float] = ..., services: _Optional[_Iterable[str]] = ..., changed: _Optional[_Iterable[str]] = ..., pre_deploy: _Optional[_Iterable[str]] = ..., job: _Optional[str] = ..., started_early: _Optional[_Iterable[str]] = ..., images: _Optional[_Iterable[str]] = ..., files: _Optional[_Iterable[str]] = ..., bundles: _Optional[_Iterable[str]] = ..., reported: _Optional[bool] = ..., has_sources: _Optional[bool] = ..., content: _Optional[bytes] = ..., log: _Optional[bytes] = ..., commit_author: _Optional[str] = ..., min_wait: _Optional[float] = ..., start: _Optional[_Union[DeployStart, _Mapping]] = ..., digest: _Optional[str] = ..., live_commit: _Optional[str] = ..., excused: _Optional[_Iterable[str]] = ..., worked: _Optional[_Iterable[str]] = ..., created: _Optional[_Iterable[str]] = ..., rescaled: _Optional[_Iterable[_Union[Rescaling, _Mapping]]] = ..., declared_replicas: _Optional[_Iterable[_Union[ServiceCount, _Mapping]]] = ..., guard: _Optional[_Union[InheritedChanges, _Mapping]] = ..., automatic: _Optional[bool] = ..., not_started: _Optional[_Iterable[str]] = ..., build_node: _Optional[str] = ..., from_watch: _Optional[bool] = ..., headlines: _Optional[_Iterable[str]] = ..., missed_attempts: _Optional[int] = ..., image_changes: _Optional[_Iterable[_Union[ImageChange, _Mapping]]] = ..., update_warnings: _Optional[_Iterable[str]] = ..., new_warnings: _Optional[_Iterable[str]] = ..., settings_hashes: _Optional[_Mapping[str, str]] = ..., update_obstacles: _Optional[_Iterable[str]] = ..., protection_digest: _Optional[str] = ..., steps: _Optional[_Iterable[str]] = ..., keeps_secrets: _Optional[bool] = ..., skipped_steps: _Optional[_Iterable[str]] = ..., accepted_risks: _Optional[_Iterable[str]] = ..., declared_names: _Optional[_Iterable[str]] = ..., working_routes: _Optional[_Iterable[str]] = ..., phrases: _Optional[_Iterable[_Union[StoredPhrase, _Mapping]]] = ...) -> None: ...
 
 class GitSettings(_message.Message):
     __slots__ = ("url", "ref", "path", "files", "profiles", "secret", "follow", "poll", "prune", "privileged", "compose_defaults", "timeout", "previews")
@@ -2830,7 +2860,7 @@ class InputAuthor(_message.Message):
     def __init__(self, name: _Optional[str] = ..., user_id: _Optional[str] = ..., grant: _Optional[_Union[Grant, _Mapping]] = ..., inputs: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class GitSource(_message.Message):
-    __slots__ = ("id", "meta", "settings", "author", "author_id", "inputs", "webhook_key", "host_keys", "paused", "requested", "attempt", "preparing", "commit", "revision", "failure", "warnings", "trouble", "broken", "notes", "cancellations", "authors", "requested_by", "preview_of", "keep_changes", "missed_lookups", "missed_lookup_at", "has_new_variables", "accepted_risks", "refused_risks")
+    __slots__ = ("id", "meta", "settings", "author", "author_id", "inputs", "webhook_key", "host_keys", "paused", "requested", "attempt", "preparing", "commit", "revision", "failure", "warnings", "trouble", "broken", "notes", "cancellations", "authors", "requested_by", "preview_of", "keep_changes", "missed_lookups", "missed_lookup_at", "has_new_variables", "accepted_risks", "refused_risks", "phrases")
     ID_FIELD_NUMBER: _ClassVar[int]
     META_FIELD_NUMBER: _ClassVar[int]
     SETTINGS_FIELD_NUMBER: _ClassVar[int]
@@ -2860,6 +2890,7 @@ class GitSource(_message.Message):
     HAS_NEW_VARIABLES_FIELD_NUMBER: _ClassVar[int]
     ACCEPTED_RISKS_FIELD_NUMBER: _ClassVar[int]
     REFUSED_RISKS_FIELD_NUMBER: _ClassVar[int]
+    PHRASES_FIELD_NUMBER: _ClassVar[int]
     id: str
     meta: Meta
     settings: GitSettings
@@ -2889,7 +2920,8 @@ class GitSource(_message.Message):
     has_new_variables: bool
     accepted_risks: _containers.RepeatedScalarFieldContainer[str]
     refused_risks: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., settings: _Optional[_Union[GitSettings, _Mapping]] = ..., author: _Optional[str] = ..., author_id: _Optional[str] = ..., inputs: _Optional[bytes] = ..., webhook_key: _Optional[bytes] = ..., host_keys: _Optional[str] = ..., paused: _Optional[bool] = ..., requested: _Optional[bool] = ..., attempt: _Optional[str] = ..., preparing: _Optional[str] = ..., commit: _Optional[str] = ..., revision: _Optional[int] = ..., failure: _Optional[str] = ..., warnings: _Optional[_Iterable[str]] = ..., trouble: _Optional[str] = ..., broken: _Optional[_Iterable[_Union[BrokenCommit, _Mapping]]] = ..., notes: _Optional[_Iterable[str]] = ..., cancellations: _Optional[int] = ..., authors: _Optional[_Iterable[_Union[InputAuthor, _Mapping]]] = ..., requested_by: _Optional[str] = ..., preview_of: _Optional[str] = ..., keep_changes: _Optional[bool] = ..., missed_lookups: _Optional[int] = ..., missed_lookup_at: _Optional[float] = ..., has_new_variables: _Optional[bool] = ..., accepted_risks: _Optional[_Iterable[str]] = ..., refused_risks: _Optional[_Iterable[str]] = ...) -> None: ...
+    phrases: _containers.RepeatedCompositeFieldContainer[StoredPhrase]
+    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., settings: _Optional[_Union[GitSettings, _Mapping]] = ..., author: _Optional[str] = ..., author_id: _Optional[str] = ..., inputs: _Optional[bytes] = ..., webhook_key: _Optional[bytes] = ..., host_keys: _Optional[str] = ..., paused: _Optional[bool] = ..., requested: _Optional[bool] = ..., attempt: _Optional[str] = ..., preparing: _Optional[str] = ..., commit: _Optional[str] = ..., revision: _Optional[int] = ..., failure: _Optional[str] = ..., warnings: _Optional[_Iterable[str]] = ..., trouble: _Optional[str] = ..., broken: _Optional[_Iterable[_Union[BrokenCommit, _Mapping]]] = ..., notes: _Optional[_Iterable[str]] = ..., cancellations: _Optional[int] = ..., authors: _Optional[_Iterable[_Union[InputAuthor, _Mapping]]] = ..., requested_by: _Optional[str] = ..., preview_of: _Optional[str] = ..., keep_changes: _Optional[bool] = ..., missed_lookups: _Optional[int] = ..., missed_lookup_at: _Optional[float] = ..., has_new_variables: _Optional[bool] = ..., accepted_risks: _Optional[_Iterable[str]] = ..., refused_risks: _Optional[_Iterable[str]] = ..., phrases: _Optional[_Iterable[_Union[StoredPhrase, _Mapping]]] = ...) -> None: ...
 
 class StackVariables(_message.Message):
     __slots__ = ("id", "meta", "values", "authors", "age_key")
@@ -3642,7 +3674,7 @@ class IdleBranch(_message.Message):
     def __init__(self, name: _Optional[str] = ..., commit: _Optional[str] = ..., waiting: _Optional[bool] = ...) -> None: ...
 
 class StackPreviews(_message.Message):
-    __slots__ = ("id", "meta", "settings", "previews", "branches", "allowed", "obstacle")
+    __slots__ = ("id", "meta", "settings", "previews", "branches", "allowed", "obstacle", "phrases")
     ID_FIELD_NUMBER: _ClassVar[int]
     META_FIELD_NUMBER: _ClassVar[int]
     SETTINGS_FIELD_NUMBER: _ClassVar[int]
@@ -3650,6 +3682,7 @@ class StackPreviews(_message.Message):
     BRANCHES_FIELD_NUMBER: _ClassVar[int]
     ALLOWED_FIELD_NUMBER: _ClassVar[int]
     OBSTACLE_FIELD_NUMBER: _ClassVar[int]
+    PHRASES_FIELD_NUMBER: _ClassVar[int]
     id: str
     meta: Meta
     settings: PreviewSettings
@@ -3657,7 +3690,8 @@ class StackPreviews(_message.Message):
     branches: _containers.RepeatedCompositeFieldContainer[IdleBranch]
     allowed: _containers.RepeatedScalarFieldContainer[str]
     obstacle: str
-    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., settings: _Optional[_Union[PreviewSettings, _Mapping]] = ..., previews: _Optional[_Iterable[_Union[Preview, _Mapping]]] = ..., branches: _Optional[_Iterable[_Union[IdleBranch, _Mapping]]] = ..., allowed: _Optional[_Iterable[str]] = ..., obstacle: _Optional[str] = ...) -> None: ...
+    phrases: _containers.RepeatedCompositeFieldContainer[StoredPhrase]
+    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., settings: _Optional[_Union[PreviewSettings, _Mapping]] = ..., previews: _Optional[_Iterable[_Union[Preview, _Mapping]]] = ..., branches: _Optional[_Iterable[_Union[IdleBranch, _Mapping]]] = ..., allowed: _Optional[_Iterable[str]] = ..., obstacle: _Optional[str] = ..., phrases: _Optional[_Iterable[_Union[StoredPhrase, _Mapping]]] = ...) -> None: ...
 
 class StringList(_message.Message):
     __slots__ = ("values",)

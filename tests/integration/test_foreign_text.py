@@ -182,7 +182,7 @@ def notify(swarm, monkeypatch):
         raise requests.ConnectionError
 
     def notify(url):
-        _, notice = swarm.objects(lambda view: next(deploys.unreported(view, 0)))
+        notice = swarm.objects(lambda view: deploys.write_notice(view, *next(deploys.unreported(view, 0))))
         send.send(url, {"title": TEXT, "body": notice.body, "level": notice.level})
         return payloads[0]
 

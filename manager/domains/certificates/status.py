@@ -18,6 +18,7 @@ from manager.domains.routing.reachability import Reach, Reachability
 from manager.domains.routing.targets import chosen_port, proxy_nodes
 from manager.networks.members import healthy, serves_ingress
 from pyswarm.api import Domain, DomainState
+from pyswarm.identity.mentions import mention
 from pyswarm.identity.stack_names import stack_of
 from pyswarm.objects import Certificate, DnsName, ProxyReport, Reason, RouteTraffic, Service
 from pyswarm.rules.domains.descriptions import utc
@@ -115,7 +116,7 @@ class _Proxies:
 
     def findings(self, service: Service, route: Route, certificate: str) -> Iterator[_Finding]:
         if other := self._other_owner(service, route):
-            yield "failed", reason(Code.ADDRESS_TAKEN, service=other.spec.name)
+            yield "failed", reason(Code.ADDRESS_TAKEN, service=mention(other))
             return
         not_serving = [each for each in self._proxies if not each.serves(service, route, certificate)]
         stuck = [each for each in not_serving if any(_affects(problem, route) for problem in each.problems)]
@@ -219,7 +220,7 @@ def _reach_findings(service: Service, reach: Reach, previous: Service | None) ->
     for problem in reach.problems:
         yield "failed" if reach.cut_off and previous is None else "warning", problem
     if previous is not None:
-        moving = reason(Code.DOMAIN_MOVING, previous=previous.spec.name, service=service.spec.name)
+        moving = reason(Code.DOMAIN_MOVING, previous=mention(previous), service=mention(service))
         yield "warning" if reach.problems else "pending", moving
     elif reach.untested:
         yield "pending", reason(Code.PROXY_PENDING)

@@ -35,6 +35,7 @@ from manager.networks.allocator.ports import (
 )
 from manager.networks.allocator.subnets import SubnetAllocator, connected_subnets, has_addresses, has_vips
 from pyswarm.errors import Conflict, Invalid
+from pyswarm.identity.mentions import mention, mention_stack
 from pyswarm.identity.workloads import CHANGES_IN_PLACE
 from pyswarm.objects import (
     Cluster,
@@ -51,6 +52,7 @@ from pyswarm.rules.tasks.states import awaits_addresses_of, live, lost
 from pyswarm.specs import EndpointSpec, NetworkAttachmentSpec, PortConfig, TaskSpec, ports_of_slot
 from pyswarm.status import reasons
 from pyswarm.status.codes import Code
+from pyswarm.status.phrases import phrase
 
 PENDING_MESSAGE = "pending task scheduling"
 PORTS: Key = ("ports", "")
@@ -395,10 +397,8 @@ class Allocator:
         port_name = f"{port.published_port}/{port.protocol}"
         if holder is not None:
             other = work.service(holder)
-            raise _AllocationBlocked(
-                f"port {port_name} is already published by service "
-                f"{other.spec.name if other is not None else holder}"
-            )
+            name = mention(other) if other is not None else mention_stack("", holder)
+            raise _AllocationBlocked(phrase("port {} is already published by service {}", port_name, name))
         if not all(on_different_addresses(other_port, port) for other_port in same_number):
             raise _AllocationBlocked(
                 f"service {service.spec.name} publishes port {port_name} twice: remove one of the two entries"
@@ -420,7 +420,7 @@ class Allocator:
                 allocated = self._allocate_task(work, task, service)
             except _AllocationBlocked as error:
                 self.ledger.release(("task", task.id))
-                why = reasons.reason(Code.ALLOCATION_FAILED, detail=error)
+                why = reasons.reason(Code.ALLOCATION_FAILED, detail=phrase("{}", error))
                 if not reasons.same(reasons.task_error(task.status), why):
                     status = reasons.with_error(replace(task.status, timestamp=work.now), why, work.now)
                     work.plan.put(replace(task, status=status))
@@ -516,7 +516,7 @@ class Allocator:
             network = work.networks.get(network.id, network)
         if not network.pools:
             reason = work.reasons.get(network.id) or "the network is being removed"
-            raise _AllocationBlocked(f"network {name} has no subnet: {reason}")
+            raise _AllocationBlocked(phrase("network {} has no subnet: {}", name, reason))
         if network.id in work.full and not fixed:
             raise _AllocationBlocked(work.full[network.id])
         ranges = work.ranges_of(network)
@@ -558,7 +558,10 @@ class Allocator:
         kind, id = owner
         obj = work.view.get(kind, id)
         label = obj.name if isinstance(obj, Task) else obj.spec.name if isinstance(obj, Service) else id
-        raise _AllocationBlocked(f"address {text} of network {name} is in use by {kind} {label}")
+        holder = mention(obj, label) if obj is not None else mention_stack("", label)
+        raise _AllocationBlocked(
+            phrase("address {} of network {} is in use by {} {}", text, name, kind, holder)
+        )
 
 
 _Aged = TypeVar("_Aged", Network, Service)

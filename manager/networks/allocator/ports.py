@@ -9,8 +9,10 @@ from dataclasses import replace
 
 from manager.core.state import View
 from pyswarm.errors import Conflict
+from pyswarm.identity.mentions import mention
 from pyswarm.objects import Endpoint, Service
 from pyswarm.specs import EndpointSpec, PortConfig, ServiceSpec
+from pyswarm.status.phrases import phrase
 
 FIRST_AUTOMATIC_PORT = 30000
 LAST_AUTOMATIC_PORT = 32767
@@ -87,8 +89,14 @@ def check_ports(view: View, service: Service, leftovers: Mapping[str, str] | Non
         if clashes:
             number = min(clashes)
             advice = "publish another port, or remove the port from that service first"
+            port = f"{clashes[number].published_port}/{clashes[number].protocol}"
             raise Conflict(
-                f"service {service.spec.name}: ports[{number}]: port "
-                f"{clashes[number].published_port}/{clashes[number].protocol} is already published by "
-                f"service {other.spec.name}: {(leftovers or {}).get(other.id, advice)}"
+                phrase(
+                    "service {}: ports[{}]: port {} is already published by service {}: {}",
+                    service.spec.name,
+                    number,
+                    port,
+                    mention(other),
+                    (leftovers or {}).get(other.id, advice),
+                )
             )

@@ -13,10 +13,12 @@ from functools import lru_cache
 from manager.core.state import View
 from manager.networks.allocator.addresses import IPNetwork
 from pyswarm.errors import Conflict, Invalid
+from pyswarm.identity.mentions import mention
 from pyswarm.objects import AllocatedPool, Network
 from pyswarm.rules.networks.address_pools import PROXY_SUBNET, checked_pools
 from pyswarm.rules.networks.lan_networks import lan_of
 from pyswarm.specs import ClusterSpec, NetworkSpec
+from pyswarm.status.phrases import phrase
 
 FIRST_VNI = 4096
 LAST_VNI = (1 << 24) - 1
@@ -30,16 +32,20 @@ NODE_LOCAL_DRIVERS = frozenset({"host", "none", "null"})
 
 @dataclass(frozen=True, slots=True)
 class UsedSubnet:
-    """A subnet that is already in use, with a description of its owner for error messages."""
+    """A subnet that is already in use, with its network or a description of another owner."""
 
     subnet: IPNetwork
-    by: str
+    by: Network | str
+
+
+def _used(subnet: str, by: Network | str) -> UsedSubnet:
+    return UsedSubnet(_parse(subnet), by)
 
 
 @lru_cache(maxsize=8192)
-def _used(subnet: str, by: str) -> UsedSubnet:
+def _parse(subnet: str) -> IPNetwork:
     """Parse a subnet once, because each new network is compared with all others."""
-    return UsedSubnet(ipaddress.ip_network(subnet, strict=False), by)
+    return ipaddress.ip_network(subnet, strict=False)
 
 
 def has_addresses(spec: NetworkSpec) -> bool:
@@ -55,17 +61,15 @@ def has_vips(spec: NetworkSpec) -> bool:
 
 def allocated_subnets(network: Network) -> list[UsedSubnet]:
     """Return the network's allocated subnets."""
-    label = f"network {network.spec.name or network.id}"
-    return [_used(pool.subnet, label) for pool in network.pools]
+    return [_used(pool.subnet, network) for pool in network.pools]
 
 
 def _requested_subnets(network: Network) -> list[UsedSubnet]:
     """Return the subnets that an unallocated network requests, skipping invalid ones."""
-    label = f"network {network.spec.name or network.id}"
     requested: list[UsedSubnet] = []
     for pool in network.spec.ipam if not network.pools else ():
         with suppress(ValueError):
-            requested.append(_used(pool.subnet, label))
+            requested.append(_used(pool.subnet, network))
     return requested
 
 
@@ -108,9 +112,15 @@ def check_network(view: View, spec: NetworkSpec, *, exclude: Sequence[str] = ())
 def _check_overlap(subnet: IPNetwork, taken: Iterable[UsedSubnet], where: str) -> None:
     for other in taken:
         if other.subnet.version == subnet.version and other.subnet.overlaps(subnet):
+            owner = other.by if isinstance(other.by, str) else phrase("network {}", mention(other.by))
             raise Conflict(
-                f"{where}: {subnet} overlaps {other.subnet} of {other.by}: choose another subnet, or omit "
-                "it to get one automatically"
+                phrase(
+                    "{}: {} overlaps {} of {}: choose another subnet, or omit it to get one automatically",
+                    where,
+                    subnet,
+                    other.subnet,
+                    owner,
+                )
             )
 
 
@@ -120,7 +130,11 @@ def _check_ingress(view: View, spec: NetworkSpec) -> None:
     for network in view.networks():
         if network.spec.ingress and not network.pending_delete:
             raise Conflict(
-                f"network {spec.name}: {network.spec.name} is already the ingress network: remove it first"
+                phrase(
+                    "network {}: {} is already the ingress network: remove it first",
+                    spec.name,
+                    mention(network),
+                )
             )
 
 

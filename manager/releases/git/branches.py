@@ -13,6 +13,7 @@ from manager.core.state import View
 from manager.stacks import previews
 from pyswarm.errors import Conflict, Invalid
 from pyswarm.objects import GitSettings, GitSource, IdleBranch, Preview
+from pyswarm.status.stored_phrases import with_phrases
 
 MAX_IDLE = 2000
 """The most matching branches without a preview."""
@@ -59,7 +60,7 @@ def synchronize(
         else:
             idle.remove(branch)
     record = replace(previews.record_of(tx.view, source.id), branches=tuple(idle), obstacle=obstacle)
-    previews.save(tx, record)
+    previews.save(tx, with_phrases(record, obstacle))
     return [
         preview.stack
         for preview in record.active

@@ -30,6 +30,7 @@ from manager.notifications.deploys import broken_commit
 from manager.releases import deploys, logs, retries, unattended
 from manager.releases.git import branches, remote, sources
 from manager.releases.git.remote import GitFailed, Remote
+from manager.releases.git.replies import Refusal
 from pyswarm.api import GitInputs, GitJob, GitJobResult, PlanGitRequest, PlanReport
 from pyswarm.errors import Conflict, Invalid, PyswarmError, Unavailable
 from pyswarm.identity.stack_kinds import GETS_GIT_INPUTS, StackKind, classify_stack
@@ -39,6 +40,7 @@ from pyswarm.objects import BrokenCommit, Cluster, GitSource, StackPreviews, Sta
 from pyswarm.plumbing.clock import Clock
 from pyswarm.plumbing.concurrency import within
 from pyswarm.rules.backups.rehearsal import is_rehearsal
+from pyswarm.status.stored_phrases import with_phrases
 from pyswarm.transport.wire import from_bytes, to_bytes
 
 log = logging.getLogger(__name__)
@@ -72,6 +74,7 @@ class Preparation:
     subject: str = ""
     author: str = ""
     log: BoundedLog = field(default_factory=BoundedLog)
+    refusal: Refusal | None = None
 
 
 class GitFollower:
@@ -113,7 +116,8 @@ class GitFollower:
             result = GitJobResult(outcome="broken", error=f"it was cancelled by {user or 'an administrator'}")
             source = self._recorder(source.attempt, pending or Preparation(commit), result)(source, tx)
         else:
-            source = replace(source, trouble="the requested deploy was cancelled")
+            trouble = "the requested deploy was cancelled"
+            source = with_phrases(replace(source, trouble=trouble), trouble)
         tx.put(sources.idle(source))
         return True
 
@@ -352,7 +356,15 @@ class GitFollower:
         self, attempt: str, pending: Preparation, result: GitJobResult
     ) -> Callable[[GitSource, Transaction], GitSource]:
         output = logs.pack_build(self._factory, pending.log.text)
-        return partial(_with_failure, attempt, pending.subject, result, author=pending.author, output=output)
+        return partial(
+            _with_failure,
+            attempt,
+            pending.subject,
+            result,
+            author=pending.author,
+            output=output,
+            refusal=pending.refusal,
+        )
 
     async def _run_job(
         self, source: GitSource, pending: Preparation, checkout: Path, plan: PlanGitRequest | None = None
@@ -447,9 +459,8 @@ def _with_error(error: str, source: GitSource, tx: Transaction) -> GitSource:
     A user may have requested a deploy. That request stays pending for the next poll if the stack has automatic deploys,
     and is dropped otherwise.
     """
-    return replace(
-        sources.idle(source), trouble=error, requested=source.requested and sources.following(source)
-    )
+    requested = source.requested and sources.following(source)
+    return with_phrases(replace(sources.idle(source), trouble=error, requested=requested), error)
 
 
 def _count_missed_attempts(source: GitSource) -> int:
@@ -469,11 +480,14 @@ def _with_failure(
     *,
     author: str = "",
     output: bytes = b"",
+    refusal: Refusal | None = None,
 ) -> GitSource:
     """Return the stack's `GitSource` record, updated with the error of a broken commit, and post a notification."""
     if source.attempt != attempt:
         return source
     failure = _shorten(result.error)
+    if refusal is not None:
+        failure = refusal.put_back(failure)
     log.warning(
         "commit %s of stack %s failed to deploy and is marked as broken: %s",
         source.preparing[:7],
@@ -499,7 +513,9 @@ def _with_failure(
         trouble="",
         broken=(*earlier, entry)[-MAX_BROKEN:],
     )
+    broken = with_phrases(broken, failure)
     if entry.missed_attempts <= 1:  # the first attempt's notification covers the later ones
         retry_seconds = sum(retries.MISSING_IMAGE_DELAYS) if entry.missed_attempts else 0.0
-        outbox.post(tx, broken_commit(broken, retry_seconds))
+        for reader, channels in outbox.group_by_reader(tx.view):
+            outbox.post(tx, broken_commit(reader.render(broken), retry_seconds), channels)
     return broken

@@ -150,7 +150,11 @@ class GitService:
         if previous is None or previous.settings.url != request.settings.url:
             return source
         return replace(
-            source, host_keys=previous.host_keys, broken=previous.broken, warnings=previous.warnings
+            source,
+            host_keys=previous.host_keys,
+            broken=previous.broken,
+            warnings=previous.warnings,
+            phrases=previous.phrases,
         )
 
     def _new_key(self) -> bytes:

@@ -20,6 +20,7 @@ from pyswarm.errors import Conflict, NotFound, PermissionDenied
 from pyswarm.objects import GitSource, Grant, Reason, Secret, StackRevision
 from pyswarm.rules.backups.rehearsal import is_rehearsal
 from pyswarm.rules.stacks.revisions import in_progress
+from pyswarm.status.phrases import phrase
 from pyswarm.transport.rpc import author_peer
 
 MAX_NOTES, MAX_NOTE_LENGTH = 100, 500
@@ -181,7 +182,10 @@ def _deploy(
         if not limited or isinstance(error, InputDenied) or tx.view.stack(request.stack).preview:
             raise  # --privileged would not help
         raise PermissionDenied(
-            f"{error}. To allow this, connect the repository with `pyswarm stack deploy --git URL --privileged`"
+            phrase(
+                "{}. To allow this, connect the repository with `pyswarm stack deploy --git URL --privileged`",
+                error,
+            )
         ) from None
     return response
 

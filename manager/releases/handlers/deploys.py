@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from functools import partial
@@ -11,6 +11,7 @@ from typing import TypeVar
 from manager import risks
 from manager.auth import authors
 from manager.auth.permissions import Permissions
+from manager.auth.readers import Reader
 from manager.bundles.references import claim_bundles
 from manager.core.broker import LogBroker
 from manager.core.controller import Controller
@@ -22,6 +23,8 @@ from manager.core.writes import acceptances, dry_run, when_free, with_all_warnin
 from manager.notifications import protection
 from manager.releases import deploys, order, unattended
 from manager.releases.git import sources as git_sources
+from manager.releases.git.follower import Preparation
+from manager.releases.git.replies import Refusal
 from manager.releases.handlers import previews as preview_deploys
 from manager.releases.handlers.pinning import ImagePinning
 from manager.releases.supervisor import RevisionSupervisor
@@ -36,7 +39,7 @@ from pyswarm.api import (
     Empty,
     RemoveStackRequest,
 )
-from pyswarm.errors import NotFound, PermissionDenied
+from pyswarm.errors import NotFound, PermissionDenied, PyswarmError
 from pyswarm.plumbing.clock import Clock
 from pyswarm.rules.backups import rehearsal
 from pyswarm.transport.rpc import Peer
@@ -54,8 +57,27 @@ class DeployService:
     supervisor: RevisionSupervisor
     broker: LogBroker
     node_id: str
+    preparations: Mapping[str, Preparation]
+    """The running git jobs, by stack."""
 
     async def deploy(self, request: DeployRequest, peer: Peer) -> DeployResponse:
+        if not request.release.git_attempt:
+            return await self._deploy(request, peer)
+        try:  # see `manager.releases.git.replies`
+            response = await self._deploy(request, peer)
+        except PyswarmError as error:
+            told = self._reader_of(request.stack).render_error(error)
+            if told is error:
+                raise
+            if job := self.preparations.get(request.stack):
+                job.refusal = Refusal(str(told), str(error))
+            raise told from None
+        return self._reader_of(request.stack).render(response)
+
+    def _reader_of(self, stack: str) -> Reader:
+        return Reader.of_stacks(self.controller.state.view, [stack])
+
+    async def _deploy(self, request: DeployRequest, peer: Peer) -> DeployResponse:
         as_written = request
         services, warnings = await self.pinning.pinned_for_deploy(peer, request)
         request = replace(request, services=tuple(services))

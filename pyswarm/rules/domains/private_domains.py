@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Iterator, Sequence
 
+from pyswarm.identity.mentions import mention_stack
+from pyswarm.identity.stack_names import stack_of
 from pyswarm.objects import PreviewSettings, Reason
 from pyswarm.rules.domains.exposure import Specs, find_bypasses, find_openings, list_guards, match_routes
 from pyswarm.rules.domains.exposure.openings import Opening, all_routes
@@ -24,9 +26,8 @@ def describe_bypasses(services: Iterable[ServiceSpec]) -> Iterator[Reason]:
         for port, route in find_bypasses(spec):
             published = f"port {port.published_port}" if port.published_port else "a port"
             guard = list_guards(route)[0]
-            yield reason(
-                Code.GUARD_BYPASSED, service=spec.name, port=published, guard=guard, address=route.address
-            )
+            name, address = (mention_stack(stack_of(spec), text) for text in (spec.name, route.address))
+            yield reason(Code.GUARD_BYPASSED, service=name, port=published, guard=guard, address=address)
 
 
 def describe_openings(before: Specs, after: Specs) -> list[Reason]:

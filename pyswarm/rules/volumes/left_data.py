@@ -18,9 +18,10 @@ from pyswarm.objects.anonymous_volumes import (
 )
 from pyswarm.rules.data.mounts import file_binds
 from pyswarm.rules.tasks.states import may_be_cut_off
-from pyswarm.rules.volumes.volume_owners import display_name
+from pyswarm.rules.volumes.volume_titles import mention_name
 from pyswarm.specs import Mount, ServiceSpec
 from pyswarm.status.codes import Code
+from pyswarm.status.phrases import join
 from pyswarm.status.reasons import reason
 
 
@@ -64,7 +65,7 @@ def notices(volume: Volume, nodes: Mapping[str, Node], partners: Iterable[Volume
                     volume=volume.spec.name,
                     kept=other.kept_in,
                     moment=moment,
-                    partners=", ".join(map(display_name, partners)),
+                    partners=join(", ", map(mention_name, partners)),
                     **hosts,
                 )
             ]

@@ -11,11 +11,14 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 
 from pyswarm.docker.labels import ANONYMOUS
+from pyswarm.identity.mentions import mention, mention_stack
+from pyswarm.identity.stack_names import stack_of
 from pyswarm.identity.workloads import RUN, workload_of
 from pyswarm.objects import SLOT_OF_LABEL, Volume
 from pyswarm.rules.volumes.group_settings import extend_settings, is_source
-from pyswarm.rules.volumes.volume_titles import bound_path, describe_volumes
+from pyswarm.rules.volumes.volume_titles import bound_path, mention_volume, mention_volumes
 from pyswarm.specs import Mount, ServiceSpec, TaskSpec, VolumeSpec
+from pyswarm.status.phrases import Phrase, join, phrase
 
 ServicesWith = Callable[[str], Iterable[ServiceSpec]]
 """A function that returns the services that mount the volume with a given name."""
@@ -99,7 +102,7 @@ def problems(volumes: Sequence[VolumeSpec], services: Sequence[ServiceSpec]) -> 
     for volume, group in _failover_groups(volumes, users):
         if obstacle := failover_obstacle(group, lambda name: users.get(name, ())):
             yield Problem(
-                volume=volume.spec.name, key="failover", text=f"failover cannot take effect: {obstacle}"
+                volume=volume.spec.name, key="failover", text=f"failover cannot take effect: {obstacle.text}"
             )
 
 
@@ -137,43 +140,58 @@ def _failover_groups(
         yield volume, group_of(volume, with_home.get, services_with)
 
 
-def failover_obstacle(group: Sequence[Volume], services_with: ServicesWith) -> str:
-    """Return a message if the configuration prevents this group of volumes from failing over together, or "" if it does
-    not. The message gives all causes and fixes. Whether the replicas are up to date is not checked."""
+def failover_obstacle(group: Sequence[Volume], services_with: ServicesWith) -> Phrase | None:
+    """Return a message if the configuration prevents this group of volumes from failing over together.
+
+    The message gives all causes and fixes. Whether the replicas are up to date is not checked."""
     if not any(map(is_source, group)):
-        return ""
+        return None
     group = extend_settings(group)
     sentences: list[str] = []
     if anonymous := [volume for volume in group if volume.owner and not volume.settings_from]:
         paths = {(volume.owner.service, volume.owner.path) for volume in anonymous if volume.owner}
         sentences.append(
-            f"{describe_volumes(anonymous)} {'has' if len(paths) == 1 else 'have'} data, but no copies. Mount a named "
-            "volume there, with the same `copies` and `failover`. Only if every update may discard that data, set "
-            "`x-pyswarm: {keep_anonymous_volumes: false}` on the service"
+            phrase(
+                "{} {} data, but no copies. Mount a named volume there, with the same `copies` and `failover`. Only if "
+                "every update may discard that data, set `x-pyswarm: {{keep_anonymous_volumes: false}}` on the service",
+                mention_volumes(anonymous),
+                "has" if len(paths) == 1 else "have",
+            )
         )
     if uncopied := [volume for volume in group if not volume.owner and volume.spec.copies <= 1]:
         has, it = ("has", "it") if len(uncopied) == 1 else ("have", "each")
         sentences.append(
-            f"{describe_volumes(uncopied)} {has} to fail over together with this volume, but {has} no copies. "
-            f"Give {it} the same `copies` and `failover`, or `per_node: true` if a failover may leave its data behind"
+            phrase(
+                "{} {} to fail over together with this volume, but {} no copies. Give {} the same `copies` and "
+                "`failover`, or `per_node: true` if a failover may leave its data behind",
+                mention_volumes(uncopied),
+                has,
+                has,
+                it,
+            )
         )
     by_name = {volume.spec.labels.get(SLOT_OF_LABEL, volume.spec.name): volume for volume in group}
     for name, service in unfenced(group, services_with):
         if by_name[name] not in uncopied:  # otherwise the advice above covers it
-            subject = bound_path(by_name[name]) or f"its volume {name}"
+            subject = mention(by_name[name], bound_path(by_name[name]) or f"its volume {name}")
             sentences.append(
-                f"service {service.name} would not be stopped on a lost node. Set `failover` on {subject} too"
+                phrase(
+                    "service {} would not be stopped on a lost node. Set `failover` on {} too",
+                    mention_stack(stack_of(service), service.name),
+                    subject,
+                )
             )
-    return ". ".join(sentences)
+    return join(". ", sentences) or None
 
 
 def advise_on_binds(volumes: Iterable[Volume]) -> list[str]:
     """Return the sentences that say how to give the relative binds among these volumes a setting, or avoid it."""
-    path = next(filter(None, map(bound_path, volumes)), None)
-    if path is None:
+    bind = next(filter(bound_path, volumes), None)
+    if bind is None:
         return []
+    syntax = "A bind takes settings in the long syntax: `{{type: bind, source: {}, target: ..., x-pyswarm: {{...}}}}`"
     return [
-        f"A bind takes settings in the long syntax: `{{type: bind, source: {path}, target: ..., x-pyswarm: {{...}}}}`",
+        phrase(syntax, mention_volume(bind)),
         "If its files all come from the project, and the service never changes them, add `:ro` instead",
     ]
 

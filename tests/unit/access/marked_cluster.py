@@ -9,8 +9,11 @@ from pyswarm import api, objects, specs
 from pyswarm.api import methods
 from pyswarm.docker.labels import LENT_TO
 from pyswarm.errors import Conflict
+from pyswarm.identity.mentions import mention
 from pyswarm.objects import Grant, Task, TaskState
 from pyswarm.rules.nodes import disks
+from pyswarm.status.phrases import phrase
+from pyswarm.status.stored_phrases import with_phrases
 from pyswarm.transport.rpc import Peer
 from tests.unit.access.cluster import IMAGE, NODE, SHOP, USERS, Cluster, finish_revisions, run_tasks, until
 
@@ -27,7 +30,10 @@ FAR_NODE, NEAR_NODE, DRAINED_NODE = "f" * 25, "n" * 25, "d" * 25
 UNPROVEN = specs.UpdateConfig(monitor=3600.0)
 """Keeps the marked service's replica in the record of the drain of `DRAINED_NODE`."""
 STORED = "service zebrafoal_db and zebraspy keep zebra_removed at /zebra-mount/1"
-"""A stored message of `shop`, as any manager may have written it."""
+"""A stored message of `shop` without references, as an earlier release has written it."""
+PLAIN_NAMES = {"refused": 8082, "backup": 8083, "port": 8084}
+"""Services outside stacks whose names are ordinary words, with their ports."""
+GIT_WARNING = "connection refused during the backup, and port 80 is in use by {}"
 VOLUMES = ("shop_spare", "shop_lent", "zebra_data", "zebra_unrecorded")
 """The volumes on the node's disk."""
 PRIVATE = "only-for-administrators"
@@ -80,12 +86,14 @@ def _sharing_stack():
     )
 
 
-def _outsider():
+def publishing(port):
+    return specs.EndpointSpec(ports=(specs.PortConfig(target_port=80, published_port=port),))
+
+
+def _outsider(name="zebraspy", endpoint=OUTSIDERS_PORT):
     """Return a service outside stacks, whose name does not show that it is one."""
     task = specs.TaskSpec(container=specs.ContainerSpec(image=IMAGE))
-    return specs.ServiceSpec(
-        name="zebraspy", task=task, endpoint=OUTSIDERS_PORT, mode=specs.ServiceMode(replicas=0)
-    )
+    return specs.ServiceSpec(name=name, task=task, endpoint=endpoint, mode=specs.ServiceMode(replicas=0))
 
 
 class MarkedCluster(Cluster):
@@ -119,8 +127,10 @@ class MarkedCluster(Cluster):
         await admin.unary(methods.CREATE, api.CreateRequest(spec=api.SpecBox(volume=lent)))
         await admin.unary(methods.DEPLOY, _marked_stack())
         await admin.unary(methods.DEPLOY, _sharing_stack())
-        outsider = api.CreateRequest(spec=api.SpecBox(service=_outsider()), resolve_image="never")
-        await admin.unary(methods.CREATE, outsider)
+        for spec in _outsider(), *(_outsider(name, publishing(port)) for name, port in PLAIN_NAMES.items()):
+            await admin.unary(
+                methods.CREATE, api.CreateRequest(spec=api.SpecBox(service=spec), resolve_image="never")
+            )
         variables = api.ChangeVariablesRequest(stack=MARKER, values={"zebra_key": "zebra-value"})
         await admin.unary(methods.CHANGE_VARIABLES, variables)
         await admin.unary(methods.STACK_KEY, api.StackKeyRequest(stack=MARKER, create=True))
@@ -195,7 +205,11 @@ class MarkedCluster(Cluster):
         )
         (task,) = (task for task in view.tasks() if task.service_name == "shop_web")
         tx.put(replace(task, waiting_for=STORED, status=replace(task.status, err=STORED, reason=reason)))
-        tx.put(replace(view.stack("shop").repository, failure=STORED, trouble=STORED, warnings=(STORED,)))
+        warning = phrase(GIT_WARNING, mention(view.service_named("backup")))
+        source = replace(
+            view.stack("shop").repository, failure=STORED, trouble=STORED, warnings=(STORED, warning)
+        )
+        tx.put(with_phrases(source, warning))
         tx.put(replace(view.revisions("shop")[-1], new_warnings=(STORED,)))
         tx.put(replace(view.get(objects.StackPreviews, "shop"), obstacle=STORED))
         tx.put(replace(view.by_name(objects.Volume, "shop_spare"), copy_trouble=STORED))

@@ -20,16 +20,19 @@ from tests.unit.access.marked_cluster import (
     CONSTRAINT,
     ENDPOINT,
     FAR_NODE,
+    GIT_WARNING,
     LOGIN,
     MARKER,
     NEAR_NODE,
     OUTSIDERS_PORT,
+    PLAIN_NAMES,
     POOLS,
     PRIVATE,
     ROUTES,
     SHARED_HOST,
     STORED,
     MarkedCluster,
+    publishing,
 )
 from tests.unit.access.requests import Engine, Rpc, Verb, Web, attempt, filled
 
@@ -237,9 +240,18 @@ async def test_a_refusal_does_not_tell_whether_another_stack_has_a_preview(clust
             "volume zebrafoal_data has no copies",
             "volume (hidden) has no copies",
         ),
-        (Rpc("", "Control.GitSources"), STORED, "service (hidden) and (hidden) keep (hidden) at (hidden)"),
+        (Rpc("", "Control.GitSources"), GIT_WARNING.format("backup"), GIT_WARNING.format("(hidden)")),
+        (Rpc("", "Control.GitSources"), f"failure='{STORED}'", "failure='(hidden)'"),
+        *(
+            (
+                create(service=replace(service("shop_new"), endpoint=publishing(port))),
+                f"port {port}/tcp is already published by service {name}: publish another port",
+                f"port {port}/tcp is already published by service (hidden): publish another port",
+            )
+            for name, port in PLAIN_NAMES.items()
+        ),
     ],
-    ids=["refusal", "warning", "stored"],
+    ids=["refusal", "warning", "stored", "stored-without-references", *PLAIN_NAMES],
 )
 async def test_each_reader_gets_her_own_form_of_a_message(cluster, row, full, hidden):
     assert full in (await attempt(cluster, row, cluster.callers["admin"]))[1]
@@ -252,7 +264,7 @@ async def test_a_refusal_does_not_name_the_other_members_of_a_volumes_group(clus
     assert "may not change volume (hidden), which is in stack (hidden)" in text
 
 
-@pytest.mark.parametrize("name", ["zebra_web", "zebra_none", "zebraspy", "zebra"])
+@pytest.mark.parametrize("name", ["zebra_web", "zebra_none", "zebraspy", "zebra", *PLAIN_NAMES])
 async def test_an_error_repeats_a_guessed_name_whether_or_not_it_exists(cluster, name):
     row = Rpc("", "Control.Get", api.GetRequest(kind="service", ref=name))
     _, text, _ = await attempt(cluster, row, cluster.callers["owner"])

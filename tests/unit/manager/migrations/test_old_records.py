@@ -4,6 +4,8 @@ from dataclasses import replace
 
 import pytest
 
+from manager.auth.readers import Reader
+from manager.core.state import State
 from manager.migrations import status_texts
 from manager.notifications.alarms.alarm import incident_id
 from pyswarm.identity.stack_names import stack_of
@@ -25,6 +27,7 @@ from pyswarm.objects import (
     VolumeBackups,
     VolumeUse,
 )
+from pyswarm.plumbing.clock import RandomIds
 from pyswarm.rules.data.contents import database_in, server_contents
 from pyswarm.rules.tasks.states import held_up
 from pyswarm.specs import BackupSpec, Driver, Mount, VolumeSpec
@@ -175,3 +178,11 @@ async def test_only_a_stacks_own_volume_joins_it(volume, mount, others, stack):
         status=TaskStatus(started_at=101),
     )
     assert stack_of((await migrated(web, first, volume, *others))["v1"]) == stack
+
+
+async def test_the_error_that_ended_a_revision_is_only_for_roles_in_the_whole_cluster():
+    error = reason(Code.ERROR, detail="port 80 is already published by service backup")
+    revision = (await migrated(StackRevision(id="r", stack="shop", number=1, rollback_refusal=error)))["r"]
+    assert revision.rollback_refusal.text == error.text
+    reader = Reader.of_stacks(State(RandomIds()).view, ["shop"])
+    assert reader.render(revision).rollback_refusal.text == "(hidden)"

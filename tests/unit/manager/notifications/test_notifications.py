@@ -15,6 +15,8 @@ from manager.notifications import delivery, heartbeat, outbox, watcher
 from manager.users import contexts
 from pyswarm.api import Empty
 from pyswarm.errors import Unavailable
+from pyswarm.identity.mentions import mention
+from pyswarm.identity.stack_names import stack_labels
 from pyswarm.objects import (
     Certificate,
     Channel,
@@ -33,7 +35,8 @@ from pyswarm.rules.services.lapses import CRASH_LOOP_THRESHOLD
 from pyswarm.rules.tasks.states import running
 from pyswarm.specs import BackupSpec, VolumeSpec
 from pyswarm.status.codes import Code
-from pyswarm.status.reasons import reason, with_error
+from pyswarm.status.phrases import phrase
+from pyswarm.status.reasons import reason, with_copy_failure, with_error
 from pyswarm.transport.rpc import Peer
 from pyswarm.transport.wire import to_bytes
 from tests import inbox
@@ -126,6 +129,19 @@ def test_each_deploy_gets_one_message_with_its_cause(swarm, release):
     good, bad = channel(swarm).outbox
     assert "New prices" in good.body and "shop_web" in good.body
     assert "exited with code 3" in bad.body and "rolled back to revision 2" in bad.body
+
+
+def test_a_channel_for_one_stack_is_not_told_another_stacks_names(swarm):
+    add(swarm)
+    add(swarm, "team", stacks=("shop",))
+    own = Volume(id="own", spec=VolumeSpec(name="shop_data", labels=stack_labels("shop"), copies=2))
+    other = Volume(id="other", spec=VolumeSpec(name="backup", labels=stack_labels("blog")))
+    blocked = reason(Code.FAILOVER_BLOCKED, detail=phrase("{} has no copies", mention(other)))
+    volumes = (with_copy_failure(replace(own, node_id=NODES[0].id), blocked), other)
+    swarm._call(lambda tx: [tx.put(volume) for volume in volumes])
+    assert told(swarm) == told(swarm, "team") == ["The copy of volume shop_data has failed"]
+    assert "backup has no copies" in channel(swarm).outbox[0].body
+    assert "(hidden) has no copies" in channel(swarm, "team").outbox[0].body
 
 
 def test_an_automatic_rollback_gets_no_message_after_the_failed_revision_has_left_the_history(swarm, release):

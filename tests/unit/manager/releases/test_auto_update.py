@@ -8,7 +8,7 @@ import pytest
 
 from manager.auth.rbac import Access
 from manager.notifications.alarms.deploying import update_alarms
-from manager.notifications.deploys import unreported
+from manager.notifications.deploys import unreported, write_notice
 from manager.releases import auto_update, deploys, retries
 from manager.releases.auto_update import ImageUpdater
 from manager.releases.handlers.pinning import ImagePinning
@@ -134,7 +134,9 @@ def test_an_update_tells_its_images_and_its_new_warnings(swarm, project):
     for version in (2, 3):
         push(swarm, version)
         check(swarm)
-    *_, first, second = swarm.objects(lambda view: [notice.body for _, notice in unreported(view, 0)])
+    *_, first, second = swarm.objects(
+        lambda view: [write_notice(view, *due).body for due in unreported(view, 0)]
+    )
     assert "Warning: service shop_mail was already unhealthy" in first
     assert "Image of shop_web: app:latest@sha256:" in second and "Warning" not in second
     assert "last image update: service shop_mail" in swarm("status", "shop").stdout

@@ -10,7 +10,6 @@ import pytest
 
 from manager import query
 from manager.core.factory import ObjectFactory
-from manager.core.names import display_name
 from manager.core.planner import Transaction
 from manager.core.state import State
 from manager.services import desired
@@ -19,6 +18,7 @@ from manager.stacks import removal
 from manager.stacks.changes import remove_stack
 from pyswarm.api import DeployRequest, DeployResponse
 from pyswarm.errors import Conflict, Invalid, NotFound
+from pyswarm.identity.mentions import display_name
 from pyswarm.objects import (
     Config,
     Kind,

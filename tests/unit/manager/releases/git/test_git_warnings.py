@@ -23,7 +23,9 @@ def swarm(git_manager):
 
 
 def last_outcome(swarm) -> str:
-    return swarm.objects(lambda view: [notice.body for _, notice in deploys.unreported(view, 0)])[-1]
+    return swarm.objects(
+        lambda view: [deploys.write_notice(view, *due).body for due in deploys.unreported(view, 0)]
+    )[-1]
 
 
 def queued(swarm):
@@ -54,6 +56,18 @@ def test_new_warnings_and_images_are_sent_and_shown(swarm, repository):
     assert "rolled back" in failure and "undoes that" in failure and "Image of shop_web: " in failure
     assert "shop_billing" not in failure and "API_KEY" not in failure
     assert not queued(swarm)
+
+
+def test_a_commits_failure_names_another_stacks_service_only_to_those_who_see_it(swarm, repository):
+    swarm._call(lambda tx: tx.put(Channel(id="team", stacks=("shop",))))
+    swarm("service", "create", "-d", "--name", "backup", "-p", "8080:80", service(1)["image"])
+    repository.push("First", compose(1))
+    connect(swarm, repository)
+    push_and_wait(swarm, repository, compose(2, ports=["8080:80"]))
+    (for_team,) = swarm.objects(lambda view: view.get(Channel, "team")).outbox
+    assert "already published by service (hidden): publish another port" in for_team.body
+    assert "already published by service backup: publish another port" in queued(swarm)[-1].body
+    assert "published by service backup" in source(swarm).failure
 
 
 def test_a_commit_that_changes_nothing_sends_its_warning_once(swarm, repository):
