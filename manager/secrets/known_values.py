@@ -87,6 +87,7 @@ def _list_variable_values(content: RevisionContent) -> Iterator[str]:
     written = b"\n".join(yaml_files).decode(errors="replace").replace("$$", "$")
     values = {value for service in content.services for value in _list_values(service.task.container)}
     values.update(_list_shown_values(content))
+    values -= {"CMD-SHELL"}  # the loader adds it
     yield from (line for value in values for line in value.splitlines() if line.strip() not in written)
 
 
@@ -101,3 +102,4 @@ def _list_shown_values(content: RevisionContent) -> Iterator[str]:
 def _list_values(container: ContainerSpec) -> Iterator[str]:
     yield from (entry.partition("=")[2] for entry in container.env)
     yield from (*(container.command or ()), *(container.args or ()))
+    yield from container.healthcheck.test if container.healthcheck else ()

@@ -25,6 +25,7 @@ from node_agent.task.offline_restart import ManagerLink
 from node_agent.task.records import Records
 from pyswarm.objects import Assignments, Config, Node, Secret, Task, TaskStatus, TaskStatusUpdate, Volume
 from pyswarm.plumbing.clock import Clock
+from pyswarm.plumbing.url_passwords import find_passwords
 from pyswarm.rules.masking import Masker
 from pyswarm.rules.tasks.stopping import HOOK_TIMEOUT
 
@@ -106,12 +107,14 @@ class Dependencies:
     def masker_for(self, task: Task) -> Masker:
         """Return the masker for a container's output that goes into its task's status, which viewers read."""
         container = task.spec.container
-        secrets = filter(None, (self.secrets.get(file.source_id) for file in container.secrets))
-        env = (
-            *container.env,
-            *(entry for hook in (*container.post_start, *container.pre_stop) for entry in hook.env),
-        )
-        return Masker((secret.spec.data for secret in secrets), (entry.partition("=")[2] for entry in env))
+        hooks = (*container.post_start, *container.pre_stop)
+        mounted = filter(None, (self.secrets.get(file.source_id) for file in container.secrets))
+        secrets = [secret.spec.data for secret in mounted]
+        words = [word for hook in hooks for word in hook.command]
+        words += container.healthcheck.test if container.healthcheck else ()
+        secrets += (password.encode(errors="replace") for word in words for password in find_passwords(word))
+        env = (*container.env, *(entry for hook in hooks for entry in hook.env))
+        return Masker(secrets, (entry.partition("=")[2] for entry in env))
 
     def as_assignments(self) -> Assignments:
         """Return these secrets, configs, volumes and network data as an `Assignments` message without tasks, for saving

@@ -8,19 +8,21 @@ import pytest
 
 from manager.core.sealed import pack
 from manager.logs.masked_lines import MAX_LINE
-from manager.logs.masking import mask_health_log
 from pyswarm.api import (
+    AnswerMessage,
     ChangeVariablesRequest,
     LogsRequest,
+    NodeCommand,
     NodeReply,
     RevisionContent,
     SaveUserRequest,
     SourceFile,
     StackSources,
 )
+from pyswarm.api.node_commands import Health
 from pyswarm.identity.stack_names import stack_labels
 from pyswarm.objects import Grant, Secret, StackRevision
-from pyswarm.rules.masking import Masker
+from pyswarm.plumbing.concurrency import run_concurrently
 from pyswarm.specs import FileReference, SecretSpec, with_container
 from pyswarm.transport.rpc import Peer
 from tests.unit.leader import SEAL
@@ -32,6 +34,11 @@ KEY = "key-of-the-shop"
 
 def secret(name, value, labels):
     return Secret(id=name, spec=SecretSpec(name=name, labels=labels, data=SEAL + value.encode()))
+
+
+async def stream(*messages):
+    for message in messages:
+        yield message
 
 
 async def user(cluster, name, **roles):
@@ -119,9 +126,24 @@ async def test_a_follower_learns_new_values_and_forgets_none(shop):
         assert (await anext(log)).data == b"*** ***\n"
 
 
-def test_the_output_of_health_checks_is_masked_also_where_the_node_has_cut_it():
-    reply = NodeReply(
-        kind="result", text=json.dumps({"Log": [{"ExitCode": 1, "Output": f"{KEY} {KEY[:9]}"}]})
-    )
-    masked = mask_health_log(reply, Masker([KEY.encode()]))
-    assert json.loads(masked.text) == {"Log": [{"ExitCode": 1, "Output": "*** ***"}]}
+async def test_a_viewer_gets_the_output_of_health_checks_masked_also_where_the_node_has_cut_it(shop):
+    broker, printed = shop.leader.broker, f"{KEY} {KEY[:9]}"
+
+    async def agent():
+        async for demand in broker.listen("n1"):
+            reply = NodeReply(kind="result", text=json.dumps({"Log": [{"Output": printed}]}))
+            async for _ in broker.answer(
+                "n1", stream(AnswerMessage(demand_id=demand.id), AnswerMessage(reply=reply))
+            ):
+                pass
+
+    async def output_for(peer):
+        command = NodeCommand(node="n1", verb=Health.verb, args=Health(task="t1").arguments())
+        [reply] = [reply async for reply in shop.leader.control.command(stream(command), peer)]
+        return json.loads(reply.text)["Log"][0]["Output"]
+
+    await shop.nodes["n1"].disconnect()
+    async with run_concurrently(agent()):
+        await broker.wait_connected("n1")
+        assert await output_for(Peer("admin")) == printed
+        assert await output_for(shop.viewer) == "*** ***"
