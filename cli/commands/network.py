@@ -1,4 +1,4 @@
-"""`pyswarm network`: create, ls, inspect, rm, prune."""
+"""`pyswarm network`: create, ls, inspect, update, rm, prune."""
 
 from __future__ import annotations
 
@@ -19,6 +19,7 @@ from cli.app import (
     quiet_option,
     read_only,
 )
+from cli.commands.relabel import update_command
 from cli.completers import complete
 from cli.lazy import LazyGroup, unsupported_command, unsupported_option
 from cli.output import inspection
@@ -51,6 +52,7 @@ NO_CONNECT = "containers are tasks of services: use `pyswarm service update --ne
 NO_CONFIGS = "every network spans the whole cluster, so there is no per-node network configuration"
 network.add_command(unsupported_command("connect", NO_CONNECT))
 network.add_command(unsupported_command("disconnect", NO_CONNECT))
+network.add_command(update_command("network", Network))
 
 
 @network.command()

@@ -1,4 +1,4 @@
-"""`pyswarm secret` and `pyswarm config`: create, ls, inspect and rm for small files stored in the cluster."""
+"""`pyswarm secret` and `pyswarm config`: create, ls, inspect, update and rm for small files stored in the cluster."""
 
 from __future__ import annotations
 
@@ -20,6 +20,7 @@ from cli.app import (
     read_only,
     warn,
 )
+from cli.commands.relabel import update_command
 from cli.completers import complete
 from cli.lazy import LazyGroup
 from cli.output import inspection
@@ -75,7 +76,7 @@ class Noun(Generic[T]):
 def group(noun: Noun[T]) -> LazyGroup:
     """Build the command group for secrets or configs."""
     commands = LazyGroup(noun.kind, help=f"Manage {noun.kind}s.")
-    for command in (_create(noun), _ls(noun), _inspect(noun), _rm(noun)):
+    for command in (_create(noun), _ls(noun), _inspect(noun), update_command(noun.kind, noun.cls), _rm(noun)):
         commands.add_command(command)
     return commands
 

@@ -149,7 +149,7 @@ git_options = option_set(
     click.option(
         "--privileged",
         is_flag=True,
-        help="With --git: allow access to the nodes, such as bind mounts and unsandboxed builds.",
+        help="With --git: give commits access to other stacks and to the nodes, such as bind mounts.",
     ),
 )
 _GIT_ONLY = ("ref", "path", "follow", "poll", "previews", "git_secret", "privileged")

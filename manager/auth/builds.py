@@ -20,6 +20,7 @@ from pyswarm.errors import Invalid, PermissionDenied
 from pyswarm.identity.stack_names import stack_of
 from pyswarm.images.build_network import BuildNetwork
 from pyswarm.images.stack_images import find_owner, local_name
+from pyswarm.rules.stacks.previews import sandbox_of
 
 
 def sandboxed(access: Access, view: View, command: NodeCommand, arguments: Mapping[str, Any]) -> NodeCommand:
@@ -35,7 +36,9 @@ def sandboxed(access: Access, view: View, command: NodeCommand, arguments: Mappi
         raise Invalid(
             "a build by a stack operator runs in a sandbox, and needs its build context sent as an archive"
         )
-    request = node_commands.read(BuildImage, command.args)
+    request, owner = node_commands.read(BuildImage, command.args), access.user_id
+    if request.stack in access.stacks("operator"):  # a commit gets nothing of the user's other stacks
+        access, owner = access.limited_to(request.stack), sandbox_of(f"{request.stack}/{owner}")
     for tag in request.tags:
         _authorize_tag(access, view, str(tag))
     if names := privileged_options(request):
@@ -46,7 +49,7 @@ def sandboxed(access: Access, view: View, command: NodeCommand, arguments: Mappi
     others = (stack for stack in _list_stacks(view) if stack not in own and find_owner(f"{stack}-x", own))
     confined = {
         **json.loads(request.arguments()),
-        "owner": access.user_id,
+        "owner": owner,
         "own_stacks": list(own),
         "nested_stacks": sorted(others),
     }

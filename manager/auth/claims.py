@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from functools import cached_property
 from typing import NamedTuple
 
@@ -12,7 +12,7 @@ from pyswarm.docker.labels import CONTAINER_NAME_LABEL
 from pyswarm.docker.replica_names import FullNames
 from pyswarm.errors import PermissionDenied
 from pyswarm.identity.stack_kinds import MAY_REPEAT_NAMES
-from pyswarm.identity.stack_names import is_member_name, labels_of, stack_of
+from pyswarm.identity.stack_names import labels_of, stack_of
 from pyswarm.objects import Object, Service, Task, Volume, kind_of
 from pyswarm.rules.users.label_registry import NAMES, Setter, setter_of
 
@@ -32,8 +32,11 @@ class Claim(NamedTuple):
 class ClaimCheck:
     """Checks one request of an operator. It indexes the cluster's names at most once."""
 
-    def __init__(self, view: View, user: str, *, cluster_wide: bool) -> None:
-        self._view, self._user, self._cluster_wide = view, user, cluster_wide
+    def __init__(
+        self, view: View, user: str, may_name: Callable[[str, str], bool], *, cluster_wide: bool
+    ) -> None:
+        """`may_name` says whether the user may give an object of a stack a name."""
+        self._view, self._user, self._may_name, self._cluster_wide = view, user, may_name, cluster_wide
 
     def authorize(self, before: Object | None, after: Object) -> None:
         """Raise PermissionDenied unless the user may set the labels and names that are new in `after`."""
@@ -69,7 +72,7 @@ class ClaimCheck:
             case Setter.OWN_STACK:
                 return "" if value == stack else f"it may name only {stack}, not another stack"
             case Setter.OWN_OBJECT:
-                if not is_member_name(stack, value):
+                if not self._may_name(stack, value):
                     return f"names in stack {stack} must begin with {stack}_"
                 named = self._view.by_name(claim.kind, value)
                 return taken if named is not None and stack_of(named) != stack else ""

@@ -1,15 +1,19 @@
-"""Keeps a stack's committed images from the users and services of other stacks. Does no I/O."""
+"""Keeps a stack's committed images from other stacks' users, and its builds from their commits. Does no I/O."""
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping, Sequence
 
+from manager.auth.built_images import identify_builds, select_builds
 from manager.auth.rbac import Access
 from manager.core.state import View
+from pyswarm.api import DeployRequest
 from pyswarm.api.node_commands import Struct
 from pyswarm.errors import PermissionDenied
 from pyswarm.identity.stack_names import stack_of
-from pyswarm.images.visibility import is_visible
+from pyswarm.images.references import familiar
+from pyswarm.images.stack_images import find_owner
+from pyswarm.images.visibility import describe_lending, is_shared_with, is_visible
 from pyswarm.objects import Service
 from pyswarm.specs import ServiceSpec
 
@@ -49,6 +53,32 @@ def check_use(spec: ServiceSpec, reference: str, copies: Iterable[Struct]) -> No
         raise PermissionDenied(
             f"service {spec.name} may not use image {reference}, which was committed outside stack {stack}: "
             "this requires the operator role for the whole cluster, and is refused in a preview"
+        )
+
+
+def identify_foreign_builds(view: View, stack: str) -> set[str]:
+    """Return the names and digests of all other stacks' builds."""
+    others = {stack_of(service) for service in view.services() if service.spec.task.built_image} - {stack}
+    return {key for other in others for key in identify_builds(view, other)}
+
+
+def select_foreign_builds(
+    view: View, request: DeployRequest, images: Iterable[str], aliases: Mapping[str, set[str]]
+) -> list[str]:
+    """Return the images that lead to another stack's build. `aliases` is as in `select_builds`."""
+    stacks, built = {request.stack, *map(stack_of, view.services())}, set(map(familiar, request.built_images))
+
+    def is_own(name: str) -> bool:
+        return find_owner(name, stacks) == request.stack or familiar(name.partition("@")[0]) in built
+
+    return select_builds(images, identify_foreign_builds(view, request.stack), aliases, is_own)
+
+
+def check_lent(stack: str, reference: str, copies: Sequence[Struct]) -> None:
+    """Raise PermissionDenied unless another stack's build is shared with this one. `copies` is as in `check_use`."""
+    if not copies or not all(is_shared_with(_labels(image), stack) for image in copies):
+        raise PermissionDenied(
+            f"a commit may not use image {reference}, which another stack has built: {describe_lending(stack)}"
         )
 
 

@@ -9,11 +9,12 @@ from dataclasses import fields
 from typing import Any
 
 from manager.auth import privileges
+from manager.auth.built_images import identify_builds, select_builds
 from manager.core.state import Changed, View
-from pyswarm.errors import Conflict, Invalid, PermissionDenied
+from pyswarm.errors import Conflict, PermissionDenied
 from pyswarm.identity.one_off import ONE_OFF_LABEL
 from pyswarm.identity.stack_names import stack_of
-from pyswarm.images.references import familiar, parse
+from pyswarm.images.references import familiar
 from pyswarm.objects import (
     Config,
     Network,
@@ -113,7 +114,7 @@ def _find_objections(view: View, preview: Preview, spec: Message) -> Iterator[tu
 def find_unchecked_images(view: View, spec: ServiceSpec) -> set[str]:
     """Return the images that a spec would add to its preview, if production has builds that they could be."""
     preview = view.stack(stack_of(spec)).preview
-    if preview is None or not _identify_builds(view, preview):
+    if preview is None or not identify_builds(view, preview.of):
         return set()
     accepted = {image for revision in view.revisions(preview.stack) for image in revision.images}
     return images_of(spec) - accepted
@@ -135,37 +136,7 @@ def _find_production_builds(
     def is_own(name: str) -> bool:
         return familiar(name).startswith(rules.image_prefix(preview.stack))
 
-    built = _identify_builds(view, preview)
-    builds: list[str] = []
-    for image in sorted(images):
-        keys = aliases.get(image) or _identify_image(image)
-        # The preview's own build can have the same digest as production's. The nodes must confirm its name, because
-        # they ignore a name that is written before a digest.
-        is_own_build = is_own(image) and any(map(is_own, keys))
-        if built & keys and not is_own_build:
-            builds.append(image)
-    return builds
-
-
-def _identify_builds(view: View, preview: Preview) -> set[str]:
-    """Return the names and digests of production's current and earlier builds."""
-    services = view.stack(preview.of).members(Service)
-    tasks = [version.task for s in services for version in (s.spec, s.previous_spec) if version]
-    images = {task.container.image for task in tasks if task.built_image}
-    repositories = tuple(image.partition("@")[0].rsplit(":", 1)[0] + ":" for image in images)
-    earlier = {
-        i for revision in view.revisions(preview.of) for i in revision.images if i.startswith(repositories)
-    }
-    images |= earlier - {task.container.image for task in tasks}
-    return {key for image in images for key in _identify_image(image)}
-
-
-def _identify_image(image: str) -> set[str]:
-    try:
-        reference = parse(image)
-    except Invalid:
-        return {image}
-    return {reference.made_name, reference.digest or image}
+    return select_builds(images, identify_builds(view, preview.of), aliases, is_own)
 
 
 def _hosts(view: View, preview: Preview) -> Iterable[str]:

@@ -15,6 +15,8 @@ import hashlib
 import hmac
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field, replace
+from functools import partial
+from typing import Self
 
 from manager.auth import counts, previews, privileges, quotas, reserved_hosts, reserved_secrets
 from manager.auth.claims import ClaimCheck
@@ -52,6 +54,8 @@ from pyswarm.specs import Route, ServiceSpec, TaskSpec, VolumeSpec, with_contain
 from pyswarm.status.phrases import join, phrase
 from pyswarm.transport.rpc import Peer
 
+_Lendable = Network | Volume | Secret | Config
+
 
 @dataclass(frozen=True, slots=True)
 class Access:
@@ -65,6 +69,8 @@ class Access:
     """The roles granted to the user. None means unrestricted access."""
     until: float = field(default=0.0, compare=False)
     """The Unix time at which the session expires, or 0 for never."""
+    takes_free_names: bool = field(default=False, kw_only=True)
+    """Whether a stack's objects may have names without its prefix, although the roles cover only certain stacks."""
 
     @property
     def everything(self) -> bool:
@@ -102,7 +108,20 @@ class Access:
         stack."""
         return self.may("operator") or stack_of(obj) == stack or _shared_with(obj, stack)
 
+    def limited_to(self, stack: str) -> Self:
+        """Return at most the rights of an operator of this one stack. Who could choose any name may still take a free
+        one, since that reaches no other stack."""
+        grants = operator_of(stack) if self.may("operator", stack) else ()
+        return replace(self, grants=grants, takes_free_names=self.may("operator"))
+
     # ------------------------------------------------------------------------------ writing
+
+    def may_name(self, view: View, stack: str, name: str) -> bool:
+        """Return whether the user may give this name to an object of the stack."""
+        if self.may("operator") or is_member_name(stack, name):
+            return True
+        stacks = (stack_of(obj) for kind in (Service, Volume) for obj in view.all(kind))
+        return self.takes_free_names and not any(is_member_name(other, name) for other in stacks)
 
     def authorize_stack(self, view: View, request: DeployRequest) -> None:
         """Raise PermissionDenied unless the user may deploy the stack.
@@ -120,7 +139,7 @@ class Access:
             )
         specs = (*request.services, *request.networks, *request.volumes, *request.secrets, *request.configs)
         for spec in specs:
-            if not is_member_name(request.stack, spec.name) or stack_of(spec) != request.stack:
+            if not self.may_name(view, request.stack, spec.name) or stack_of(spec) != request.stack:
                 raise PermissionDenied(
                     f"{self.name} may not deploy {spec.name}: names in stack {request.stack} must begin "
                     f"with {request.stack}_ (to use an object that is shared with the stack, declare it `external`)"
@@ -150,7 +169,7 @@ class Access:
             if changed.after is not None:
                 self.authorize_change(view, changed.after, is_requested=True)
             if changed.before is None or _names(changed.before) != _names(changed.obj):
-                self._authorize_name(changed.obj)
+                self._authorize_name(view, changed.obj)
             if isinstance(changed.after, Network) and changed.after.spec.ingress:
                 raise PermissionDenied("only an administrator may change the ingress network")
             if isinstance(changed.after, Network) and lan_of(changed.after.spec.driver) is not None:
@@ -178,7 +197,7 @@ class Access:
 
     def claim_check(self, view: View) -> ClaimCheck:
         """Return the check for the labels and names in one request of a user who is not an administrator."""
-        return ClaimCheck(view, self.name, cluster_wide=self.may("operator"))
+        return ClaimCheck(view, self.name, partial(self.may_name, view), cluster_wide=self.may("operator"))
 
     def check_quota(self, view: View, changes: Sequence[Changed]) -> None:
         """Raise Invalid if the changes exceed a quota. Administrators have none."""
@@ -250,7 +269,7 @@ class Access:
             return False
         return True
 
-    def _authorize_name(self, obj: Object) -> None:
+    def _authorize_name(self, view: View, obj: Object) -> None:
         """Raise PermissionDenied unless the object's name starts with `<stack>_`, where `<stack>` is the object's
         stack.
 
@@ -258,7 +277,10 @@ class Access:
         exempt.
         """
         stack, name = stack_of(obj), unique_name(obj)
-        if name and not self.may("operator") and not is_member_name(stack, name):
+        if not name or self.may("operator") or is_member_name(stack, name):
+            return
+        adopts_data = isinstance(obj, Volume) and any(name in n.description.volumes for n in view.nodes())
+        if adopts_data or not self.may_name(view, stack, name):
             raise PermissionDenied(
                 f"{self.name} may not name a {kind_of(obj)} {name}: names in stack {stack} must begin with {stack}_"
             )
@@ -371,7 +393,7 @@ def _authorize_domains(view: View, before: Object | None, after: Service) -> Non
             )
 
 
-def _authorize_owners(view: View, spec: ServiceSpec, used: Iterable[Object]) -> None:
+def _authorize_owners(view: View, spec: ServiceSpec, used: Iterable[_Lendable]) -> None:
     stack = stack_of(spec)
     for obj in used:
         if preview := view.stack(stack).preview:
@@ -379,8 +401,17 @@ def _authorize_owners(view: View, spec: ServiceSpec, used: Iterable[Object]) -> 
         elif stack_of(obj) != stack and not _shared_with(obj, stack):
             raise PermissionDenied(
                 f"service {spec.name} may not use {kind_of(obj)} {_name(obj)}, which is not in stack {stack}: "
-                f"an administrator can share it with the label {LENT_TO}={stack}"
+                f"{describe_lending(obj, stack)}"
             )
+
+
+def describe_lending(obj: _Lendable, stack: str) -> str:
+    """Say how to lend an object. The other stacks in its label are none of the reader's business."""
+    if stack_of(obj):  # its stack's next deploy would undo a command
+        return f"to share it, add {stack} to its label {LENT_TO} in its own stack's Compose file, and deploy that"
+    others = ",OTHER-STACKS" if obj.spec.labels.get(LENT_TO) else ""
+    command = f"pyswarm {kind_of(obj)} update --label-add {LENT_TO}={stack}{others} {obj.spec.name}"
+    return f"an administrator can share it with `{command}`"
 
 
 def _authorize_references(view: View, spec: ServiceSpec, stack: str) -> None:
@@ -565,7 +596,7 @@ def _node_ports(view: View) -> frozenset[int]:
     )
 
 
-def _used(view: View, spec: ServiceSpec) -> Iterable[Object]:
+def _used(view: View, spec: ServiceSpec) -> Iterable[_Lendable]:
     """Yield the existing objects that a service uses."""
     container = spec.task.container
     yield from filter(None, (view.get(Network, network.target) for network in spec.task.networks))

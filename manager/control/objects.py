@@ -52,7 +52,7 @@ from pyswarm.api import (
 from pyswarm.errors import Conflict, Fatal, Invalid, PermissionDenied
 from pyswarm.identity.mentions import display_name
 from pyswarm.identity.workloads import RUN, workload_of
-from pyswarm.objects import Cluster, Config, Kind, Node, Object, Reason, Secret, Service, Volume
+from pyswarm.objects import Cluster, Config, Kind, Network, Node, Object, Reason, Secret, Service, Volume
 from pyswarm.plumbing.clock import Clock, encode_id
 from pyswarm.rules import validate
 from pyswarm.rules.tasks.states import last_made
@@ -218,6 +218,11 @@ class ObjectService:
                 data = spec.config.data or obj.spec.data
                 same = replace(spec.config, labels=obj.spec.labels, data=data) == obj.spec
                 return update_labels(tx, obj, spec.config.labels, same)
+            case Network() if spec.network is not None:
+                if replace(spec.network, labels=obj.spec.labels) != obj.spec:
+                    raise Invalid(f"network {obj.spec.name}: only its labels can be updated")
+                tx.put(relabelled := replace(obj, spec=spec.network))
+                return relabelled
             case _:
                 raise Invalid(f"a {request.kind} cannot be updated")
 

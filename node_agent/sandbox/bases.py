@@ -17,7 +17,7 @@ from pyswarm.host import durable, json_records
 from pyswarm.images.dockerfiles import bases, decode
 from pyswarm.images.dockerignore import DOCKERFILES
 from pyswarm.images.references import parse
-from pyswarm.images.visibility import is_visible
+from pyswarm.images.visibility import is_shared_with, is_visible
 
 _MAX_DOCKERFILE_SIZE = 1024 * 1024
 
@@ -64,6 +64,11 @@ def refuse_hidden(store: ImageStore, names: Iterable[str], stacks: Sequence[str]
             raise Invalid(
                 f"stack {', '.join(stacks)} cannot build on {name}, which was committed outside the stack"
             )
+
+
+def is_lent(store: ImageStore, name: str, stack: str) -> bool:
+    image = store.find(name)
+    return image is not None and is_shared_with(store.config(image).labels, stack)
 
 
 def copied(record: Path) -> Mapping[str, str]:

@@ -39,6 +39,7 @@ from pyswarm.host.subprocesses import DIE_WITH_PARENT, spawn
 from pyswarm.images.access import read_authorities
 from pyswarm.images.build_network import BuildNetwork
 from pyswarm.images.stack_images import find_owner
+from pyswarm.images.visibility import describe_lending
 from pyswarm.plumbing.clock import Clock
 from pyswarm.plumbing.concurrency import both, run_concurrently, unbroken, until_first
 
@@ -155,11 +156,17 @@ class SandboxedBuilds:
         bases.refuse_hidden(self._library.store, needed, request.own_stacks or (request.stack,))
         if request.supplied_bases:
             withheld = {
-                name for name, id in needed.items() if self._library.ownership.was_built_by_deploy(id)
+                name
+                for name, id in needed.items()
+                if self._library.ownership.was_built_by_deploy(id)
+                and not bases.is_lent(self._library.store, name, request.stack)
             }
             replaced = bases.local(self._library.store, request.additional_contexts)
             if refused := withheld.difference(known, replaced):  # `known` has the sandbox's own builds
-                raise Invalid(f"a preview cannot build on {min(refused)}, which another deploy built")
+                raise Invalid(
+                    f"stack {request.stack} cannot build on {min(refused)}, which another deploy built: "
+                    + describe_lending(request.stack)
+                )
             needed = {name: id for name, id in needed.items() if name not in withheld}
         if missing := [name for name, id in needed.items() if known.get(name) != id]:
             await self._archives.save(missing, work / BASES)

@@ -252,8 +252,7 @@ class GitSettings(Message):
     """Seconds between checks for a new commit. 0 disables polling, so that only the webhook triggers a check."""
     prune: bool = False
     privileged: bool = False
-    """Whether the stack's services may have access to their nodes, such as bind mounts. Only administrators can allow
-    it."""
+    """Whether commits have an administrator's rights, and not only their stack's. Only administrators can allow it."""
     compose_defaults: bool = False
     """Whether the stack gets Compose's defaults instead of Swarm's, if a commit creates it."""
     timeout: float = 0.0

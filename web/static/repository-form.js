@@ -23,7 +23,7 @@ function fieldsOf(settings) {
       { name: "secret", label: "Existing secret with the credentials", value: settings.secret, options: [{ value: "", label: "None" }, ...secrets] },
       { name: "poll", label: "Time between checks", value: `${settings.poll}s`, required: true, hint: "Such as `30s`, `5m` or `1d`. With 0, only the webhook starts a check." },
       { name: "prune", label: "Remove services that are no longer in the file (prune)", type: "checkbox", value: settings.prune },
-      ...(may("admin") || settings.privileged ? [{ name: "privileged", label: "Allow access to the nodes, such as bind mounts (administrators only)", type: "checkbox", value: settings.privileged }] : []),
+      ...(may("admin") || settings.privileged ? [{ name: "privileged", label: "Allow access to other stacks and to the nodes, such as bind mounts (administrators only)", type: "checkbox", value: settings.privileged }] : []),
     ].map((field) => ({ ...field, advanced: true })),
   ];
 }

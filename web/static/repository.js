@@ -65,7 +65,7 @@ export function repositoryCard(repository, changed) {
       ["Checked", follow && !paused && (poll ? `Every ${formatDuration(poll)}, and at each webhook` : "At each webhook")],
       ["Live commit", live ? [h("code", {}, live), " ", repository.live_failed && badge({ tone: "bad", label: "failed" })] : "None"],
       ["Newest commit", commit && [h("code", {}, commit), revision > 0 && [" became ", h("a", { href: `${linkTo.history(stack)}/${revision}` }, `revision ${revision}`)], " ", outcome && badge({ tone: OUTCOMES[outcome] ?? "busy", label: outcome })]],
-      ["Connected by", `${repository.author}${repository.privileged ? ", with access to the nodes (--privileged)" : ""}`],
+      ["Connected by", `${repository.author}${repository.privileged ? ", with access to all stacks and nodes (--privileged)" : ""}`],
     ]),
   );
 }

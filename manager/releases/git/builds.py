@@ -18,6 +18,7 @@ from pyswarm.errors import Conflict, Invalid, PermissionDenied
 from pyswarm.identity.stack_names import stack_of
 from pyswarm.images.build_network import BuildNetwork
 from pyswarm.images.references import parse
+from pyswarm.images.stack_images import find_owner
 from pyswarm.objects import Preview
 from pyswarm.rules.backups.image_rules import images_of
 from pyswarm.rules.stacks.previews import image_prefix, sandbox_of
@@ -55,8 +56,8 @@ def confined(view: View, factory: ObjectFactory, command: NodeCommand) -> NodeCo
                 + authors.explanation(stack, operators[0], inputs)
             )
     for tag in request.tags:
-        _refuse_privileged_image(view, stack, tag)
-    return _in_sandbox(command, sandbox_of(stack), local_bases=True)
+        _refuse_foreign_tag(view, stack, tag)
+    return _in_sandbox(command, sandbox_of(stack), supplied_bases=True)
 
 
 def _in_sandbox(command: NodeCommand, owner: str, **bases: bool) -> NodeCommand:
@@ -83,23 +84,23 @@ def _check_preview_build(view: View, preview: Preview, request: BuildImage) -> N
             )
 
 
-def _refuse_privileged_image(view: View, stack: str, tag: str) -> None:
-    """Raise PermissionDenied if a privileged service of another stack uses the image `tag`.
+def _refuse_foreign_tag(view: View, stack: str, tag: str) -> None:
+    """Raise PermissionDenied if a build of `tag` would have another stack run the repository's code at its next deploy.
 
-    This stack's git repository must not overwrite such an image. At that service's next deploy, the repository's code
-    would run with privileged access to a node.
-    """
-    name = _full_name(tag)
+    A stack that uses an image named after this one has chosen that, but must not give it access to a node."""
+    remedy = "give the image another name, or connect the repository with --privileged"
+    owner, name = find_owner(tag, {stack, *map(stack_of, view.services())}), _full_name(tag)
+    if owner not in ("", stack):
+        raise PermissionDenied(
+            f"the repository may not build {tag}, which is named after another stack: {remedy}"
+        )
     for service in view.services():
         task = service.spec.task
-        if stack_of(service) == stack or not (
-            is_privileged(view, task) or reserved_hosts.served_by(view, service)
-        ):
+        if stack_of(service) == stack or name not in map(_full_name, task.container.images):
             continue
-        if name in map(_full_name, task.container.images):
+        if not owner or is_privileged(view, task) or reserved_hosts.served_by(view, service):
             raise PermissionDenied(
-                f"the repository may not build {tag}, because service {service.spec.name} runs that image with access "
-                "to its node: give the image another name, or connect the repository with --privileged"
+                f"the repository may not build {tag}, because a service outside its stack runs that image: {remedy}"
             )
 
 

@@ -17,8 +17,9 @@ from manager.releases import deploys, retries
 from manager.releases.rejected_images import record_settings
 from pyswarm.api import PLAN_ATTEMPT, PRIVILEGED_PLAN_ATTEMPT, DeployRequest, DeployResponse
 from pyswarm.errors import Conflict, NotFound, PermissionDenied
-from pyswarm.objects import GitSource, Grant, Reason, Secret, StackRevision
+from pyswarm.objects import GitSource, Reason, Secret, StackRevision
 from pyswarm.rules.backups.rehearsal import is_rehearsal
+from pyswarm.rules.stacks.git import describe_connection
 from pyswarm.rules.stacks.revisions import in_progress
 from pyswarm.status.phrases import phrase
 from pyswarm.transport.rpc import author_peer
@@ -140,14 +141,14 @@ def deploy(tx: Transaction, factory: ObjectFactory, request: DeployRequest, acce
     deployed only once, even if the leader fails.
     """
     attempt = request.release.git_attempt
-    if request.dry_run and attempt in (PLAN_ATTEMPT, PRIVILEGED_PLAN_ATTEMPT):
-        return _deploy(tx, factory, request, access, privileged=attempt == PRIVILEGED_PLAN_ATTEMPT)
+    if _is_plan(request):
+        return _deploy(tx, factory, request, access)
     source = tx.view.stack(request.stack).repository
     if source is None or source.attempt != attempt:
         raise Conflict(f"stack {request.stack}: the deploy of this commit was cancelled")
     tx.by = source.requested_by or access.name
     request = replace(request, release=replace(request.release, keep_changes=source.keep_changes))
-    response = _deploy(tx, factory, request, access, privileged=source.settings.privileged)
+    response = _deploy(tx, factory, request, access)
     notes = tuple(line[:MAX_NOTE_LENGTH] for line in request.release.git_notes[:MAX_NOTES])
     number = response.stack_revision.number if response.stack_revision is not None else 0
     record_settings(tx, request, number)
@@ -166,28 +167,46 @@ def deploy(tx: Transaction, factory: ObjectFactory, request: DeployRequest, acce
     return response
 
 
+def _is_plan(request: DeployRequest) -> bool:
+    return request.dry_run and request.release.git_attempt in (PLAN_ATTEMPT, PRIVILEGED_PLAN_ATTEMPT)
+
+
+def is_confined(view: View, request: DeployRequest) -> bool:
+    """Return whether the request deploys a commit that has only its stack's rights."""
+    if _is_plan(request):
+        return request.release.git_attempt == PLAN_ATTEMPT
+    source = view.stack(request.stack).repository
+    return bool(request.release.git_attempt) and not (source and source.settings.privileged)
+
+
 def _deploy(
-    tx: Transaction, factory: ObjectFactory, request: DeployRequest, access: Access, *, privileged: bool
+    tx: Transaction, factory: ObjectFactory, request: DeployRequest, access: Access
 ) -> DeployResponse:
-    """Deploy with the user's permissions, or with at most an operator's unless the repository is `privileged`."""
-    limited = access.everything and not privileged
-    if limited:
-        access = replace(access, grants=(Grant(role="operator"),))
+    """Deploy with only the stack's rights, or with the user's own if the repository is `privileged`."""
+    own = access.limited_to(request.stack) if is_confined(tx.view, request) else access
     try:
-        if not access.everything:
-            counts.check_request(tx.view, request, access.sees)
-        response = deploys.deploy(tx, factory, request, access, author=tx.by)
-        access.authorize(tx.view, tx.changes)
+        own.authorize_stack(tx.view, request)
+        if not own.everything:
+            counts.check_request(tx.view, request, own.sees)
+        response = deploys.deploy(tx, factory, request, own, author=tx.by)
+        own.authorize(tx.view, tx.changes)
     except PermissionDenied as error:
-        if not limited or isinstance(error, InputDenied) or tx.view.stack(request.stack).preview:
+        if own.everything or isinstance(error, InputDenied) or tx.view.stack(request.stack).preview:
             raise  # --privileged would not help
-        raise PermissionDenied(
-            phrase(
-                "{}. To allow this, connect the repository with `pyswarm stack deploy --git URL --privileged`",
-                error,
-            )
-        ) from None
+        raise PermissionDenied(phrase("{}.\n{}", error, _explain_limit(tx.view, request))) from None
     return response
+
+
+def _explain_limit(view: View, request: DeployRequest) -> str:
+    stack, source = request.stack, view.stack(request.stack).repository
+    retry, remedy = "", "add --privileged"
+    if source and not _is_plan(request):
+        retry = f" Once the cause is gone, `pyswarm stack git deploy {stack}` tries again."
+        remedy = f"run `{describe_connection(stack, replace(source.settings, privileged=True))}`"
+    return (
+        f"A commit has only the rights of an operator of stack {stack}.{retry} To give all commits access to every "
+        f"stack and node instead, an administrator can {remedy}"
+    )
 
 
 def with_note(view: View, stack: str, response: DeployResponse) -> DeployResponse:

@@ -130,6 +130,8 @@ class DeployService:
         access = authors.limited(tx.view, access, request, inputs)
         deploy = git_sources.deploy if request.release.git_attempt else self._deploy_files
         response = deploy(tx, self.factory, request, access)
+        if git_sources.is_confined(tx.view, request):
+            access = access.limited_to(request.stack)
         preview_deploys.record_deploy(tx, access, request)
         return response
 

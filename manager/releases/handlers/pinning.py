@@ -13,9 +13,11 @@ from manager.core.controller import Controller
 from manager.core.state import View
 from manager.images.lookup import ImageMissing, ImageRefused, Images
 from manager.releases.digests import Choice, choose_digests, image_of, mention_newer_image, read_candidate
+from manager.releases.git import sources as git_sources
 from manager.releases.handlers.skipped_builds import keep_running_builds
 from manager.releases.rejected_images import SKIPPED, find_fallbacks, find_second_chances
 from pyswarm.api import DeployRequest
+from pyswarm.api.node_commands import Struct
 from pyswarm.errors import Invalid, ManifestUnknown
 from pyswarm.identity.stack_names import stack_of
 from pyswarm.objects import GitSource, Reason
@@ -41,26 +43,33 @@ class ImagePinning:
         keep: bool = False,
         to_build: Collection[str] = (),
         is_automatic: bool = False,
+        commit: DeployRequest | None = None,
     ) -> tuple[list[ServiceSpec], list[Reason]]:
         """Look up the specs' images in their registries, and pin them to digests (see `Images.pinned`).
 
         For a service that already exists, the lookup uses the service's stored registry credentials. To protect these
         credentials, no lookup is done unless the caller has the operator role for every existing service in `specs`. A
         caller without that role loses nothing, because the request is rejected later anyway.
+
+        `commit` is the deploy that has the specs, if it is a commit with only its stack's rights.
         """
         allowed = await self._may_look_up(peer, specs)
         pinned, warnings = await self.images.pinned(
             specs, resolve if allowed else "never", keep=keep, to_build=to_build, is_automatic=is_automatic
         )
         await self._check_previews(peer, pinned)
-        await self._check_committed(peer, pinned)
+        await self._check_foreign(peer, pinned, commit)
         return pinned, warnings
 
-    async def _check_committed(self, peer: Peer, specs: Sequence[ServiceSpec]) -> None:
-        """Refuse an image that was committed from another stack's container, even if the caller pins nothing."""
+    async def _check_foreign(
+        self, peer: Peer, specs: Sequence[ServiceSpec], commit: DeployRequest | None
+    ) -> None:
+        """Refuse an image that was committed from another stack's container, even if the caller pins nothing. A
+        confined commit may not use another stack's build either."""
 
         def find_unchecked(view: View) -> list[tuple[ServiceSpec, str]]:
             access = self.permissions.access(view, peer)
+            access = access.limited_to(commit.stack) if commit else access
             return [
                 (spec, image)
                 for spec in specs
@@ -71,6 +80,20 @@ class ImagePinning:
             copies = await self.images.inspect_copies({image for _, image in unchecked})
             for spec, image in unchecked:
                 committed_images.check_use(spec, image, copies[image])
+            if commit:
+                await self._check_builds(commit, copies)
+
+    async def _check_builds(self, commit: DeployRequest, copies: Mapping[str, Sequence[Struct]]) -> None:
+        if not await self.controller.read(
+            partial(committed_images.identify_foreign_builds, stack=commit.stack)
+        ):
+            return
+        aliases = await self.images.find_aliases(copies.keys())
+        select = partial(
+            committed_images.select_foreign_builds, request=commit, images=copies, aliases=aliases
+        )
+        for image in await self.controller.read(select):
+            committed_images.check_lent(commit.stack, image, copies[image])
 
     async def _check_previews(self, peer: Peer, specs: Sequence[ServiceSpec]) -> None:
         """Refuse a preview's image that the nodes resolve to production's build, even if the caller pins nothing."""
@@ -103,7 +126,9 @@ class ImagePinning:
         """Pin the stack's images to digests, as the request's `resolve_image` option specifies. An image that this
         deploy has just built is pinned regardless of that option, because without a digest other nodes would look for
         the image in a registry. A dry run may come before the builds, so it asks no registry for their images."""
-        pin = partial(self.pinned, peer, keep=True, to_build=request.pending_builds)
+        is_confined = await self.controller.read(lambda view: git_sources.is_confined(view, request))
+        commit = request if is_confined else None
+        pin = partial(self.pinned, peer, keep=True, to_build=request.pending_builds, commit=commit)
         services, kept_builds = request.services, list[Reason]()
         if request.unbuilt_images and await self._may_look_up(peer, services):
             services, kept_builds = await keep_running_builds(self.controller, self.images, request)

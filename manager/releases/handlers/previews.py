@@ -9,7 +9,7 @@ from itertools import product
 from manager import query
 from manager.auth import previews as isolation
 from manager.auth.permissions import Permissions
-from manager.auth.rbac import Access, operator_of
+from manager.auth.rbac import Access, describe_lending, operator_of
 from manager.core.controller import Controller
 from manager.core.planner import Transaction
 from manager.core.state import View
@@ -122,7 +122,8 @@ def record_deploy(tx: Transaction, access: Access, request: DeployRequest) -> No
         secret = request.previews and passwords(view, request.previews)
         if secret and not access.may_use(secret, request.stack):
             raise PermissionDenied(
-                f"{access.name} may not use secret {secret.spec.name} in stack {request.stack}"
+                f"{access.name} may not use secret {secret.spec.name} in stack {request.stack}: "
+                + describe_lending(secret, request.stack)
             )
     else:
         return

@@ -108,7 +108,7 @@ class BuildInSandbox(BuildImage):
     """The name of the sandbox, which also selects its build cache. It is the user's id or, for a deploy from git, an id
     derived from the stack."""
     local_bases: bool = False
-    """Whether the build may use the node's images as base images."""
+    """Whether the build may use all of the node's images as base images. Sent only by 0.9.0."""
     supplied_bases: bool = False
     """Like `local_bases`, but only for the images that no deploy has built."""
     own_stacks: tuple[str, ...] = ()

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import math
 import re
+import shlex
 from urllib.parse import urlsplit
 
 from pyswarm.errors import Invalid
@@ -21,6 +22,25 @@ _BAD_REF = re.compile(r"^[-/+]|[\s~^:?*\[\\]|\.\.|@\{|//|[/.]$")
 
 def uses_ssh(url: str) -> bool:
     return url.startswith("ssh://") or "://" not in url
+
+
+def describe_connection(stack: str, settings: GitSettings) -> str:
+    """Return the command that connects a stack with these settings."""
+    values = {
+        "--git": [settings.url],
+        "--ref": [settings.ref],
+        "--path": [settings.path],
+        "-c": settings.files,
+        "--profile": settings.profiles,
+        "--git-secret": [settings.secret],
+        "--previews": settings.previews,
+        "--timeout": [f"{settings.timeout:.0f}s"] if settings.timeout else [],
+    }
+    switches = {"--follow": settings.follow, "--prune": settings.prune, "--privileged": settings.privileged}
+    options = [word for option, texts in values.items() for text in texts if text for word in (option, text)]
+    options += [option for option, is_on in switches.items() if is_on]
+    name = ["-p", stack] if settings.compose_defaults else [stack]
+    return shlex.join(["pyswarm", "stack", "deploy", *options, *name])
 
 
 def check_settings(settings: GitSettings) -> None:

@@ -75,7 +75,8 @@ async def test_an_administrators_repository_builds_in_a_sandbox_of_its_own(shop)
         async with building(shop, replace(BUILD, stack=stack)) as command:
             assert command.verb == BuildInSandbox.verb
             sent = read(BuildInSandbox, command.args)
-            assert sent.tags == BUILD.tags and sent.local_bases and sent.owner.isalnum()
+            assert sent.tags == BUILD.tags and sent.supplied_bases and sent.owner.isalnum()
+            assert not sent.local_bases
             owners.add(sent.owner)
     assert len(owners) == 2
 
@@ -87,22 +88,26 @@ async def test_a_privileged_repository_builds_like_its_administrator(shop, stack
 
 
 async def test_an_operators_repository_does_not_get_the_nodes_images(shop):
-    ann = await shop.user("ann", SHOP)
+    ann = await shop.user("ann", SHOP, Grant(role="operator", stack="blog"))
     async with building(shop, replace(BUILD, tags=("shop-web",)), ann) as command:
         sent = read(BuildInSandbox, command.args)
-        assert (sent.owner, sent.local_bases) == (ann.node_id, False)
+        assert (sent.own_stacks, sent.local_bases) == (("shop",), False)
+        assert sent.owner != ann.node_id  # that sandbox has the builds of her other stacks
 
 
 @pytest.mark.parametrize(
     ("change", "error", "text"),
     [
-        ({"tags": ("docker.io/library/agent",)}, PermissionDenied, "service ops_web runs that image"),
+        ({"tags": ("docker.io/library/agent",)}, PermissionDenied, "outside its stack runs that image"),
+        ({"tags": ("cache",)}, PermissionDenied, "outside its stack runs that image"),
+        ({"tags": ("ops-next",)}, PermissionDenied, "named after another stack"),
         ({"mirror": "m"}, Invalid, "as an archive"),
         ({"stack": "gone"}, Conflict, "disconnected"),
     ],
 )
 async def test_a_repositorys_build_is_refused(shop, change, error, text):
     await shop.deploy(ROOT, "ops", service("ops", replicas=0, image="agent:latest", privileged=True))
+    await shop.deploy(ROOT, "news", service("news", replicas=0, image="cache:latest"))
     with pytest.raises(error, match=text):
         async with building(shop, replace(BUILD, **change)):
             pass

@@ -634,7 +634,7 @@ def test_a_plan_changes_nothing_and_has_the_limits_of_a_deploy(swarm, repository
     planned = swarm("stack", "plan", "--git", repository.url, "--privileged", "--detailed-exitcode", code=3)
     assert "shop_web" in planned.stdout
     assert "./site.conf: " in planned.stderr and "refused" not in planned.stderr
-    assert "--git URL --privileged" in connect(swarm, repository, "--dry-run", code=1).stderr
+    assert "add --privileged" in connect(swarm, repository, "--dry-run", code=1).stderr
     assert source(swarm) is None and not specs(swarm) and not history(swarm)
 
 
