@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 from cli.app import current_app, warn
 from pyswarm.errors import PyswarmError
-from pyswarm.identity.stack_names import stack_filter, stack_of
+from pyswarm.identity.stack_names import shared_name, stack_filter, stack_of
 from pyswarm.objects.anonymous_volumes import ANONYMOUS
 from pyswarm.plumbing.concurrency import run_concurrently
 from pyswarm.rules.tasks.states import ended_at
@@ -50,3 +50,18 @@ async def show_kept_volumes(client: Client, stack: str) -> None:
         warn(f"Kept {anonymous} anonymous volume{'s' * (anonymous != 1)}")
     if volumes:
         warn("The next deploy uses the data again. `pyswarm volume rm` deletes it.")
+
+
+async def show_kept_inputs(client: Client, stack: str) -> None:
+    """Name the variables and the key that outlast a removed stack."""
+    for name, title, flag in (
+        (stack, "variables", ""),
+        (shared_name(stack), "previews' variables", " --previews"),
+    ):
+        if variables := await client.variables(name):
+            warn(f"Kept the {title} {', '.join(sorted(variables))}")
+            warn(
+                f"A new stack must ask for them. `pyswarm stack env unset --all{flag} {stack}` deletes them."
+            )
+    if await client.stack_key(stack) or await client.stack_key(shared_name(stack)):
+        warn("Kept the key of its SOPS files")

@@ -49,6 +49,11 @@ class Recorder:
             self.absent.add(_normal(path))
         return exists
 
+    @property
+    def contents(self) -> Mapping[str, bytes]:
+        """What was read, by absolute path."""
+        return self._files
+
     def stdin(self, text: str) -> str:
         """Remember the Compose file that was given on standard input, and return it."""
         self._stdin = text.encode(errors="surrogateescape")

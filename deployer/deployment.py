@@ -36,8 +36,9 @@ from deployer.file_modes import check_modes
 from deployer.loading import Stack
 from deployer.notes import NoteFilter, loader_notices
 from deployer.previews import conversion as previews
+from deployer.previews import local_values
 from deployer.rollout import Rollout, continues
-from pyswarm.api import DeployRequest, DeployResponse, PreviewRequest, Release
+from pyswarm.api import DeployRequest, DeployResponse, LocalValue, PreviewRequest, Release
 from pyswarm.errors import Conflict, Disconnected, Invalid, PyswarmError, Unconfirmed
 from pyswarm.identity.stack_kinds import (
     BUILDS_GET_LOGINS,
@@ -156,6 +157,8 @@ class Deployment:
     """The result of `build`."""
     _unbuilt_images: tuple[str, ...] = field(default=(), init=False, repr=False)
     """The images whose builds are skipped."""
+    _local_values: tuple[LocalValue, ...] = field(default=(), init=False, repr=False)
+    """What a preview would get from this machine."""
     _own_risks: tuple[Reason, ...] | None = field(default=None, init=False, repr=False)
     """The result of `_find_own_risks`."""
     risks: Sequence[Reason] = field(default=(), init=False)
@@ -227,6 +230,13 @@ class Deployment:
             for text in credentials.expiry_warnings(specs.services):
                 on_event(Notice(text))
         self.stack = replace(stack, specs=specs)
+        if (
+            stack.preview and stack.sources and not options.release.git_attempt
+        ):  # a branch has only committed files
+            _, production = await variables.deployed_sources(client, stack.preview.of)
+            self.stack, self._local_values = await asyncio.to_thread(
+                local_values.trace, self.stack, self.files, production
+            )
 
     async def plan(self, *, skips_builds: bool = False, reveal: bool = False) -> requests.Planned:
         """Return what the deploy would change. Before `build`, the plan uses the images that were last built.
@@ -459,6 +469,7 @@ class Deployment:
             build_node=self.build_node,
             notes=tuple(self.notes),
             risks=self._own_risks or (),
+            local_values=self._local_values,
         )
         if release.atomic and options.timeout:
             release = replace(release, timeout=options.timeout)

@@ -43,9 +43,16 @@ def tracked_paths(directory: Path) -> frozenset[str]:
     return _listed(directory, "--cached")
 
 
+def committed_paths(directory: Path) -> frozenset[str]:
+    """Return the tracked paths whose files have not been edited since."""
+    return tracked_paths(directory) - _listed(directory, "--modified")
+
+
 def ignored_paths(directory: Path) -> frozenset[str]:
-    """Return the absolute paths that the directory's repository ignores. A directory stands for all its content."""
-    return _listed(directory, "--others", "--ignored", "--exclude-standard", "--directory")
+    """Return the absolute paths that the directory's repository ignores. A directory stands for all its content.
+    There are none if it ignores the directory itself, which is then not in that repository."""
+    paths = _listed(directory, "--others", "--ignored", "--exclude-standard", "--directory")
+    return frozenset() if any(str(path) in paths for path in (directory, *directory.parents)) else paths
 
 
 def _listed(directory: Path, *selection: str) -> frozenset[str]:

@@ -82,6 +82,8 @@ class Stack:
     """For each service, the variables that it uses and that are still to be generated."""
     preview: Preview | None = None
     """Set if the stack is a preview; see `deployer.previews`."""
+    read_files: Mapping[str, bytes] = field(default_factory=dict[str, bytes], compare=False, repr=False)
+    """The whole content of the files that were read, by absolute path. `sources` leaves out the secrets."""
     absent_files: frozenset[str] = field(default=frozenset(), compare=False, repr=False)
     """The files that would have been read if they existed."""
     selection: Selection | None = field(default=None, compare=False, repr=False)
@@ -357,6 +359,7 @@ class Loader:
             compose_defaults=self._compose_defaults,
             reader=DiskReader(Path(project.directory)) if self.disk is DISK else None,
             notices=build_warnings(specs, self.keyring.env_values),
+            read_files=recorder.contents,
             absent_files=frozenset(recorder.absent),
             origin=Origin(self, inputs, specs),
             placeholders=_list_placeholders(specs) if project.ungenerated else {},

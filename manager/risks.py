@@ -15,6 +15,7 @@ from manager.domains import openings
 from manager.domains import risks as domain_risks
 from manager.images import risks as image_risks
 from manager.nodes import drain_risks, reboot_risks, removal_risks
+from manager.secrets import left_variables, production_values
 from manager.users import risks as user_risks
 from manager.volumes import data_risks, mount_risks, operation_risks, protection_risks
 from pyswarm.api import DeployResponse
@@ -52,6 +53,8 @@ ROWS: Sequence[Callable[[Staged], Iterable[Reason]]] = (
     operation_risks.find_split_groups,
     password_risks.find_replaced_passwords,
     password_risks.find_outdated_data,
+    left_variables.find_inherited,
+    production_values.find_in_preview,
     protection_risks.find_ended_replicas,
     protection_risks.find_reduced_volume_backups,
     protection_risks.find_reduced_cluster_backups,

@@ -171,7 +171,7 @@ async def ps(
 @connected
 async def remove(client: Client, names: tuple[str, ...], detach: bool, timeout: float | None) -> None:
     """Remove one or more stacks, and wait until their tasks have stopped."""
-    from cli.removal import reporting_kills, show_kept_volumes
+    from cli.removal import reporting_kills, show_kept_inputs, show_kept_volumes
     from pyswarm.operations.removal import wait_until_gone
 
     for name in names:
@@ -193,8 +193,7 @@ async def remove(client: Client, names: tuple[str, ...], detach: bool, timeout: 
             warn("It is a preview, so its volumes and variables are deleted too")
             continue
         await show_kept_volumes(client, name)
-        if await client.variables(name):
-            warn(f"note: its variables are kept: remove them with `pyswarm stack env unset --all {name}`")
+        await show_kept_inputs(client, name)
     if not detach:
         async with reporting_kills(client, removed):
             for name in removed:

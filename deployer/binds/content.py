@@ -115,10 +115,7 @@ class DiskReader:
 
     @cached_property
     def _ignored(self) -> frozenset[str]:
-        """The paths that git ignores; none if it ignores the whole project, which is then not in that repository."""
-        paths = git_queries.ignored_paths(self._directory) if self.is_local else frozenset[str]()
-        unrelated = any(str(path) in paths for path in (self._directory, *self._directory.parents))
-        return frozenset() if unrelated else paths
+        return git_queries.ignored_paths(self._directory) if self.is_local else frozenset()
 
     @cached_property
     def _tracked(self) -> frozenset[str]:

@@ -26,7 +26,14 @@ from manager.releases.handlers.deploys import DeployService
 from manager.releases.handlers.revisions import RevisionService
 from manager.stacks.variables import VariableService
 from manager.users import handlers as user_handlers
-from pyswarm.api import CheckRisksRequest, RisksResponse, SpecBox, WriteBox
+from pyswarm.api import (
+    CheckRisksRequest,
+    DeployRequest,
+    RisksResponse,
+    RollbackStackRequest,
+    SpecBox,
+    WriteBox,
+)
 from pyswarm.errors import Invalid, PyswarmError
 from pyswarm.objects import Node
 from pyswarm.specs import ServiceSpec
@@ -71,9 +78,10 @@ class RiskService:
         removed_images = await self._list_removed_images(writes, peer)
 
         def find(disks: Disks, tx: Transaction) -> tuple[RisksResponse, list[Node], list[Node]]:
-            deployed = self._stage_all(tx, writes, peer)
+            release, disks = self._stage_all(tx, writes, peer), replace(disks, removed_images=removed_images)
+            deploy = release if isinstance(release, DeployRequest) else None
             staged = Staged(
-                tx, self.permissions.factory, deployed, replace(disks, removed_images=removed_images)
+                tx, self.permissions.factory, release.stack if release else "", disks, request=deploy
             )
             return RisksResponse(risks=risks.find(staged)), list_drained(staged), list_removed(staged)
 
@@ -116,9 +124,11 @@ class RiskService:
         [spec], _ = await pinning.pinned(peer, _list_specs(write), write.update.resolve_image)
         return replace(write, update=replace(write.update, spec=SpecBox(service=spec)))
 
-    def _stage_all(self, tx: Transaction, writes: Sequence[WriteBox], peer: Peer) -> str:
-        """Stage the writes that would succeed, and return the stack that they deploy or roll back, if any."""
-        deployed = ""
+    def _stage_all(
+        self, tx: Transaction, writes: Sequence[WriteBox], peer: Peer
+    ) -> DeployRequest | RollbackStackRequest | None:
+        """Stage the writes that would succeed, and return the last that deploys or rolls back a stack, if any."""
+        release = None
         for write in writes:
             mark = len(tx.changes)
             try:
@@ -126,9 +136,8 @@ class RiskService:
             except PyswarmError:  # the write itself reports this
                 tx.undo(mark)
                 continue
-            if release := write.deploy or write.rollback_stack:
-                deployed = release.stack
-        return deployed
+            release = write.deploy or write.rollback_stack or release
+        return release
 
     def _stage(self, tx: Transaction, write: WriteBox, peer: Peer) -> None:
         """Stage a write as its own method would, and raise PermissionDenied unless the caller may make it."""

@@ -9,6 +9,7 @@ from typing import TypeVar, cast
 from manager.core.factory import ObjectFactory
 from manager.core.planner import Transaction
 from manager.core.state import View
+from pyswarm.api import DeployRequest
 from pyswarm.objects import Node, NodeReboot, Object, Service, Volume
 from pyswarm.specs import ServiceSpec
 
@@ -40,6 +41,8 @@ class Staged:
     """Only `CheckRisks` and the removal of a node or an image fill this: other writes do not wait for the nodes."""
     unbuilt: Collection[str] = ()
     """The images that a deploy will build after this dry run."""
+    request: DeployRequest | None = None
+    """The deploy that the transaction stages, if a client has sent one. It says where the specs' values came from."""
 
     def awaits_build(self, spec: ServiceSpec) -> bool:
         """Return whether an earlier build stands in for the spec's image, which is then judged once it is built."""

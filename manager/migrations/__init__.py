@@ -27,6 +27,7 @@ from manager.migrations import (
     revisions,
     secrets,
     tasks,
+    variables,
 )
 from manager.migrations.old_state import OldState
 from manager.store import Change, Delete, Fence, Put, Records
@@ -65,6 +66,7 @@ MIGRATIONS: Sequence[Migration] = (
     encodings.convert_deployed_env_files,  # 19
     revisions.mask_outputs,  # 20
     reasons.withhold_refusals,  # 21
+    variables.mark_left,  # 22
 )
 """A migration's number is its position. Never reorder or remove a released entry."""
 

@@ -160,7 +160,7 @@ def _stage_previews(
     Like a service, the settings outlast a deploy without them unless it prunes."""
     settings = request.previews or (PreviewSettings() if request.prune else None)
     stack_settings.apply_previews(tx, request.stack, None if request.preview else settings)
-    staged = Staged(tx, factory, request.stack, unbuilt=request.pending_builds)
+    staged = Staged(tx, factory, request.stack, unbuilt=request.pending_builds, request=request)
     return risks.add_to_response(staged, response, request.release.risks)
 
 

@@ -19,7 +19,7 @@ from manager.auth.rbac import Access, access_of
 from manager.core.controller import Controller
 from manager.core.factory import ObjectFactory
 from manager.core.planner import Transaction
-from manager.core.sealed import inputs_of
+from manager.core.sealed import inputs_of, read_inputs
 from manager.core.staged import Staged
 from manager.core.state import View
 from manager.databases.data_dependencies import find_dependencies, replacement_warnings
@@ -37,7 +37,7 @@ from pyswarm.api import (
     VariableValues,
 )
 from pyswarm.errors import Invalid, NoSuchObject, NotFound, PermissionDenied
-from pyswarm.identity.stack_names import owner_of, stack_of
+from pyswarm.identity.stack_names import owner_of, shared_name, stack_of
 from pyswarm.objects import GitSource, PersonRole, StackVariables, Volume
 from pyswarm.plumbing.clock import Clock
 from pyswarm.rules.stacks.generated_values import is_value, make_value, refuse_placeholders
@@ -144,6 +144,7 @@ class VariableService:
         )
         inputs = replace(inputs, generated=(*inputs.generated, *generated))
         recorded = _credited(recorded, access, request)
+        adopt(tx, stack, (*request.values, *request.unset))
         source = tx.view.stack(stack).repository
         if source is None:
             _put_record(tx, self.factory, stack, inputs, recorded)
@@ -189,13 +190,28 @@ def detach(tx: Transaction, factory: ObjectFactory, stack: str) -> None:
         _put_record(tx, factory, stack, inputs, authors.without(source.authors, others))
 
 
+def leave(tx: Transaction, factory: ObjectFactory, stack: str) -> None:
+    """Mark the variables of a removed stack and of its previews, so that no later stack gets them unasked."""
+    for name in (stack, shared_name(stack)):
+        if record := tx.view.stack(name).variables:
+            tx.put(replace(record, left=tuple(sorted(read_inputs(factory, None, record).variables))))
+
+
+def adopt(tx: Transaction, stack: str, names: Collection[str]) -> None:
+    """Note that a user has chosen these variables, in case a removed stack has left them."""
+    record = tx.view.stack(stack).variables
+    if record and (adopted := set(record.left or ()).intersection(names)):
+        tx.put(replace(record, left=tuple(name for name in record.left or () if name not in adopted)))
+
+
 def _put_record(
     tx: Transaction, factory: ObjectFactory, stack: str, inputs: GitInputs, recorded: authors.Authors
 ) -> None:
     record = tx.view.stack(stack).variables
-    if inputs.variables or recorded or (record and record.age_key):
+    left = (record and record.left) or ()
+    if inputs.variables or recorded or left or (record and record.age_key):
         sealed = factory.seal(to_bytes(VariableValues(values=inputs.variables, generated=inputs.generated)))
-        tx.put(replace(record or StackVariables(id=stack), values=sealed, authors=recorded))
+        tx.put(replace(record or StackVariables(id=stack), values=sealed, authors=recorded, left=left))
     elif record is not None:
         tx.delete(record)
 

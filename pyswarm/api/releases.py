@@ -68,6 +68,27 @@ class StackSources(Message):
     """The `variables` whose values the leader made. The leader sets this, and hides those values from clients."""
 
 
+ValueRoute = Literal["shell", "dotenv", "option", "file", "build", "mount"]
+"""How a value gets into a deploy. `dotenv`: from a `.env` that stored variables override. `option`: from `--env-file`.
+`file`: from a service's env file, or a secret's or config's file. `build`, `mount`: in a file that is sent whole."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class LocalValue(Message):
+    """A value that a preview would get from the deploying machine, and that is not committed with its project."""
+
+    name: str = ""
+    """The variable's name; "" for the whole content of a file."""
+    value: bytes = field(default=b"", repr=False)
+    route: ValueRoute = "shell"
+    path: str = ""
+    """The absolute path of its file, unless it is the shell's."""
+    is_chosen: bool = False
+    """Whether `--env-file` or the file for previews names its file, so that production does not read it by default."""
+    is_untraceable: bool = False
+    """Whether production would keep no record of it, as with a build's secret."""
+
+
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Release(Message):
     """Options for a deploy: its description in the stack's history, its timeout, and whether a failure rolls it
@@ -108,6 +129,8 @@ class Release(Message):
     """The lasting notes that the client found in the project, for the leader to remember."""
     risks: tuple[Reason, ...] = ()
     """The risks that only the client can find, for the leader to judge with its own."""
+    local_values: tuple[LocalValue, ...] = ()
+    """For a preview: the values that the leader compares with production's. It does not store them."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -363,6 +363,9 @@ class StackVariables(Message):
     authors: tuple[InputAuthor, ...] = ()
     age_key: bytes = b""
     """The private key for the stack's SOPS files, encrypted."""
+    left: tuple[str, ...] | None = None
+    """The variables that a removed stack of this name has left, and that nobody has chosen since. None in a record
+    whose variables an earlier release wrote."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -31,6 +31,8 @@ class RiskCode(StrEnum):
     VOLUME_STARTS_EMPTY = "volume-starts-empty"
     DATABASE_PORT_PUBLISHED = "database-port-published"
     OTHER_FILES_READ = "other-files-read"
+    VARIABLES_INHERITED = "variables-inherited"
+    PREVIEW_GETS_VALUES = "preview-gets-values"
     OLD_PASSWORD_NEEDED = "old-password-needed"
     DATA_HAS_OTHER_PASSWORD = "data-has-other-password"
     DATA_LACKS_MIGRATION = "data-lacks-migration"
@@ -117,6 +119,9 @@ VERDICTS: Mapping[str, Verdict] = {
     RiskCode.TRAEFIK_GUARD_IGNORED: Verdict.REFUSE,
     RiskCode.DATABASE_PORT_PUBLISHED: Verdict.REFUSE,
     RiskCode.OTHER_FILES_READ: Verdict.REFUSE,
+    # A stack would get another's passwords.
+    RiskCode.VARIABLES_INHERITED: Verdict.REFUSE,
+    RiskCode.PREVIEW_GETS_VALUES: Verdict.REFUSE,
     # A domain would fail, and its working task may be stopped.
     RiskCode.PORT_CLOSED: Verdict.REFUSE,
     # Sharing uploads is normal, and a removed service's data stays.

@@ -511,8 +511,24 @@ class StackSources(_message.Message):
     generated_variables: _containers.RepeatedScalarFieldContainer[str]
     def __init__(self, root: _Optional[str] = ..., directory: _Optional[str] = ..., compose_files: _Optional[_Iterable[str]] = ..., env_files: _Optional[_Iterable[str]] = ..., profiles: _Optional[_Iterable[str]] = ..., variables: _Optional[_Mapping[str, str]] = ..., files: _Optional[_Iterable[_Union[SourceFile, _Mapping]]] = ..., secret_variables: _Optional[_Mapping[str, str]] = ..., stored_variables: _Optional[_Iterable[str]] = ..., recipe_variables: _Optional[_Iterable[str]] = ..., generated_variables: _Optional[_Iterable[str]] = ...) -> None: ...
 
+class LocalValue(_message.Message):
+    __slots__ = ("name", "value", "route", "path", "is_chosen", "is_untraceable")
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    VALUE_FIELD_NUMBER: _ClassVar[int]
+    ROUTE_FIELD_NUMBER: _ClassVar[int]
+    PATH_FIELD_NUMBER: _ClassVar[int]
+    IS_CHOSEN_FIELD_NUMBER: _ClassVar[int]
+    IS_UNTRACEABLE_FIELD_NUMBER: _ClassVar[int]
+    name: str
+    value: bytes
+    route: str
+    path: str
+    is_chosen: bool
+    is_untraceable: bool
+    def __init__(self, name: _Optional[str] = ..., value: _Optional[bytes] = ..., route: _Optional[str] = ..., path: _Optional[str] = ..., is_chosen: _Optional[bool] = ..., is_untraceable: _Optional[bool] = ...) -> None: ...
+
 class Release(_message.Message):
-    __slots__ = ("trigger", "commit", "message", "sources", "atomic", "timeout", "git_attempt", "git_notes", "git_warnings", "build_log", "commit_author", "min_wait", "start", "build_node", "git_given", "keep_changes", "from_watch", "notes", "risks")
+    __slots__ = ("trigger", "commit", "message", "sources", "atomic", "timeout", "git_attempt", "git_notes", "git_warnings", "build_log", "commit_author", "min_wait", "start", "build_node", "git_given", "keep_changes", "from_watch", "notes", "risks", "local_values")
     TRIGGER_FIELD_NUMBER: _ClassVar[int]
     COMMIT_FIELD_NUMBER: _ClassVar[int]
     MESSAGE_FIELD_NUMBER: _ClassVar[int]
@@ -532,6 +548,7 @@ class Release(_message.Message):
     FROM_WATCH_FIELD_NUMBER: _ClassVar[int]
     NOTES_FIELD_NUMBER: _ClassVar[int]
     RISKS_FIELD_NUMBER: _ClassVar[int]
+    LOCAL_VALUES_FIELD_NUMBER: _ClassVar[int]
     trigger: str
     commit: str
     message: str
@@ -551,7 +568,8 @@ class Release(_message.Message):
     from_watch: bool
     notes: _containers.RepeatedCompositeFieldContainer[_objects_pb2.Reason]
     risks: _containers.RepeatedCompositeFieldContainer[_objects_pb2.Reason]
-    def __init__(self, trigger: _Optional[str] = ..., commit: _Optional[str] = ..., message: _Optional[str] = ..., sources: _Optional[_Union[StackSources, _Mapping]] = ..., atomic: _Optional[bool] = ..., timeout: _Optional[float] = ..., git_attempt: _Optional[str] = ..., git_notes: _Optional[_Iterable[str]] = ..., git_warnings: _Optional[_Iterable[str]] = ..., build_log: _Optional[str] = ..., commit_author: _Optional[str] = ..., min_wait: _Optional[float] = ..., start: _Optional[_Union[_objects_pb2.DeployStart, _Mapping]] = ..., build_node: _Optional[str] = ..., git_given: _Optional[_Iterable[str]] = ..., keep_changes: _Optional[bool] = ..., from_watch: _Optional[bool] = ..., notes: _Optional[_Iterable[_Union[_objects_pb2.Reason, _Mapping]]] = ..., risks: _Optional[_Iterable[_Union[_objects_pb2.Reason, _Mapping]]] = ...) -> None: ...
+    local_values: _containers.RepeatedCompositeFieldContainer[LocalValue]
+    def __init__(self, trigger: _Optional[str] = ..., commit: _Optional[str] = ..., message: _Optional[str] = ..., sources: _Optional[_Union[StackSources, _Mapping]] = ..., atomic: _Optional[bool] = ..., timeout: _Optional[float] = ..., git_attempt: _Optional[str] = ..., git_notes: _Optional[_Iterable[str]] = ..., git_warnings: _Optional[_Iterable[str]] = ..., build_log: _Optional[str] = ..., commit_author: _Optional[str] = ..., min_wait: _Optional[float] = ..., start: _Optional[_Union[_objects_pb2.DeployStart, _Mapping]] = ..., build_node: _Optional[str] = ..., git_given: _Optional[_Iterable[str]] = ..., keep_changes: _Optional[bool] = ..., from_watch: _Optional[bool] = ..., notes: _Optional[_Iterable[_Union[_objects_pb2.Reason, _Mapping]]] = ..., risks: _Optional[_Iterable[_Union[_objects_pb2.Reason, _Mapping]]] = ..., local_values: _Optional[_Iterable[_Union[LocalValue, _Mapping]]] = ...) -> None: ...
 
 class RevisionContent(_message.Message):
     __slots__ = ("services", "networks", "volumes", "secrets", "configs", "sources", "declared", "previews")

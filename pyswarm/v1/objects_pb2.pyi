@@ -2924,18 +2924,20 @@ class GitSource(_message.Message):
     def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., settings: _Optional[_Union[GitSettings, _Mapping]] = ..., author: _Optional[str] = ..., author_id: _Optional[str] = ..., inputs: _Optional[bytes] = ..., webhook_key: _Optional[bytes] = ..., host_keys: _Optional[str] = ..., paused: _Optional[bool] = ..., requested: _Optional[bool] = ..., attempt: _Optional[str] = ..., preparing: _Optional[str] = ..., commit: _Optional[str] = ..., revision: _Optional[int] = ..., failure: _Optional[str] = ..., warnings: _Optional[_Iterable[str]] = ..., trouble: _Optional[str] = ..., broken: _Optional[_Iterable[_Union[BrokenCommit, _Mapping]]] = ..., notes: _Optional[_Iterable[str]] = ..., cancellations: _Optional[int] = ..., authors: _Optional[_Iterable[_Union[InputAuthor, _Mapping]]] = ..., requested_by: _Optional[str] = ..., preview_of: _Optional[str] = ..., keep_changes: _Optional[bool] = ..., missed_lookups: _Optional[int] = ..., missed_lookup_at: _Optional[float] = ..., has_new_variables: _Optional[bool] = ..., accepted_risks: _Optional[_Iterable[str]] = ..., refused_risks: _Optional[_Iterable[str]] = ..., phrases: _Optional[_Iterable[_Union[StoredPhrase, _Mapping]]] = ...) -> None: ...
 
 class StackVariables(_message.Message):
-    __slots__ = ("id", "meta", "values", "authors", "age_key")
+    __slots__ = ("id", "meta", "values", "authors", "age_key", "left")
     ID_FIELD_NUMBER: _ClassVar[int]
     META_FIELD_NUMBER: _ClassVar[int]
     VALUES_FIELD_NUMBER: _ClassVar[int]
     AUTHORS_FIELD_NUMBER: _ClassVar[int]
     AGE_KEY_FIELD_NUMBER: _ClassVar[int]
+    LEFT_FIELD_NUMBER: _ClassVar[int]
     id: str
     meta: Meta
     values: bytes
     authors: _containers.RepeatedCompositeFieldContainer[InputAuthor]
     age_key: bytes
-    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., values: _Optional[bytes] = ..., authors: _Optional[_Iterable[_Union[InputAuthor, _Mapping]]] = ..., age_key: _Optional[bytes] = ...) -> None: ...
+    left: StringList
+    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., values: _Optional[bytes] = ..., authors: _Optional[_Iterable[_Union[InputAuthor, _Mapping]]] = ..., age_key: _Optional[bytes] = ..., left: _Optional[_Union[StringList, _Mapping]] = ...) -> None: ...
 
 class ImageWatch(_message.Message):
     __slots__ = ("id", "meta", "rejected", "trouble", "skips_newest")

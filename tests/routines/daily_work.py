@@ -144,7 +144,6 @@ def remove(project: Project) -> None:
 
 
 def _delete_stack(project: Project, stack: str) -> None:
-    project.may_warn("its variables are kept")
     remove_stack, remove_volumes = project.commands("Delete an app and its data", {"staging": stack})
     kept = re.findall(r"^Kept volume (\S+)", project.run(remove_stack), re.MULTILINE)
     project.run(remove_volumes.replace(f"{stack}_data {stack}_uploads", " ".join(kept)))

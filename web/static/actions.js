@@ -52,12 +52,13 @@ export async function remove(service) {
   return yes && act("DELETE", urlOf(service), undefined, `Removing ${service.spec.name}.`);
 }
 
-export async function removeStack(name, count) {
+export async function removeStack(name, count, variables) {
   const volumes = cluster.all("volume").filter((each) => stackOf(each) === name).map(nameOf);
   const previews = cluster.all("stack").filter((each) => each.preview?.of === name).length;
   const kept = volumes.length && ` These volumes are kept: ${volumes.join(", ")}.`;
+  const left = variables.length && ` These variables are kept, and a new stack of this name must ask for them: ${variables.join(", ")}.`;
   const yes = await confirm(`Remove the stack ${name}?`, {
-    text: `This removes ${plural(count, "service")} and the stack's networks, secrets, configs and history.${previews ? ` Its ${plural(previews, "preview")} and their data are deleted too.` : ""}${kept || ""}`,
+    text: `This removes ${plural(count, "service")} and the stack's networks, secrets, configs and history.${previews ? ` Its ${plural(previews, "preview")} and their data are deleted too.` : ""}${kept || ""}${left || ""}`,
     yes: "Remove",
     danger: true,
   });

@@ -78,6 +78,7 @@ class GitService:
         def write(tx: Transaction) -> None:
             # The stored inputs may have changed while the repository was read.
             latest = self._new_source(tx.view, request, peer)
+            variables.adopt(tx, request.stack, request.inputs.variables)
             variables.attach(tx, self.factory, replace(latest, host_keys=host_keys))
             if not request.settings.previews:
                 previews.forget_branches(tx, request.stack)

@@ -28,6 +28,7 @@ from manager.releases.git.replies import Refusal
 from manager.releases.handlers import previews as preview_deploys
 from manager.releases.handlers.pinning import ImagePinning
 from manager.releases.supervisor import RevisionSupervisor
+from manager.secrets import left_variables
 from manager.stacks import changes as stack_changes
 from manager.stacks import previews, variables
 from manager.volumes.backup_scheduler import notes_on_existing_backups
@@ -93,6 +94,8 @@ class DeployService:
             stage = partial(self.stage_deploy, request=request, peer=peer)
             response = self.permissions.authorized(peer, stage, acceptances(request))(tx)
             order.note_pinned_services(tx, as_written)
+            for owner, names in left_variables.select_used(tx.view, self.factory, request).items():
+                variables.adopt(tx, owner, names)
             response = replace(response, image_warnings=tuple(warnings))
             if request.release.git_attempt and not request.dry_run:
                 unattended.record_commit(tx, request, response)
@@ -180,6 +183,7 @@ class DeployService:
         removed, response = previews.remove_all(tx, request.stack), DeployResponse()
         with suppress(*([NotFound] if removed else [])):
             response = stack_changes.remove_stack(tx, request.stack)
+        variables.leave(tx, self.factory, request.stack)
         order.note_removal(tx, request.stack)
         actions = (DeployAction(kind="preview", name=each.name, action="remove") for each in removed)
         return replace(response, actions=(*response.actions, *actions))

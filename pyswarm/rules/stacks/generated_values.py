@@ -59,11 +59,17 @@ def is_value(text: str | None) -> bool:
 
 def find_placeholders(subject: object) -> Iterator[str]:
     """Yield the variable of each placeholder in text, or in a structure that holds text."""
+    for text in list_texts(subject):
+        yield from _PLACEHOLDER_NAME.findall(text if isinstance(text, str) else text.decode("latin-1"))
+
+
+def list_texts(subject: object) -> Iterator[str | bytes]:
+    """Yield all the text in a structure."""
     pending = [subject]
     while pending:
         item = pending.pop()
         if isinstance(item, (str, bytes)):
-            yield from _PLACEHOLDER_NAME.findall(item if isinstance(item, str) else item.decode("latin-1"))
+            yield item
         elif isinstance(item, Mapping):
             pending += cast("Mapping[object, object]", item).items()
         elif isinstance(item, (tuple, list, set, frozenset)):

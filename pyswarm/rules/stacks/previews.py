@@ -6,11 +6,13 @@ from __future__ import annotations
 
 import hashlib
 import re
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from dataclasses import replace
 
 from pyswarm.docker.labels import BACKUP_LABEL
 from pyswarm.objects import Preview
+from pyswarm.rules.secrets.values import without_values
+from pyswarm.rules.stacks.generated_values import list_texts
 from pyswarm.rules.stacks.preview_fields import keep_listed
 from pyswarm.rules.tasks.route_ports import published_port
 from pyswarm.specs import JOB_KINDS, ServiceMode, ServiceSpec, VolumeSpec, with_container
@@ -55,6 +57,13 @@ def restricted_service(spec: ServiceSpec, preview: Preview, is_own: Callable[[st
     restricted = replace(kept, task=task, mode=_single(kept.mode), domains=tuple(routes))
     is_apart = all(is_own(network.target) for network in networks)
     return restricted if is_apart else with_container(restricted, hostname="")
+
+
+def join_values(services: Sequence[ServiceSpec], *more: object) -> bytes:
+    """Return the text of the services' fields that hold values, and all text in `more`, separated by NUL."""
+    values = set(list_texts(services)) - set(list_texts([without_values(spec) for spec in services]))
+    texts = (*values, *list_texts(more))
+    return b"\0".join(text if isinstance(text, bytes) else text.encode(errors="replace") for text in texts)
 
 
 def _single(mode: ServiceMode) -> ServiceMode:

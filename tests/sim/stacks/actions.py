@@ -272,6 +272,7 @@ def remove_stack(team: Team, rng: Random):
         if _release(team, f"stack rm {STACK}").code == 0:
             team.promise("stack", "stack rm", lambda: not any(c.serves for c in team.outside.containers))
             require("effect", not team.previews.active(), "`stack rm` leaves a preview")
+        team.run(f"stack env set {STACK} GREETING=back")  # the new stack would be refused the old one's
     team.check()
     deploy_files(team)
 

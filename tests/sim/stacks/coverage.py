@@ -94,7 +94,9 @@ COMMANDS_LEFT_OUT = {
     "it changes who may sign in, and no stack; see tests/unit/access": "user sso, user password, user rm, user update",
     "it lifts the isolation that the model checks; see tests/unit/access": "preview allow",
     "the model needs its channel, and nothing is delivered": "notification rm, notification test",
-    "the application has no configs, secrets or networks of its own": "config, secret rm, network rm, network prune",
+    "the application has no configs, secrets or networks of its own": (
+        "config, secret rm, secret update, network rm, network update, network prune"
+    ),
     "the model knows only the services of the project's files; `tests.sim` creates others": (
         "service create, stack import"
     ),

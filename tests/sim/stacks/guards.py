@@ -21,7 +21,7 @@ GUARDS = (
 
 def prepare(team: Team, rng: Random):
     team.must("swarm update --ui-domain ui.test")
-    team.must("secret create staff -", input="ann:$2y$05$" + "a" * 53)
+    team.must("secret create --label pyswarm.lent-to=* staff -", input="ann:$2y$05$" + "a" * 53)
     _write_domains(team, [{"path": "/"}])
     actions.deploy_files(team)
 

@@ -121,7 +121,7 @@ def test_a_value_outlasts_a_failed_first_deploy_a_rollback_a_removal_and_its_lea
     swarm("stack", "rm", "-d", "shop")
     record = swarm.objects(lambda view: view.get(StackVariables, "shop"))
     with running(tmp_path / "new", Cluster(id="c" * 25), *NODES, record) as restored:
-        restored(*DEPLOY)
+        restored(*DEPLOY, "--accept", "variables-inherited")
         assert deployed(restored) == value
 
 

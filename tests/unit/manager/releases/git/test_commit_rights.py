@@ -56,7 +56,7 @@ def connected(swarm, repository):
 def test_objects_outside_stacks_must_be_lent(swarm, repository, connected):
     for kind in KINDS:
         swarm(kind, "create", "common", input="text")
-    push(swarm, repository, using(**dict.fromkeys(KINDS, {"external": True, "name": "common"})))
+    push(swarm, repository, using(**{kind: {"external": True, "name": "common"} for kind in KINDS}))
     for kind in KINDS:
         failure = source(swarm).failure
         assert f"may not use {kind} common" in failure and image(swarm) == pinned(1)

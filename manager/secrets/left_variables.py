@@ -1,0 +1,73 @@
+"""Finds the deploys that would get the variables of a removed stack of their name. Does no I/O.
+
+Those variables stay stored, because the data that the removal keeps may need them."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from manager.core.factory import ObjectFactory
+from manager.core.sealed import inputs_of
+from manager.core.staged import Staged
+from manager.core.state import View
+from pyswarm.api import DeployRequest
+from pyswarm.identity.stack_names import owner_of, shared_name
+from pyswarm.objects import Reason, Volume
+from pyswarm.rules.volumes.volume_owners import display_name
+from pyswarm.rules.volumes.volume_writers import mounts_volume
+from pyswarm.status.risks import RiskCode, new_risk
+
+
+def select_used(view: View, factory: ObjectFactory, request: DeployRequest) -> dict[str, list[str]]:
+    """Return the left variables that the deploy uses, by the name under which they are stored."""
+    preview, sources = view.stack(request.stack).preview, request.release.sources
+    owner = shared_name(preview.of) if preview else request.stack
+    record = view.stack(owner).variables
+    if sources is None or record is None or not record.left:
+        return {}
+    stored = inputs_of(view, factory, owner).variables
+    own = inputs_of(view, factory, request.stack).variables if preview else {}
+    # A plan may have new values that are not stored yet.
+    used = [
+        name
+        for name in sources.stored_variables
+        if name in record.left and name not in own and f"variable {name}" not in request.release.git_given
+        if sources.variables.get(name) in (None, stored.get(name))
+    ]
+    return {owner: used}
+
+
+def find_inherited(staged: Staged) -> Iterator[Reason]:
+    request = staged.request
+    if request is None or request.release.sources is None:
+        return
+    for owner, names in select_used(staged.view, staged.factory, request).items():
+        kept = _list_kept_volumes(staged, owner)
+        if any(mounts_volume(spec, volume) for spec in request.services for volume in kept):
+            # Files that mount the old data and ask for a generated password can only mean that data's password.
+            names = [name for name in names if name not in request.release.sources.recipe_variables]
+        if names:
+            yield new_risk(
+                RiskCode.VARIABLES_INHERITED,
+                _describe(owner, names, kept),
+                stack=owner,
+                variables=", ".join(names),
+            )
+
+
+def _list_kept_volumes(staged: Staged, stack: str) -> list[Volume]:
+    created = {after.id for before, after in staged.changed(Volume) if after and before is None}
+    return [volume for volume in staged.view.stack(stack).members(Volume) if volume.id not in created]
+
+
+def _describe(owner: str, names: list[str], kept: list[Volume]) -> str:
+    stack = owner_of(owner)
+    target = stack if stack == owner else f"--previews {stack}"
+    text = (
+        f"this deploy would get {', '.join(names)}, which an earlier, removed stack {stack} has left. To keep the old "
+        f"values, accept this risk. Otherwise replace them with `pyswarm stack env set {target} NAME=VALUE`, or delete "
+        f"them with `pyswarm stack env unset {target} {' '.join(names)}`"
+    )
+    if kept:
+        text += f". The data in volume {', '.join(sorted(map(display_name, kept)))} may need the old values"
+    return text
