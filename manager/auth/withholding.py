@@ -96,8 +96,8 @@ class _Reader:
         self._key = key
         self._operates = cache(lambda stack: stack == preview or access.may("operator", stack))
         self._texts: dict[tuple[str, str], str] = {}
-        self._specs: dict[tuple[int, str | None], tuple[Message, Message]] = {}
-        """A service's tasks share their spec. Each original is kept, so that its `id` is not used again."""
+        self._last_specs: dict[tuple[type, str | None], tuple[Message, Message]] = {}
+        """The last spec of each type, and its result. A service's tasks follow each other, and have equal specs."""
 
     def labels(self, obj: Object) -> Mapping[str, str]:
         stack = stack_of(obj)
@@ -137,9 +137,7 @@ class _Reader:
             holds_no_other_object = type(message) in KIND_OF or _is_spec(message)
             return message if holds_no_other_object else self._fields(message, stack, self.value)
         if _is_spec(message):
-            if (key := (id(message), stack)) not in self._specs:
-                self._specs[key] = message, self._mask_spec(without_values(message), stack)
-            return self._specs[key][1]
+            return self._spec(message, stack)
         shown = self._fields(message, stack, self.value)
         match message:
             case RevisionContent():
@@ -161,6 +159,13 @@ class _Reader:
             if (old := getattr(message, name)) and (new := render(old, stack)) != old
         }
         return replace(message, **changes) if changes else message
+
+    def _spec(self, spec: Message, stack: str | None) -> Message:
+        key = type(spec), stack
+        last = self._last_specs.get(key)
+        if last is None or (last[0] is not spec and last[0] != spec):
+            last = self._last_specs[key] = spec, self._mask_spec(without_values(spec), stack)
+        return last[1]
 
     def _mask_spec(self, value: Any, stack: str | None) -> Any:
         """Mask the text that has stayed in a spec."""
