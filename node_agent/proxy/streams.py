@@ -12,12 +12,14 @@ from node_agent.proxy.lua import NEVER
 
 DIRECTORY = "sessions"
 """The directory in the chroot. Each file lists the ids of the routes that refuse its session, one per line."""
+PERIOD = 2
+"""Seconds between checks of one stream."""
 FILTER = "filter lua.session"
 """The line for the backend of a route with `sign_in`, whose rules set `txn.watched` to the visitor's entry."""
 
 _SCRIPT_NAME = "session.lua"
 _SCRIPT = rf"""-- Ends a stream once its session has ended, or its route refuses that session.
-local PERIOD, ENOENT = 2, 2
+local PERIOD, ENOENT = {PERIOD}, 2
 
 local Session = {{id = "session", flags = filter.FLT_CFG_FL_HTX}}
 Session.__index = Session
@@ -36,16 +38,24 @@ function Session:new()
   return setmetatable({{due = core.now().sec + PERIOD}}, Session)
 end
 
-function Session:http_headers(txn, message)
-  if txn:get_var("txn.watched") then filter.register_data_filter(self, message.channel) end
-end
-
-function Session:http_payload(txn, data)
+function Session:check(txn)
   local now = core.now().sec
   if now >= self.due then
     if not is_admitted(txn, now) then txn:done() end
     self.due = now + PERIOD
   end
+end
+
+function Session:http_headers(txn, message)
+  if not txn:get_var("txn.watched") then return end
+  self:check(txn)
+  if not message:is_resp() then self.upgrade = txn.f:req_hdr_cnt("upgrade") > 0 end
+  -- Most messages are complete by now, and are spared the calls for their data.
+  if self.upgrade or not message:eom() then filter.register_data_filter(self, message.channel) end
+end
+
+function Session:http_payload(txn, data)
+  self:check(txn)
   -- The timer calls this function for a silent stream too.
   if data:is_resp() then filter.wake_time(PERIOD * 1000) end
 end

@@ -20,6 +20,7 @@ import pytest
 from joserfc import jwk, jwt
 
 from manager.domains.ui_domain import new_link
+from node_agent.proxy import streams
 from node_agent.proxy.gate import COOKIE, STATE_COOKIE
 from pyswarm.objects import Visitor
 from pyswarm.plumbing.concurrency import Background
@@ -488,6 +489,30 @@ async def test_an_open_path_takes_file_names_but_nothing_that_changes_its_struct
     assert (await rig.fetch("app.test/HOOKS/a")).status == 401
 
 
+async def test_a_response_that_comes_after_the_session_has_ended_is_withheld(rig):
+    arrived, may_respond = asyncio.Event(), asyncio.Event()
+
+    async def respond_late(reader, writer):
+        with closing(writer):
+            if await reader.read(65536):
+                arrived.set()
+                await may_respond.wait()
+                writer.write(b"HTTP/1.1 200 OK\r\nContent-Length: 4\r\n\r\nnews")
+
+    with closing(await asyncio.start_server(respond_late, "127.0.0.1", 0)) as server:
+        app = service("app", [private("app.test")], App("late", server.sockets[0].getsockname()[1]))
+        await rig.serve(app, web_ui(ANN))
+        request = (
+            f"GET / HTTP/1.1\r\nHost: app.test\r\nConnection: close\r\nCookie: {COOKIE}={token()}\r\n\r\n"
+        )
+        poll = asyncio.ensure_future(send_raw(request))
+        await arrived.wait()
+        await rig.serve(app, web_ui())
+        await asyncio.sleep(streams.PERIOD)  # no request is checked earlier
+        may_respond.set()
+        assert "news" not in await poll
+
+
 class Streams:
     """One visitor's WebSocket, and her event streams over HTTP/1.1 and HTTP/2. All are silent."""
 
@@ -529,7 +554,7 @@ async def test_streams_end_with_their_session_also_in_a_replaced_process(rig):
         await rig.serve(
             team("group:devs"), web_ui(expiring, replace(regrouped, groups=("devs",)), BOB, stays)
         )
-        await asyncio.gather(*(streams.wait_for_end() for streams in ending))
+        await asyncio.gather(*(each.wait_for_end() for each in ending))
         assert await staying.are_open()
         await rig.serve(team("group:devs"), web_ui(stays, link=new_link("c1", time.time(), bytes)))
         await staying.wait_for_end()
