@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from cli.app import connected, show_warning, warn
+from cli.app import connected, warn
 from cli.consent import risk_options
 from cli.lazy import Entry, LazyGroup
 from cli.output.autolock import UNLOCK_HINT
@@ -22,10 +22,6 @@ Every manager that has this address serves the web UI at https://MANAGER:{port}.
 
     pyswarm user create NAME --role viewer
 """
-UI_ON_WORKERS = (
-    "workers serve this domain too, so root on any of them can read the passwords and sessions of its users, including "
-    "administrators. To prevent that, sign in through `pyswarm ui` or --ui-addr instead"
-)
 
 if TYPE_CHECKING:
     from pyswarm.client import Client
@@ -186,7 +182,6 @@ async def update(
 async def _show_ui_domain(client: Client) -> None:
     from cli.output.domains import show_addresses
     from pyswarm.rules.domains.syntax import UI_SERVICE_NAME
-    from pyswarm.rules.tasks.constraints import node_matches
     from pyswarm.specs import Route, ServiceSpec
 
     spec = (await client.cluster()).spec
@@ -194,9 +189,6 @@ async def _show_ui_domain(client: Client) -> None:
     await show_addresses(client, [ServiceSpec(name=UI_SERVICE_NAME, domains=(route,))], wait=True)
     if not await client.users():
         click.echo("Create a user to sign in with: `pyswarm user create NAME --role viewer`")
-    selector = spec.ingress_node_selector
-    if any(node.role == "worker" and node_matches(selector, node) for node in await client.nodes()):
-        show_warning(UI_ON_WORKERS)
 
 
 def _read_backup_flags(given: dict[str, Any]) -> None:

@@ -282,7 +282,7 @@ def test_a_drain_during_a_move_keeps_the_serving_task():
 
 
 def test_why_and_logs_know_the_web_uis_domain(swarm):
-    assert "workers serve this domain too" in swarm("swarm", "update", "--ui-domain", "ui.test").stderr
+    swarm("swarm", "update", "--ui-domain", "ui.test")
     swarm("domain", "logs", "ui.test")
     assert "ui.test: Pending" in swarm("why", "ui.test").stdout
 

@@ -12,6 +12,7 @@ from manager.dispatcher.assignments import Tracker
 from manager.dispatcher.proxy_table import ProxyTracker
 from manager.domains.certificates import status
 from manager.domains.certificates.reconciler import CertificateReconciler
+from manager.domains.routing.certificate_sources import certified_name
 from manager.domains.routing.ui_domain import for_node
 from pyswarm import __version__
 from pyswarm.api import Domain, Empty, RotateCARequest, SpecBox, UpdateRequest
@@ -28,7 +29,7 @@ from pyswarm.objects import (
     UiLink,
 )
 from pyswarm.rules.domains.descriptions import problem
-from pyswarm.specs import ClusterSpec, EndpointSpec, PortConfig
+from pyswarm.specs import ClusterSpec, EndpointSpec, PortConfig, Route
 from pyswarm.status.codes import Code
 from tests.unit.certificate_leader import NODE
 from tests.unit.manager.auth.rbac_cluster import ROOT, cluster, service
@@ -145,3 +146,13 @@ def test_a_wildcard_that_covers_it_is_marked_and_reported() -> None:
     assert [each.covers_ui for each in ProxyTracker(rounds.view).value.certificates] == [True]
     _, ui = status.domains(rounds.view, {}, rounds.now, lambda service: True)
     assert Code.UI_KEY_ON_WORKERS in [why.code for why in ui.reasons]
+
+
+def test_previews_share_no_wildcard_that_would_cover_it() -> None:
+    rounds, preview = Rounds(), Service(id="s1", spec=service(), preview_of="s0")
+    rounds.put(Cluster(id="c1", spec=ClusterSpec(ui_domain=HOST)))
+    names = [
+        certified_name(rounds.view, preview, Route(host=host))
+        for host in ("a.example.com", "a.pr.example.com")
+    ]
+    assert names == ["a.example.com", "*.pr.example.com"]
