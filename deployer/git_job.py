@@ -40,6 +40,7 @@ from pyswarm.api import (
 from pyswarm.client import Client
 from pyswarm.errors import Conflict, Invalid, ManifestUnknown, PyswarmError, Unavailable, Unconfirmed
 from pyswarm.host import memory_cap
+from pyswarm.status.note_codes import NoteCode
 from pyswarm.transport.rpc import author_peer
 from pyswarm.transport.wire import from_bytes, to_bytes
 
@@ -147,6 +148,12 @@ def _without_position(warning: Problem) -> Problem:
     return replace(warning, position=NOWHERE, related=()) if warning.path else warning
 
 
+def _for_viewers(notice: Notice) -> str:
+    """Return a notice's text without the other stacks that this process sees. The stack's viewers read it."""
+    note = notice.note
+    return note.text if note and note.code == NoteCode.BIND_SEPARATE_FROM_STACKS else notice.text
+
+
 class _Messages:
     """Collects what a deploy tells its user, who is not attached to this process."""
 
@@ -165,7 +172,7 @@ class _Messages:
         elif isinstance(event, BindDecided):
             self.notes.append(_with_relative_paths(f"{event.path}: {event.text}", self._job))
         elif isinstance(event, Notice) and event.level == "warning":
-            self.warnings.append(_with_relative_paths(event.text, self._job))
+            self.warnings.append(_with_relative_paths(_for_viewers(event), self._job))
         elif isinstance(event, Notice):
             self.notes.append(_with_relative_paths(f"note: {event.text}", self._job))
 

@@ -32,10 +32,12 @@ from manager.core.state import Changed, Reconciler, State, View
 from manager.store import NOT_LEADING, Change, Delete, Deposed, Fence, Put, StaleWrite, Store
 from manager.store.layout import CommitTooLarge
 from pyswarm.errors import Conflict, Invalid, Unavailable
+from pyswarm.identity.mentions import mention_stack
 from pyswarm.objects import Kind, Network, Object, Service, kind_of
 from pyswarm.plumbing.clock import Clock
 from pyswarm.plumbing.concurrency import within
 from pyswarm.plumbing.retrying import retry
+from pyswarm.status.phrases import phrase
 from pyswarm.transport.wire import with_version
 
 log = logging.getLogger(__name__)
@@ -417,10 +419,9 @@ class Controller:
             if request.attempts < MAX_ATTEMPTS:
                 self._inbox.appendleft(request)
             else:
-                _fail(
-                    request,
-                    Conflict(f"the request kept conflicting with concurrent changes, try again: {error}"),
-                )
+                text = "the request kept conflicting with concurrent changes, try again: {}"
+                cause = mention_stack("", str(error))  # it may be about another request of the same round
+                _fail(request, Conflict(phrase(text, cause)))
 
     def _stage(self, request: _Request[Any], now: float) -> None:
         transaction = Transaction(self.state, now)

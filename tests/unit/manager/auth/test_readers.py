@@ -6,15 +6,18 @@ import pytest
 
 from manager.auth.rbac import Access, operator_of
 from manager.auth.readers import Reader
+from manager.auth.visibility import filter_volume_error
 from manager.core.state import State
-from pyswarm.api import DeployResponse
+from node_agent.network.attached_tasks import AttachedTask
+from node_agent.network.port_claims import PortClaims
+from pyswarm.api import DeployResponse, NodeCommand, NodeReply
 from pyswarm.docker.labels import LENT_TO
-from pyswarm.errors import InUse
+from pyswarm.errors import Conflict, InUse
 from pyswarm.identity.mentions import about, mention
 from pyswarm.identity.stack_names import stack_labels
-from pyswarm.objects import Argument, GitSource, Reason, Service, TaskStatus, Volume
+from pyswarm.objects import Argument, GitSource, Reason, Service, Task, TaskStatus, Volume
 from pyswarm.plumbing.clock import RandomIds
-from pyswarm.specs import ServiceSpec, VolumeSpec
+from pyswarm.specs import ContainerSpec, Mount, PortConfig, ServiceSpec, TaskSpec, VolumeSpec
 from pyswarm.status.codes import Code
 from pyswarm.status.phrases import phrase, shorten
 from pyswarm.status.reasons import quote, reason, with_error
@@ -119,3 +122,30 @@ def test_a_record_keeps_the_references_of_only_the_messages_that_it_has(reader):
     assert b"backup" not in to_bytes(shown)
     assert reader.render(replace(source, trouble="0.9.0 names backup")).trouble == "(hidden)"
     assert len(with_phrases(replace(source, warnings=())).phrases) == 1
+
+
+def task_of(owner, **fields):
+    spec = owner.spec
+    return Task(id="t", service_id=owner.id, service_name=spec.name, service_labels=spec.labels, **fields)
+
+
+@pytest.mark.parametrize(("owner", "shown"), [(OWN, "t of service web"), (BACKUP, "(hidden)")])
+def test_an_agent_refers_to_the_task_that_holds_a_port(reader, owner, shown):
+    ports = (PortConfig(target_port=80, published_port=80),)
+    with pytest.raises(Conflict) as refusal:
+        PortClaims().reserve(
+            "new", ports, {"t": AttachedTask(ports=ports)}, (), {"t": task_of(owner, spec=TaskSpec())}
+        )
+    sent = stored(reason(Code.PORT_IN_USE, detail=refusal.value))
+    assert f"is in use by task {shown}; choose another port" in reader.render(sent).text
+
+
+@pytest.mark.parametrize(("owner", "shown"), [(OWN, "t"), (BACKUP, "(hidden)")])
+def test_a_nodes_refusal_names_a_volumes_users_only_if_she_sees_them(owner, shown):
+    spec = TaskSpec(container=ContainerSpec(mounts=(Mount(type="volume", source="data", target="/d"),)))
+    state = State(RandomIds())
+    state.load([task_of(owner, node_id="n", spec=spec)], 1)
+    command = NodeCommand(node="n", verb="volume.rm", args='{"name": "data"}')
+    reply = NodeReply.of_error(Conflict("volume data is in use by t"))
+    filtered = filter_volume_error(Access(grants=operator_of("shop")), state.view, command, reply)
+    assert filtered.text == f"volume data is in use by {shown}"
