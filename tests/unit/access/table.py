@@ -495,7 +495,7 @@ WEB = (
     Web("- + ? + + - -", "WS /api/volumes/$volume/backups/new", to_the_end=True, fails="has no backups"),
     Web("- + ? + + - -", "WS /api/volumes/$volume/backups/restore?backup=latest", to_the_end=True, fails="no backups"),
     Web("- - - + + - -", "POST /api/volumes", {"name": "in_no_stack"}),
-    Web("- - - - + - -", "POST /api/backups", {"to": "nowhere:", "password": "p", "every": "1d"}, fails="nowhere"),
+    Web("- - - - + - -", "POST /api/backups", {"to": "nowhere:", "password": "p", "every": "1d"}, fails="not a valid"),
     Web("- - - - + - -", "WS /api/backups/new", to_the_end=True, fails="no backup destination"),
     Web("- + ? + + - -", "DELETE /api/volumes/$volume"),
     Web("- - - + + - -", "POST /api/secrets", {"name": "in_no_stack", "data": "x"}),

@@ -18,6 +18,7 @@ from pyswarm.objects import DatabaseFiles, Service, Task, TaskState, TaskStatus,
 from pyswarm.plumbing.clock import RandomIds
 from pyswarm.rules.data.contents import declared_place
 from pyswarm.rules.data.mounts import is_machine_path, is_system_path
+from pyswarm.rules.secrets.values import without_values
 from pyswarm.rules.volumes.volume_writers import shared_database
 from pyswarm.specs import (
     STACK_LABEL,
@@ -27,6 +28,7 @@ from pyswarm.specs import (
     ServiceSpec,
     TaskSpec,
     VolumeSpec,
+    with_container,
     with_replicas,
 )
 from pyswarm.status.codes import Code
@@ -155,6 +157,21 @@ def test_two_servers_share_a_bind_only_on_one_node(node_id, is_shared):
     twin = Service(id="twin", spec=replace(cluster.spec, name="twin"), path_nodes={"/srv/db": node_id})
     problem = shared_database(cluster.service, [cluster.task], [cluster.service, twin])
     assert (problem is not None and "directory /srv/db" in problem.text) == is_shared
+
+
+@pytest.mark.parametrize(
+    ("own", "other", "is_shared"),
+    [(("sh", "-c", "postgres"), ("sh", "-c", "back-up"), False), (("-c", "fsync=off"), None, True)],
+)
+def test_a_viewer_finds_a_second_server_only_where_an_operator_does(own, other, is_shared):
+    cluster = Cluster(MOUNTS["named"])
+    cluster.report()
+    services = [
+        Service(id=name, spec=with_container(replace(cluster.spec, name=name), args=args))
+        for name, args in (("db", own), ("twin", other))
+    ]
+    for shown in (services, [replace(service, spec=without_values(service.spec)) for service in services]):
+        assert (shared_database(shown[0], [cluster.task], shown) is not None) == is_shared
 
 
 @pytest.mark.parametrize(
