@@ -326,6 +326,7 @@ def main() -> None:
     os.environ["PYSWARM_SPANS"] = str(spans)
     cluster = Cluster(directory / "cluster")
     cluster.directory.mkdir()
+    cluster.options = replace(cluster.options, data_path_encryption="auto")  # simulated agents have no keys
     cluster.init()
     try:
         asyncio.run(run(cluster, spans, arguments))

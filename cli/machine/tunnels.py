@@ -30,7 +30,7 @@ if TYPE_CHECKING:
 
 SECONDS = 4.0
 """How long the nodes probe each other."""
-CONNECT_SECONDS = 20.0
+CONNECT_SECONDS = 30.0
 """How long a new node's tunnels get to connect before they are reported."""
 HIGH_LATENCY = 0.1
 """The round-trip time in seconds above which a path is reported."""

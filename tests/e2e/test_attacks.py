@@ -13,7 +13,7 @@ import ssl
 import tarfile
 import time
 from collections.abc import AsyncGenerator, AsyncIterator, Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 
@@ -74,6 +74,7 @@ def target(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
     assert os.geteuid() == 0, "the end-to-end tests need root"
     cluster = Cluster(tmp_path_factory.mktemp("attacks") / "target")
     cluster.directory.mkdir()
+    cluster.options = replace(cluster.options, data_path_encryption="auto")  # no tunnel to made-up nodes
     cluster.init()
     pids = [cluster.pid(name) for name in ("manager", "agent", "etcd")]
     try:

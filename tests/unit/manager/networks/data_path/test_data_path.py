@@ -10,6 +10,8 @@ from unittest import mock
 
 import pytest
 
+from cli.machine import tunnels
+from cli.ssh import provisioning
 from manager.dispatcher import clones, peer_feed
 from manager.networks.data_path import encryption_switch, steps
 from manager.networks.data_path.addressing import probe_address
@@ -23,11 +25,13 @@ from pyswarm.api import (
     JoinRaftRequest,
     PathsRequest,
 )
-from pyswarm.errors import Conflict, Contested, Invalid
+from pyswarm.client import Client
+from pyswarm.errors import Conflict, Contested, Invalid, Unavailable
 from pyswarm.objects import (
     AllocatedPool,
     Cluster,
     EncryptionPolicy,
+    EncryptionState,
     Network,
     NetworkAttachment,
     Node,
@@ -244,7 +248,7 @@ async def test_a_manager_that_cannot_read_the_state_gets_no_raft_membership():
     check_joining_manager(cluster, 2)
 
 
-def upgraded_cluster(tmp_path, **second):
+def upgraded_cluster(tmp_path, mode=None, **second):
     description = NodeDescription(hostname="one", wireguard_key=KEY)
     one = Node(
         id="n1", description=description, status=NodeStatus(state=NodeState.READY), data_path_addr=SERVER
@@ -252,7 +256,9 @@ def upgraded_cluster(tmp_path, **second):
     two = replace(
         one, id="n2", description=replace(description, hostname="two", **second), data_path_addr=ROUTER
     )
-    return CliManager(tmp_path, live=True, objects=[Cluster(id="c"), one, two])
+    state = EncryptionState(policy=settled(mode or "off"))
+    cluster = Cluster(id="c", spec=ClusterSpec(data_path_encryption=mode), encryption=state)
+    return CliManager(tmp_path, live=True, objects=[cluster, one, two])
 
 
 @pytest.mark.parametrize(
@@ -273,6 +279,14 @@ def test_a_switch_that_cannot_work_changes_nothing(second, error, tmp_path, monk
             None,
             "off",
         )
+
+
+async def test_node_add_fails_for_a_node_without_a_working_tunnel(tmp_path, monkeypatch):
+    monkeypatch.setattr(tunnels, "CONNECT_SECONDS", 0)
+    with upgraded_cluster(tmp_path, "always", wireguard_key="") as pyswarm:
+        async with Client.local(pyswarm.run_dir / "pyswarm.sock") as client:
+            with pytest.raises(Unavailable, match=r"two joined, but .* --data-path-encryption off"):
+                await provisioning._check_paths(client, {"n2"})
 
 
 @pytest.mark.parametrize(("stored", "choice"), [(None, "off"), ("auto", "auto"), ("auto", "always")])
