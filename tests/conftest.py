@@ -136,6 +136,17 @@ def project(tmp_path, monkeypatch):
 
 
 @pytest.fixture
+def callers(monkeypatch):
+    """The last entry is the user who runs commands. Request this before `swarm`, which reads the patch at its start."""
+    from pyswarm.transport.rpc import Peer
+    from tests.unit import cli_manager
+
+    peers = [Peer("admin")]
+    monkeypatch.setattr(cli_manager, "identify_local", lambda context: peers[-1])
+    return peers
+
+
+@pytest.fixture
 def swarm(tmp_path, project):
     from tests.unit.stack_releases import running
 

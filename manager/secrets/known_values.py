@@ -96,7 +96,7 @@ def _list_shown_values(content: RevisionContent) -> Iterator[str]:
     containers = (service.task.container for service in content.services)
     for spec in (*content.services, *containers, *content.networks, *content.volumes):
         yield from (text for key, text in spec.labels.items() if key not in LABELS)
-    yield from (route.path for service in content.services for route in service.domains)
+    yield from (route.path.strip("/*") for service in content.services for route in service.domains)
 
 
 def _list_values(container: ContainerSpec) -> Iterator[str]:

@@ -8,7 +8,6 @@ import subprocess
 import pytest
 
 from pyswarm.transport.rpc import Peer
-from tests.unit import cli_manager
 
 WEB = "services: {web: {image: app}}\n"
 
@@ -131,14 +130,6 @@ def test_a_stack_without_the_implicit_restart_label_is_up_to_date(swarm, project
     assert "is up to date" in deploy(swarm, "-p", "s").stdout
 
 
-@pytest.fixture
-def callers(monkeypatch):
-    """The last entry is the user who runs commands. Request this before `swarm`, which reads the patch at its start."""
-    peers = [Peer("admin")]
-    monkeypatch.setattr(cli_manager, "identify_local", lambda context: peers[-1])
-    return peers
-
-
 def become_viewer(callers, swarm):
     swarm("user", "create", "vera", "--role", "viewer")
     (vera,) = swarm.objects(lambda view: view.cluster.users)
@@ -174,6 +165,7 @@ def test_a_viewer_reads_a_label_unless_it_came_from_a_variable(callers, swarm, p
     become_viewer(callers, swarm)
     shown = swarm("service", "inspect", "app_web").stdout
     assert "checkout-team" in shown and "marked-value" not in shown
+    assert "nothing to do" in swarm("stack", "plan", str(app)).stdout
 
 
 def test_a_viewer_compares_no_config_and_exports_no_placeholders(callers, swarm, project):

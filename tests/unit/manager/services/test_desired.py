@@ -239,15 +239,18 @@ def test_new_content_is_a_new_version_and_the_service_moves_to_it(
     )
 
 
-def test_a_version_name_does_not_reveal_the_secrets_content() -> None:
+@pytest.mark.parametrize(("kind", "cls", "make"), [("secrets", Secret, secret), ("configs", Config, config)])
+def test_a_version_name_does_not_reveal_its_content(
+    kind: str, cls: Any, make: Callable[[bytes], Any]
+) -> None:
     names: set[str] = set()
     for seed in (b"a", b"b"):
         world = World(Secret(id="pad" + seed.decode(), spec=SecretSpec(name="pad")))
         for _ in seed * (1 if seed == b"a" else 2):
             world.state.view.new_id()
-        world.deploy(secrets=(secret(b"one"),))
-        world.deploy(secrets=(secret(b"two"),))
-        names |= {n for n in world.all(Secret) if n.startswith("shop_pw-")}
+        world.deploy(**{kind: (make(b"one"),)})
+        world.deploy(**{kind: (make(b"two"),)})
+        names |= {n for n in world.all(cls) if n.startswith(f"{make(b'').name}-")}
         world.state.view.new_id()
     assert len(names) == 2, "the same content gets different version names"
 
