@@ -141,7 +141,7 @@ customElements.define(
           editable && !repository && this.#repositories.loaded && h("section", { class: "card row", key: "connect" }, h("h2", { class: "grow" }, "Git repository"), this.#connectButton(name)),
           !summary?.preview && channelsCard(this.#channels, name),
           services.some((each) => each.spec.depends_on?.length) && h("section", { class: "card", key: "graph" }, h("h2", {}, "Dependencies"), graph(services)),
-          name && removalCard("Remove this stack", () => (summary?.preview ? removePreview(summary) : removeStack(name, services.length, this.#stackPolls.variables.value ?? [])).then((done) => done && go("/stacks"))),
+          name && removalCard("Remove this stack", () => (summary?.preview ? removePreview(summary) : removeStack(name, services.length, this.#stackPolls.variables.value)).then((done) => done && go("/stacks"))),
         ),
       ];
     }

@@ -423,7 +423,7 @@ def test_a_removed_reviewer_loses_access(manager, project):
     for users in ("ann:x", "ann:x\nbob:y", "ann:x"):
         (project / "users").write_text(users)
         manager("deploy")
-    deploy_preview(manager, "a", "-d")
+    deploy_preview(manager, "a", "-d", "--accept", "preview-gets-values")
     name = read_route(manager).basic_auth
     assert manager.objects(lambda view: manager.parts.factory.content(view.by_name(Secret, name))) == b"ann:x"
 

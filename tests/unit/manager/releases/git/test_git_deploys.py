@@ -784,3 +784,16 @@ def test_git_deploys_outlive_revoked_credentials_and_stop_with_their_user(swarm,
     said = swarm("user", "rm", "ann").stderr
     assert "stack shop is no longer deployed from git" in said
     assert "the webhook secret of shop" in said
+
+
+def test_a_new_connection_asks_for_a_removed_stacks_variables(swarm, repository, tmp_path):
+    repository.push("First", compose(1, environment=["KEPT", "RENEWED"]))
+    swarm("stack", "env", "set", "shop", "KEPT=old", "RENEWED=old")
+    connect(swarm, repository)
+    swarm("stack", "rm", "shop")
+    (env_file := tmp_path / "new.env").write_text("RENEWED=new")
+    refusal = connect(swarm, repository, "--env-file", str(env_file), code=1).stderr
+    assert "variables-inherited: this deploy would get KEPT," in refusal and not specs(swarm)
+    connect(swarm, repository, "--env-file", str(env_file), "--accept", "variables-inherited")
+    assert sorted(specs(swarm)["shop_web"].task.container.env) == ["KEPT=old", "RENEWED=new"]
+    assert not deploy_commit(swarm, repository, "Next", compose(2, environment=["KEPT", "RENEWED"])).failure
