@@ -10,10 +10,9 @@ from compose.convert import StackSpecs, convert_stack
 from compose.project import Project
 from pyswarm.api import DeployRequest, DeployResponse
 from pyswarm.errors import Invalid, PyswarmError
-from pyswarm.identity.stack_names import stack_filter, stack_of
+from pyswarm.identity.stack_names import stack_filter
 from pyswarm.images.references import tagged
 from pyswarm.objects import Config, Network, Secret, Service, Volume
-from pyswarm.rules.secrets.values import lacks_values, without_values
 from pyswarm.specs import ServiceSpec, with_container
 from pyswarm.status.risks import name_refusing, select_questions
 
@@ -148,6 +147,7 @@ async def planned(
         with_retries,
         without_needed_secrets,
     )
+    from compose.withheld import as_withheld
 
     request = request or request_of(specs)
     answer, refused = DeployResponse(), ""
@@ -163,8 +163,8 @@ async def planned(
         configs=await managers.configs(),
     )
     warnings = answer.warnings
-    if refused and _are_values_withheld(current, specs.stack):
-        specs = _without_values(specs)  # otherwise every value would count as changed
+    if refused and (comparable := as_withheld(specs, current)):
+        specs = comparable  # otherwise every value would count as changed
         warnings = ("this plan does not compare values: that requires the operator role",)
     versions = presume_versions(specs, current) if refused else versions_in(request, answer)
     specs = _with_kept_protection(specs, answer)
@@ -179,21 +179,6 @@ async def planned(
     plan = replace(with_retries(plan, retried), dns_records=answer.dns_records)
     at_risk = tuple(risk.text for risk in select_questions(answer.all_risks))
     return Planned(plan, warnings, refused, at_risk, name_refusing(answer.all_risks))
-
-
-def _are_values_withheld(current: StackState, stack: str) -> bool:
-    objects = (*current.services, *current.networks, *current.volumes, *current.configs)
-    return lacks_values(obj.spec for obj in objects if stack_of(obj) == stack)
-
-
-def _without_values(specs: StackSpecs) -> StackSpecs:
-    return replace(
-        specs,
-        services=tuple(map(without_values, specs.services)),
-        networks=tuple(map(without_values, specs.networks)),
-        volumes=tuple(map(without_values, specs.volumes)),
-        configs=tuple(map(without_values, specs.configs)),
-    )
 
 
 def _with_kept_protection(specs: StackSpecs, answer: DeployResponse) -> StackSpecs:

@@ -13,6 +13,7 @@ FILE = """services:
     image: app
     command: [redis-server, --requirepass, marked-value]
     environment: [COLOUR=marked-value]
+    deploy: {labels: [team=checkout]}
 """
 
 
@@ -34,6 +35,8 @@ def test_only_an_operator_can_ask_for_values(callers, swarm, project, tmp_path, 
         if role == "viewer":
             expect(card).to_contain_text("Only operators can see the hidden values.")
         else:
+            expect(card).to_contain_text("team=(hidden)")
             card.get_by_role("button", name="Show values").click()
             expect(card).to_contain_text("redis-server --requirepass marked-value")
             expect(card).to_contain_text("COLOUR=marked-value")
+            expect(card).to_contain_text("team=checkout")

@@ -230,9 +230,17 @@ customElements.define(
       return (isCurrent ? this.#revealed : service).spec;
     }
 
+    /** An operator's labels arrive unmasked, so the page hides their values until she asks. */
+    #labels(service) {
+      const spec = this.#shownSpec(service);
+      const hides = spec === service.spec && mayReadValues(stackOf(service), service.preview_of);
+      const labels = Object.entries(spec.labels ?? {}).filter(([name]) => !name.startsWith("com.docker.stack."));
+      return labels.map(([name, value]) => [name, hides && value && !/^(pyswarm|com\.docker)\./.test(name) ? "(hidden)" : value]);
+    }
+
     #valuesButton(service) {
       const isRevealed = this.#shownSpec(service) !== service.spec;
-      if (!isRevealed && !JSON.stringify(service.spec.task ?? {}).includes("(hidden)")) return null;
+      if (!isRevealed && !JSON.stringify([service.spec.task, this.#labels(service)]).includes("(hidden)")) return null;
       if (!mayReadValues(stackOf(service), service.preview_of)) return h("p", { class: "small muted" }, "Only operators can see the hidden values.");
       const toggle = async () => {
         this.#revealed = isRevealed ? null : await act("GET", `/api/objects/service/${service.id}`);
@@ -242,10 +250,8 @@ customElements.define(
     }
 
     #configuration(service) {
-      const spec = this.#shownSpec(service);
-      const { container = {}, networks = [] } = spec.task ?? {};
+      const { container = {}, networks = [] } = this.#shownSpec(service).task ?? {};
       const health = container.healthcheck;
-      const labels = Object.entries(spec.labels ?? {}).filter(([name]) => !name.startsWith("com.docker.stack."));
       const rows = [
         ["Networks", networks.map(({ target, aliases = [] }) => {
           const network = cluster.get("network", target) ?? cluster.named("network", target);
@@ -257,7 +263,7 @@ customElements.define(
         ["Command", [...(container.command ?? []), ...(container.args ?? [])].map((word) => (word === "(hidden)" ? word : quoted(word))).join(" ")],
         ["Environment", (container.env ?? []).map((each) => h("p", { class: "mono break" }, each))],
         ["Health check", health?.test && [h("code", {}, health.test.slice(1).join(" ") || health.test[0]), health.interval && h("span", { class: "muted" }, ` every ${formatDuration(health.interval)}`)]],
-        ["Labels", labels.map(([name, value]) => h("p", { key: name, class: "mono break" }, `${name}=${value}`))],
+        ["Labels", this.#labels(service).map(([name, value]) => h("p", { key: name, class: "mono break" }, `${name}=${value}`))],
       ];
       if (!rows.some(([, value]) => value?.length)) return null;
       return h("section", { class: "card", key: "inside", "aria-label": "Configuration" }, h("h2", {}, "Configuration"), facts(rows), this.#valuesButton(service));
