@@ -1,1 +1,1 @@
-"""Secrets and configs: their labels, their removal, and those that settings and backups name."""
+"""Secrets and configs: their labels, their removal, those that settings and backups name, and inherited values."""

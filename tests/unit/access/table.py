@@ -47,8 +47,8 @@ PRIVILEGED_GIT = api.ConnectGitRequest(
 NEW = api.SpecBox(service=service("shop_new"))
 PRIVILEGED = api.SpecBox(service=service("shop_new", privileged=True))
 SCALED = api.SpecBox(service=service(replicas=2))
-LENT = api.SpecBox(
-    network=specs.NetworkSpec(name="shop_net", labels={**SHOP, "pyswarm.lent-to": "blog"}, attachable=True)
+RELABELLED = api.SpecBox(
+    network=specs.NetworkSpec(name="shop_net", labels={**SHOP, "tier": "back"}, attachable=True)
 )
 PAUSED = api.SpecBox(node=specs.NodeSpec(availability="pause"))
 COPY = api.UpdateRequest(kind="volume", id="shop_spare", copy_to="shop_spare")
@@ -73,7 +73,7 @@ RPCS = (
     Rpc("- + ? + + - -", "Control.Update", api.UpdateRequest(kind="service", id="$service", spec=SCALED)),
     Rpc("- + ? + + - -", "Control.Update", api.UpdateRequest(kind="service", id="$service", schedule_paused=True),
         fails="no schedule"),
-    Rpc("- + ? + + - -", "Control.Update", api.UpdateRequest(kind="network", id="shop_net", spec=LENT)),
+    Rpc("- + ? + + - -", "Control.Update", api.UpdateRequest(kind="network", id="shop_net", spec=RELABELLED)),
     Rpc("- - - - + - -", "Control.Update", api.UpdateRequest(kind="node", id="$worker", spec=PAUSED)),
     Rpc("- - - - + - -", "Control.Update", api.UpdateRequest(kind="cluster", id="$cluster", restored_services=())),
     Rpc("- + ? + + - -", "Control.Update", COPY, fails="the same volume"),
