@@ -11,6 +11,7 @@ from dataclasses import dataclass, replace
 from types import SimpleNamespace
 
 from node_agent.task import written_volumes
+from node_agent.task.context import Dependencies
 from node_agent.task.lifecycle import HealthPolicy, Step, started_before
 from node_agent.task.monitor import Monitor
 from pyswarm.objects import (
@@ -183,8 +184,11 @@ class StackAgent(Agent):
             return
         assigned, unpaused = Assigned(self, local), asyncio.Event()
         unpaused.set()
+        dependencies = Dependencies(owner=self.tasks_by_id.__getitem__)
         monitor = Monitor(
-            SimpleNamespace(clock=self._clock, runtime=self, disk_stalled=_nothing),
+            SimpleNamespace(
+                clock=self._clock, runtime=self, disk_stalled=_nothing, dependencies=dependencies
+            ),
             assigned,
             SimpleNamespace(health_policy=lambda: CHECK, network_owner=lambda: None),
             SimpleNamespace(post_start=_nothing),
