@@ -112,6 +112,7 @@ table ip {FABRIC_TABLE} {{
     iifname @ingress oifname @ingress ct state new ct mark 0 drop
     iifname . oifname @same accept
     oifname "{TRANSIT}" ip daddr . tcp dport @managers reject with tcp reset
+    oifname "{TRANSIT}" {cloud_metadata.REJECT_DISKS}
     iifname @egress oifname "{TRANSIT}" accept
     iifname @ingress ip saddr @outgoing oifname "{TRANSIT}" accept
     iifname "{TRANSIT}" ct status dnat accept

@@ -147,6 +147,19 @@ async def test_a_task_cannot_borrow_its_neighbours_exception(lab: Lab) -> None:
         assert server.recv(100) == b"genuine"
 
 
+async def test_no_task_reaches_the_nodes_disks_on_oracle_cloud(lab: Lab) -> None:
+    (machine,) = lab.machines
+    disk, iscsi = "169.254.0.2", 3260
+    lab.in_outside(partial(run, route_messages.address(2, disk)))
+    lab.on_close(lab.in_outside(partial(Echo, "cloud", iscsi)).close)
+    await start(machine, [], task("web"))
+    with pytest.raises(ConnectionRefusedError):
+        machine.in_task("web", lambda: tcp(disk, iscsi))
+    assert reached(machine, "web", disk) == (disk,), "other clouds serve other things at that address"
+    assert machine.in_task("web", lambda: tcp(OUTSIDE, iscsi)).startswith("cloud")
+    assert machine.inside(lambda: tcp(disk, iscsi)).startswith("cloud")
+
+
 async def test_a_published_port_answers_azures_probes(lab: Lab) -> None:
     (machine,) = lab.machines
     web = task("web", ports=[PortConfig(target_port=80, published_port=8080, publish_mode="host")])

@@ -24,6 +24,9 @@ REJECT_CHAIN = """  chain metadata {
     reject
   }"""
 """Rejects all but DNS and NTP, which many clouds serve at the same addresses."""
+REJECT_DISKS = "ip daddr 169.254.0.0/16 tcp dport 3260 reject with tcp reset"
+"""Oracle Cloud serves a machine's disks over iSCSI without a password. Its images guard them only in the OUTPUT chain,
+which tasks' packets do not pass."""
 
 
 def fabric_rule(family: str) -> str:
