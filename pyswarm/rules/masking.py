@@ -7,11 +7,12 @@ from __future__ import annotations
 
 import json
 import re
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from functools import cached_property
 from urllib.parse import quote, quote_plus, unquote
 
+from pyswarm.plumbing.grouping import group_by
 from pyswarm.plumbing.url_passwords import find_passwords
 
 MASK = b"***"
@@ -29,6 +30,8 @@ _PIECE_LENGTH = 128
 """A longer line is masked in pieces. That bounds what a stream holds back, and covers most of a shortened value."""
 LONGEST_FORM = 12 * _PIECE_LENGTH
 """In bytes. An escaped character takes up to 12."""
+_PATTERN_SIZE, _MIN_BEGINNING = 32 << 10, 8
+"""In bytes: the size that the search pattern aims at, and the least that it has of each form."""
 _MIN_REMAINDER = 4
 """The fewest bytes at the edge of a cut text that count as the remainder of a value."""
 _MAX_ESCAPED_LENGTH = 16 << 10
@@ -54,7 +57,7 @@ class Masker:
             forms.update(_list_forms(secret.decode(errors="surrogateescape"), is_secret=True))
         for variable in set(variables):
             forms.update(_list_forms(variable, is_secret=False))
-        self._forms = sorted(form for form in forms if b"\n" not in form)  # so lines stay lines
+        self._forms = {form for form in forms if b"\n" not in form}  # so lines stay lines
 
     def __bool__(self) -> bool:
         """Return whether there is anything to mask."""
@@ -62,19 +65,27 @@ class Masker:
 
     def without(self, texts: Iterable[str]) -> Masker:
         """Return a masker that leaves these texts whole, wherever they or their parts occur."""
-        public = "\0".join(texts).encode(errors="surrogateescape")
+        public = "\0".join(set(texts)).encode(errors="surrogateescape")
         narrowed = Masker()
-        narrowed._forms = [form for form in self._forms if form not in public]
+        narrowed._forms = {form for form in self._forms if form not in public}
         return narrowed
 
     def __or__(self, other: Masker) -> Masker:
         """Return a masker for the values of both."""
+        if self._forms <= other._forms:
+            return other  # it may be compiled already
         both = Masker()
-        both._forms = sorted({*self._forms, *other._forms})
+        both._forms = self._forms | other._forms
         return both
 
     def mask(self, data: bytes) -> bytes:
-        return self._substitute(MASK, data) if self._forms else data
+        parts: list[bytes] = []
+        offset = 0
+        for start, end in self._find(data):
+            if start > offset or not parts:  # values that touch get one mask
+                parts += (data[offset:start], MASK)
+            offset = end
+        return b"".join((*parts, data[offset:]))
 
     def mask_text(self, text: str) -> str:
         return self.mask(text.encode(errors="surrogateescape")).decode(errors="surrogateescape")
@@ -90,18 +101,37 @@ class Masker:
             data = data[:-length] + MASK
         return data
 
+    def _find(self, data: bytes) -> Iterator[tuple[int, int]]:
+        """Yield the start and end of each value in the data, and of the longest where several start."""
+        offset = 0
+        while self._forms and (match := self._beginnings.search(data, offset)):
+            start = match.start()
+            offset = start + 1
+            for length in self._lengths[data[start : start + MIN_SECRET_LENGTH]]:
+                if (text := data[start : start + length]) in self._forms:
+                    offset = start + len(text)
+                    yield start, offset
+                    break
+
     @cached_property
-    def _substitute(self) -> Callable[[bytes, bytes], bytes]:
+    def _lengths(self) -> dict[bytes, list[int]]:
+        """The lengths of the forms by their first bytes, longest first."""
+        groups = group_by(self._forms, lambda form: form[:MIN_SECRET_LENGTH])
+        return {first: sorted(set(map(len, forms)), reverse=True) for first, forms in groups.items()}
+
+    @cached_property
+    def _beginnings(self) -> re.Pattern[bytes]:
+        """Finds where a form may start. Its cost grows with its size, so it has less of each if there are many."""
         import re2  # only here, because most commands never need it
 
-        pattern = b"(?:%s)+" % b"|".join(map(re2.escape, self._forms))
+        length = max(_MIN_BEGINNING, _PATTERN_SIZE // len(self._forms))
+        pattern = b"|".join(map(re2.escape, sorted({form[:length] for form in self._forms})))
         options = re2.Options()
         options.encoding = re2.Options.Encoding.LATIN1
-        options.longest_match = True
         options.log_errors = False  # they would quote the pattern
         # Only a limit. With an eighth of it, RE2 gives up its automaton and becomes 100 times slower.
         options.max_mem += 2048 * len(pattern)
-        return re2.compile(pattern, options).sub
+        return re2.compile(pattern, options)
 
 
 def _measure_remainder(data: bytes, forms: Iterable[bytes]) -> int:

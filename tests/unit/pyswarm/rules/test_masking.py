@@ -1,5 +1,6 @@
 """The masking of known values in containers' output."""
 
+import hashlib
 import json
 from urllib.parse import quote, quote_plus
 
@@ -44,3 +45,13 @@ def test_a_value_that_begins_another_does_not_uncover_its_end() -> None:
 def test_a_variable_needs_more_characters_than_a_password_in_it() -> None:
     masker = Masker(variables=["app_db", "sk-12345", "redis://:abc123@cache"])
     assert masker.mask_text("app_db sk-12345 abc123") == "app_db *** ***"
+
+
+def test_a_large_secret_is_masked_but_not_a_text_that_only_begins_like_one_of_its_lines() -> None:
+    lines = [hashlib.sha256(b"%d" % number).hexdigest() for number in range(1000)]
+    masker = Masker(["\n".join(lines).encode()])
+    assert masker.mask_text(" ".join(lines)) == " ".join(["***"] * 1000)
+    assert (
+        masker.mask_text(f"{lines[0][:50]}{lines[1]} {lines[2][:50]}")
+        == f"{lines[0][:50]}*** {lines[2][:50]}"
+    )
