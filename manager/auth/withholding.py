@@ -17,7 +17,7 @@ from typing import Any, Literal, TypeVar, get_args, get_origin, get_type_hints
 from manager.auth import node_results
 from manager.auth.rbac import Access
 from manager.core.state import View
-from manager.secrets.status_maskers import StatusMaskers
+from manager.secrets.stack_maskers import StackMaskers
 from pyswarm import specs
 from pyswarm.api import DeployRequest, Filter, NodeCommand, NodeReply, RevisionContent, RunningBuild
 from pyswarm.docker.labels import carries
@@ -42,7 +42,7 @@ _REVISION_DIGESTS = ("digest", "protection_digest", "settings_hashes", "bundles"
 class Withholding:
     """Prepares the leader's replies for their readers."""
 
-    def __init__(self, maskers: StatusMaskers) -> None:
+    def __init__(self, maskers: StackMaskers) -> None:
         self._maskers = maskers
         self._key = secrets.token_bytes(32)
 
@@ -88,7 +88,7 @@ class _Reader:
     """Renders one reply for one user."""
 
     def __init__(
-        self, access: Access, view: View, maskers: StatusMaskers, key: bytes, preview: str | None = None
+        self, access: Access, view: View, maskers: StackMaskers, key: bytes, preview: str | None = None
     ) -> None:
         self._access = access
         self._view = view

@@ -25,7 +25,7 @@ from manager.logs.masking import MaskedLog, mask_health_log
 from manager.logs.query import LogQuery
 from manager.releases import reading
 from manager.releases.git import builds as git_builds
-from manager.secrets.known_values import masker_for
+from manager.secrets.stack_maskers import StackMaskers
 from manager.volumes.backup_dumps import record_dump
 from manager.volumes.backup_scheduler import REPOSITORY_VERBS, with_repository
 from manager.volumes.backup_verifier import record_manual_verification
@@ -76,6 +76,7 @@ class AgentStreams:
     controller: Controller
     permissions: Permissions
     factory: ObjectFactory
+    maskers: StackMaskers
     broker: LogBroker
     history: HistoryService
     events: Events
@@ -90,7 +91,7 @@ class AgentStreams:
         access = partial(self.permissions.access, peer=peer)
         stored = await self.history.stored_logs(request, peer)
         query = LogQuery(self.controller, self.broker, request, lambda view: access(view).sees, stored)
-        masked = MaskedLog(self.controller, self.factory, request, access, query.stack_of)
+        masked = MaskedLog(self.controller, self.maskers, request, access, query.stack_of)
         async with aclosing(query.messages()) as log, aclosing(masked.of(log)) as messages:
             async for message in messages:
                 yield message
@@ -217,7 +218,7 @@ class AgentStreams:
         def mask(view: View) -> NodeReply:
             if self.permissions.access(view, peer).may("operator", stack := stack_of(task)):
                 return reply
-            return mask_health_log(reply, masker_for(view, self.factory, stack))
+            return mask_health_log(reply, self.maskers.get(view, stack))
 
         return await self.controller.read(mask)
 

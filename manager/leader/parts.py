@@ -31,7 +31,7 @@ from manager.releases.git.follower import GitFollower, Workspace
 from manager.releases.history import trim_histories
 from manager.releases.supervisor import RevisionSupervisor
 from manager.scheduler.scheduler import Scheduler
-from manager.secrets.status_maskers import StatusMaskers
+from manager.secrets.stack_maskers import StackMaskers
 from pyswarm.host import clones
 from pyswarm.host.spans import timed
 from pyswarm.objects import ProxyReport
@@ -87,7 +87,7 @@ class LeaderParts:
         self.reports = reports
         self.permissions = Permissions(controller, clock, factory, risks.find, report_openings)
         self.history = HistoryService(controller, dispatcher.broker, factory, clock, dispatcher.usage_history)
-        maskers = StatusMaskers(factory)
+        maskers = StackMaskers(factory)
         controller.observe(maskers.observe)
         self.withholding = Withholding(maskers)
         self.events = Events(controller, clock, self.history.events, self.withholding)
@@ -96,6 +96,7 @@ class LeaderParts:
             controller,
             self.permissions,
             factory,
+            maskers,
             dispatcher.broker,
             self.history,
             self.events,

@@ -10,10 +10,9 @@ from functools import partial
 
 from manager.auth.rbac import Access
 from manager.core.controller import Controller
-from manager.core.sealed import Cipher
 from manager.core.state import Changed, View
 from manager.logs.masked_lines import MaskedLines
-from manager.secrets.known_values import masker_for
+from manager.secrets.stack_maskers import StackMaskers
 from pyswarm.api import LogMessage, LogsRequest, NodeReply
 from pyswarm.identity.stack_names import stack_of
 from pyswarm.logs.following import Log
@@ -26,7 +25,7 @@ class MaskedLog:
     """One answer. The logs that need no masking pass untouched."""
 
     _controller: Controller
-    _cipher: Cipher
+    _current: StackMaskers
     _request: LogsRequest
     _access: Callable[[View], Access]
     _stack_of: Callable[[LogMessage], str]
@@ -60,7 +59,7 @@ class MaskedLog:
         # It forgets no value, because tasks still print them while their stack is being removed.
         masker = self._maskers.get(stack, Masker())
         if self._request.masked or not self._access(view).may("operator", stack):
-            masker |= masker_for(view, self._cipher, stack)
+            masker |= self._current.get(view, stack)
         self._maskers[stack] = masker
         self._up_to_date.add(stack)
 

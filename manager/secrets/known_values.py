@@ -29,7 +29,7 @@ def masker_for(view: View, cipher: Cipher, stack: str) -> Masker:
     """Return the masker for the output of a stack's tasks, or with "" of all tasks outside stacks.
 
     It also knows the earlier values that the stack's revisions have, since kept logs may hold them. It decodes each
-    revision, so keep it for as long as a request lasts."""
+    revision, so the leader asks `StackMaskers` instead."""
     containers = list(_list_live_containers(view, stack))
     variables: set[str] = set()
     with suppress(Fatal):  # nobody can read a damaged record, and it must not hide the logs

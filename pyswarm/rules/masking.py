@@ -42,6 +42,7 @@ _ASSIGNED = (
     re.compile(r"""^[^=:\n]*[=:][ \t]*([^\s"'].*)""", re.MULTILINE),
 )
 """The value in `"name": "value"`, `NAME='value'`, `NAME=value` or `name: value`."""
+_ADDRESS = re.compile(rb"(?:[a-z+]+://)?(?P<host>[\w.-]+)(?::\d{1,5})?/?")
 _GO_ESCAPES = {ord(character): f"\\u{ord(character):04x}" for character in "<>&"}
 
 
@@ -64,10 +65,17 @@ class Masker:
         return bool(self._forms)
 
     def without(self, texts: Iterable[str]) -> Masker:
-        """Return a masker that leaves these texts whole, wherever they or their parts occur."""
-        public = "\0".join(set(texts)).encode(errors="surrogateescape")
+        """Return a masker that leaves these texts whole, wherever they or their parts occur, and also an address
+        such as `http://api:8000` whose host is one of them."""
+        public = {text.encode(errors="surrogateescape") for text in texts}
+        joined = b"\0".join(public)
+
+        def is_public(form: bytes) -> bool:
+            address = _ADDRESS.fullmatch(form)
+            return form in joined or (address is not None and address["host"] in public)
+
         narrowed = Masker()
-        narrowed._forms = {form for form in self._forms if form not in public}
+        narrowed._forms = {form for form in self._forms if not is_public(form)}
         return narrowed
 
     def __or__(self, other: Masker) -> Masker:

@@ -18,6 +18,7 @@ from manager.dispatcher.service import Dispatcher
 from manager.leader.api import control_handlers
 from manager.leader.parts import LeaderParts
 from pyswarm.api import SessionRequest
+from pyswarm.errors import Fatal
 from pyswarm.objects import (
     Cluster,
     JoinTokens,
@@ -41,7 +42,8 @@ QUICK = ClusterSpec(heartbeat_period=0.1, heartbeat_grace=2.0)
 
 
 def unseal(data: bytes) -> bytes:
-    assert data.startswith(SEAL)
+    if not data.startswith(SEAL):
+        raise Fatal("this is not sealed")
     return data.removeprefix(SEAL)
 
 

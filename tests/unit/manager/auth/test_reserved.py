@@ -288,10 +288,10 @@ async def test_an_operator_cannot_mount_a_secret_of_the_service_at_a_reserved_ho
             await c.create(ann, service=with_container(service("reader"), secrets=key))
 
 
-@pytest.mark.parametrize("builder", ["operator", "repository"])
-async def test_only_an_administrator_builds_the_image_of_the_service_at_a_reserved_host(builder):
+@pytest.mark.parametrize("builder, image", [("operator", "shop-web"), ("repository", "blog-web")])
+async def test_only_an_administrator_builds_the_image_of_the_service_at_a_reserved_host(builder, image):
     def build(view):
-        command = BuildImage(context="-", stack="blog", tags=("shop-web",)).command()
+        command = BuildImage(context="-", stack="blog", tags=(image,)).command()
         if builder == "repository":
             return confined(view, FACTORY, command)
         return sandboxed(Access("ann", grants=(SHOP,)), view, command, {})
@@ -299,8 +299,8 @@ async def test_only_an_administrator_builds_the_image_of_the_service_at_a_reserv
     async with cluster() as c:
         source = GitSource(id="blog", settings=GitSettings(url="/blog.git"))
         await c.leader.controller.submit(lambda tx: tx.put(source))
-        await c.create(ROOT, service=routed(service(image="shop-web"), "id.corp.test"))
+        await c.create(ROOT, service=routed(service(image=image), "id.corp.test"))
         assert build(c.leader.controller.state.view).verb == BuildInSandbox.verb
         await store_settings(c, sso=SSO)
-        with pytest.raises(PermissionDenied, match="may not build shop-web"):
+        with pytest.raises(PermissionDenied, match=f"may not build {image}"):
             build(c.leader.controller.state.view)

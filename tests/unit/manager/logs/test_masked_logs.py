@@ -3,11 +3,13 @@
 import json
 from contextlib import aclosing
 from dataclasses import replace
+from unittest.mock import Mock
 
 import pytest
 
 from manager.core.sealed import pack
 from manager.logs.masked_lines import MAX_LINE
+from manager.secrets import known_values
 from pyswarm.api import (
     AnswerMessage,
     ChangeVariablesRequest,
@@ -21,9 +23,9 @@ from pyswarm.api import (
 )
 from pyswarm.api.node_commands import Health
 from pyswarm.identity.stack_names import stack_labels
-from pyswarm.objects import Grant, Secret, StackRevision
+from pyswarm.objects import Grant, Secret, StackRevision, StackVariables
 from pyswarm.plumbing.concurrency import run_concurrently
-from pyswarm.specs import FileReference, SecretSpec, with_container
+from pyswarm.specs import FileReference, Mount, SecretSpec, with_container
 from pyswarm.transport.rpc import Peer
 from tests.unit.leader import SEAL
 from tests.unit.manager.logs.log_cluster import SECOND, START, log_cluster, service
@@ -84,6 +86,39 @@ async def test_stored_lent_and_earlier_values_are_masked_but_not_what_the_file_s
     shop.write("t1", START, "current-value earlier-value lent-secret from-dotenv url-password")
     shop.write("t1", START + 1, shown := "spelled-out production other-secret")
     assert await shop.texts(peer=shop.viewer) == (["*** *** *** *** ***", shown], [])
+
+
+async def test_names_and_addresses_that_viewers_read_anyway_stay_in_logs(shop):
+    mount = Mount(type="tmpfs", target="/var/lib/uploads")
+    await shop.leader.put(replace(WEB, spec=with_container(WEB.spec, mounts=(mount,))))
+    shown = {"HOST": "shop_web", "URL": "http://shop_web:8000/", "DIRECTORY": "/var/lib/uploads"}
+    values = shown | {"HOOK": "http://shop_web/a-token", "LOGIN": "admin:12345"}
+    await shop.leader.control.change_variables(
+        ChangeVariablesRequest(stack="shop", values=values), Peer("admin")
+    )
+    shop.write("t1", START, " ".join(values.values()))
+    assert await shop.texts(masked=True) == ([" ".join((*shown.values(), "***", "***"))], [])
+
+
+async def test_revisions_are_decoded_again_only_when_values_change(shop, monkeypatch):
+    unpack = Mock(wraps=known_values.unpack)
+    monkeypatch.setattr(known_values, "unpack", unpack)
+    content = pack(shop.leader.parts.factory, RevisionContent())
+    revision = StackRevision(id="r1", stack="shop", number=1, state="failed", content=content)
+    await shop.leader.put(revision)
+    shop.write("t1", START, "lent-secret")
+    assert await shop.texts(peer=shop.viewer) == (["lent-secret"], [])
+    await shop.leader.put(replace(revision, message="reworded"))
+    await shop.texts(peer=shop.viewer)
+    assert unpack.call_count == 1
+    await shop.leader.put(secret("lent", "lent-secret", {"pyswarm.lent-to": "shop"}))
+    assert await shop.texts(peer=shop.viewer) == (["***"], [])
+
+
+async def test_damaged_variables_hide_neither_logs_nor_services(shop):
+    await shop.leader.put(StackVariables(id="shop", values=b"damaged"))
+    shop.write("t1", START, KEY)
+    assert await shop.texts(peer=shop.viewer) == (["***"], [])
 
 
 @pytest.mark.parametrize("batches", [True, False])
