@@ -82,6 +82,7 @@ def _keep_in_cluster(saved: Cluster, live: Cluster) -> Cluster:
         ui_domain=live.spec.ui_domain,
         proxy=live.spec.proxy,
         data_path_encryption=live.spec.data_path_encryption,
+        plain_text_accepted=live.spec.plain_text_accepted,
     )
     return replace(
         saved,

@@ -100,7 +100,7 @@ def advance(view: View, cluster: Cluster, reports: Mapping[str, PathReport], *, 
             cluster = replace(cluster, encryption=replace(state, policy=following))
         elif overdue and is_verifying(cluster):
             previous = None if state.policy.send == "off" else state.policy.send  # None keeps the warning
-            spec = replace(cluster.spec, data_path_encryption=previous)
+            spec = replace(cluster.spec, data_path_encryption=previous, plain_text_accepted=False)
             undone = replace(state.policy, prepare=state.policy.send, serial=following.serial)
             cluster = replace(
                 cluster, spec=spec, encryption=EncryptionState(policy=undone, failures=obstacles)

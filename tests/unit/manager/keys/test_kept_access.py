@@ -58,7 +58,7 @@ def test_users_and_tokens_stay_while_other_settings_go_back():
     )
     saved = Cluster(
         id="c",
-        spec=ClusterSpec(task_history_limit=1, ui_addr="0.0.0.0:9443"),
+        spec=ClusterSpec(task_history_limit=1, ui_addr="0.0.0.0:9443", plain_text_accepted=True),
         users=(ann, bob),
         root_ca=RootCA(join_tokens=JoinTokens(worker="old")),
     )

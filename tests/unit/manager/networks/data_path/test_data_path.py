@@ -279,6 +279,7 @@ def test_a_switch_that_cannot_work_changes_nothing(second, error, tmp_path, monk
             None,
             "off",
         )
+        assert "Traffic between nodes is not encrypted" in pyswarm("status", code=None).stdout
 
 
 async def test_node_add_fails_for_a_node_without_a_working_tunnel(tmp_path, monkeypatch):
