@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from functools import cached_property
@@ -20,6 +21,8 @@ from pyswarm import sops
 from pyswarm.errors import Invalid
 from pyswarm.images.dockerignore import dockerfile_text, excluded, ignore_file_of, patterns_in
 
+_DOTENV = re.compile(r"\.env(\..+)?(?<!\.example)(?<!\.sample)(?<!\.template)(?<!\.dist)")
+
 
 class Origins:
     """Answers questions about a project's files, by their absolute paths."""
@@ -35,7 +38,7 @@ class Origins:
 
     def is_ignored_file(self, path: str) -> bool:
         real = Path(os.path.realpath(path))
-        return real.is_file() and not self._ignored.isdisjoint(map(str, (real, *real.parents)))
+        return real.is_file() and not self.ignored.isdisjoint(map(str, (real, *real.parents)))
 
     @cached_property
     def service_env_files(self) -> set[str]:
@@ -63,12 +66,17 @@ class Origins:
         return git_queries.committed_paths(self._directory)
 
     @cached_property
-    def _ignored(self) -> frozenset[str]:
+    def ignored(self) -> frozenset[str]:
         return git_queries.ignored_paths(self._directory)
 
 
 def _paths(nodes: Iterable[Node | None]) -> set[str]:
     return {os.path.normpath(node.text()) for node in nodes if node is not None}
+
+
+def is_dotenv(path: str) -> bool:
+    """Return whether a file's name is `.env`, or one like `.env.local` that is no template."""
+    return _DOTENV.fullmatch(Path(path).name) is not None
 
 
 def list_shipped(files: ProjectFiles) -> set[str]:

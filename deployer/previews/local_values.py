@@ -1,6 +1,7 @@
 """Finds the values that a preview would get from this machine, for the leader to compare with production's. Blocking.
 
-A value is local if it comes from the shell or from a local file, and the Compose files do not spell it out."""
+A value is local if it comes from the shell or from a local file, and no Compose file spells it out, except one that git
+ignores."""
 
 from __future__ import annotations
 
@@ -19,7 +20,7 @@ from compose.read import decode
 from compose.sources import STDIN
 from compose.tree import below
 from deployer.binds.project_files import ProjectFiles
-from deployer.loading import Stack
+from deployer.loading import PREVIEW_FILES, Stack
 from deployer.previews import local_files
 from deployer.previews.conversion import NAME_VARIABLE
 from pyswarm.api import LocalValue, SourceFile, StackSources, ValueRoute
@@ -39,7 +40,12 @@ def trace(
 
     `stack` has the converted specs. `production` names further env files and secrets, which must not be sent along."""
     tracer = _Tracer(stack)
-    found = (*tracer.find_variables(), *tracer.find_payloads(), *tracer.find_sent_files(files, production))
+    found = (
+        *tracer.find_variables(),
+        *tracer.find_literals(),
+        *tracer.find_payloads(),
+        *tracer.find_sent_files(files, production),
+    )
     values = tuple(dict.fromkeys(local for local in found if not tracer.is_written(local.value.strip())))
     return replace(stack, sources=tracer.trim_sources()), values
 
@@ -56,7 +62,13 @@ class _Tracer:
 
         files = {_join(sources.root, file.name): file.data for file in sources.files if file.kind == "file"}
         compose_files = {*map(os.path.normpath, project.files), _join(project.directory, STDIN)}
-        self._written = b"\n".join(data for path, data in files.items() if path in compose_files)
+        texts = {path: files[path] for path in files.keys() & compose_files}
+        self._private_texts = {
+            path: data
+            for path, data in texts.items()
+            if self._origins.is_ignored_file(path) and Path(path).name not in PREVIEW_FILES
+        }
+        self._written = b"\n".join(data for path, data in texts.items() if path not in self._private_texts)
         self._env_files = {
             path: stack.read_files.get(path, files[path]) for path in files.keys() - compose_files
         }
@@ -81,9 +93,7 @@ class _Tracer:
 
     def is_written(self, value: bytes) -> bool:
         """Return whether the Compose files spell the value out, as they do with a variable's default."""
-        if value not in self._written:
-            return False
-        return not value or re.search(rb"(?<!\w)%b(?!\w)" % re.escape(value), self._written) is not None
+        return _spells_out(self._written, value)
 
     def trim_sources(self) -> StackSources:
         """Return the sources without the values in local env files that the preview does not use."""
@@ -115,6 +125,13 @@ class _Tracer:
             if in_shell and not is_given and self._is_delivered(name, value):
                 yield self._describe(name, _encode(value), "shell")
 
+    def find_literals(self) -> Iterator[LocalValue]:
+        """Yield the variables whose values are written in a Compose file that git ignores."""
+        for path, text in sorted(self._private_texts.items()):
+            for name, _, value in (entry.partition("=") for entry in sorted(self._entries)):
+                if _spells_out(text, _encode(value).replace(b"$", b"$$")):
+                    yield self._describe(name, _encode(value), "compose", path)
+
     def _list_assignments(self, env_file: bytes) -> set[tuple[str, str]]:
         """Return the values that a file gives its variables, both as usual and with `format: raw`."""
         assigned = set(_ASSIGNED.findall(env_file.decode("utf-8-sig", "replace")))
@@ -130,9 +147,9 @@ class _Tracer:
 
     def _is_used(self, name: str, value: str) -> bool:
         is_read = name in self._referenced or name.startswith("COMPOSE_")
-        return f"{name}={value}" in self._entries or (
-            is_read and self._project.environment.get(name) == value
-        )
+        # An included project has its own `.env`, for the variables that the main one lacks.
+        is_in_force = self._project.environment.get(name, value) == value
+        return f"{name}={value}" in self._entries or (is_read and is_in_force)
 
     def _is_delivered(self, name: str, value: str) -> bool:
         """Return whether containers or builds get the value. One that only names an image or a port does not count."""
@@ -156,20 +173,23 @@ class _Tracer:
             if file is None or content.data not in self._payloads:
                 continue
             path = os.path.normpath(file.text())
-            is_env_file = path in self._env_files or Path(path).name == _DOTENV
+            is_env_file = path in self._env_files or local_files.is_dotenv(path)
             if kind == "secret" or is_env_file or self._origins.is_ignored_file(path):
                 yield from self._list_contents(path, "file", is_env_file=is_env_file and kind == "config")
 
     def find_sent_files(self, files: ProjectFiles, production: StackSources) -> Iterator[LocalValue]:
-        """Yield the values in the env files and secrets that mounts and builds would get. Any `.env` counts too, as
-        does a file that is mounted by itself although git ignores it."""
+        """Yield the values in the env files and secrets that mounts and builds would get. Any `.env` or `.env.NAME`
+        counts too, as does a file that is mounted by itself although git ignores it."""
         known = dict(self._list_private_files(production)) | dict(self._list_private_files(self._sources))
         shipped = local_files.list_shipped(files)
         contexts = (context for build in self._builds for _, context in local_files.list_contexts(build))
+        nearby = (
+            str(path)
+            for folder in (Path(self._project.directory), *contexts)
+            for path in folder.glob(".env*")
+        )
         others = {
-            self._dotenv,
-            *(path for path in shipped if path.endswith(f"/{_DOTENV}")),
-            *(str(context / _DOTENV) for context in contexts),
+            *filter(local_files.is_dotenv, (*nearby, *shipped, *self._origins.ignored)),
             *filter(self._origins.is_ignored_file, self._project.relative_binds),
         }
         by_real_path = {os.path.realpath(path): path for path in (*sorted(others), *sorted(known))}
@@ -180,7 +200,7 @@ class _Tracer:
             if Path(real_path).is_file() and any(local_files.is_read(b, real_path) for b in self._builds):
                 routes.append("build")
             for route in routes:
-                is_env_file = known.get(path, Path(path).name == _DOTENV)
+                is_env_file = known.get(path, local_files.is_dotenv(path))
                 for local in self._list_contents(path, route, is_env_file=is_env_file):
                     yield local if path in known else replace(local, is_untraceable=True)
 
@@ -213,6 +233,12 @@ class _Tracer:
             is_chosen=path in self._option_files or path in self._origins.preview_files,
             is_untraceable=value in self._build_secrets,
         )
+
+
+def _spells_out(text: bytes, value: bytes) -> bool:
+    if value not in text:
+        return False
+    return not value or re.search(rb"(?<!\w)%b(?!\w)" % re.escape(value), text) is not None
 
 
 def _join(directory: str, name: str) -> str:

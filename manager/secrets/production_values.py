@@ -116,6 +116,8 @@ def _advise(stack: str, route: ValueRoute, origin: str, names: Sequence[str]) ->
             return f"Run `unset {' '.join(names)}`, and give previews their own values with {store}"
         case "option":
             return f"Leave out that env file, and give previews their own values with {store}"
+        case "compose":
+            return f"Give those variables other values in compose.preview.yml. {share}"
         case "build":
             return f"Add that file to the build's .dockerignore. {share}"
         case "mount":

@@ -68,9 +68,10 @@ class StackSources(Message):
     """The `variables` whose values the leader made. The leader sets this, and hides those values from clients."""
 
 
-ValueRoute = Literal["shell", "dotenv", "option", "file", "build", "mount"]
+ValueRoute = Literal["shell", "dotenv", "option", "compose", "file", "build", "mount"]
 """How a value gets into a deploy. `dotenv`: from a `.env` that stored variables override. `option`: from `--env-file`.
-`file`: from a service's env file, or a secret's or config's file. `build`, `mount`: in a file that is sent whole."""
+`compose`: written in a Compose file. `file`: from a service's env file, or a secret's or config's file. `build`,
+`mount`: in a file that is sent whole."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

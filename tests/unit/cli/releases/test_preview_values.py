@@ -155,3 +155,43 @@ def test_a_build_that_does_not_get_dotenv_passes(manager, project):
     assert ".dockerignore" in refusal(manager)
     (project / ".dockerignore").write_text(".env")
     assert not is_refused(manager)
+
+
+@pytest.mark.parametrize("use", [USES_KEY, {"secrets": ["key"]}])
+def test_an_included_projects_dotenv_counts(manager, project, use):
+    (part := project / "part").mkdir()
+    write(part, {"api": service(**use)}, secrets={"key": {"environment": "KEY"}})
+    (part / ".env").write_text(f"KEY={REAL}\n")
+    write_web(project, {}, include=["part/compose.yml"])
+    manager("deploy")
+    manager(*shlex.split(re.search("`pyswarm (stack env set.*?)`", refusal(manager))[1]))
+    deploy_preview(manager, "a")
+    assert REAL not in repr(specs(manager)["shop--a_api"])
+
+
+@pytest.mark.needs("git")
+def test_a_compose_file_that_git_ignores_is_as_local_as_dotenv(manager, project):
+    write_web(project, {"environment": {"LEVEL": "informative"}})
+    (project / "compose.override.yml").write_text(f"services: {{web: {{environment: [KEY={REAL}]}}}}")
+    git(project, "init")
+    (project / ".gitignore").write_text("compose.*.yml\n")
+    manager("deploy")
+    assert "get KEY from compose.override.yml," in refusal(manager)
+    (project / "compose.preview.yml").write_text("services: {web: {environment: {KEY: for-tests}}}")
+    deploy_preview(manager, "a")
+
+
+@pytest.mark.needs("git")
+@pytest.mark.parametrize("name", [".env.production", "api/.env", "api/.env.local"])
+def test_a_build_gets_no_other_env_file_either(manager, project, name):
+    (project / "api").mkdir()
+    for path in ("api/main.py", ".env.example"):
+        (project / path).write_text("KEY=fill-this-in\n")
+    git(project, "init")
+    git(project, "add", "api")
+    (project / ".gitignore").write_text(f"{name}\n")
+    (project / "Dockerfile").write_text("FROM scratch\nCOPY . /")
+    write_web(project, {"image": "shop-web", "build": "."})
+    assert not is_refused(manager)
+    (project / name).write_text(f"KEY={REAL}\n")
+    assert f"KEY from {name}," in refusal(manager)
