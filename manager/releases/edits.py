@@ -9,8 +9,11 @@ from manager.core.factory import ObjectFactory
 from manager.core.planner import Transaction
 from manager.releases import contents, history, order, scope
 from manager.releases.views import RevisionScope, updated
+from manager.stacks import variables
+from pyswarm.identity.stack_names import stack_of
 from pyswarm.identity.workloads import recorded_stack
 from pyswarm.objects import (
+    Network,
     Service,
     StackRevision,
 )
@@ -43,6 +46,18 @@ def record_changes(tx: Transaction, factory: ObjectFactory) -> None:
             service for service in originals.values() if service and recorded_stack(service.spec) == stack
         ]
         _record_edit(tx, factory, stack, [*untouched, *touched])
+    _note_emptied_stacks(tx, factory)
+
+
+def _note_emptied_stacks(tx: Transaction, factory: ObjectFactory) -> None:
+    """Treat the variables of a stack without services and networks as `stack rm` does. Docker's client removes a
+    stack piece by piece. A service that is removed only to be created again leaves its networks."""
+    kinds = (Service, Network)
+    touched = {stack_of(change.obj) for change in tx.changes if isinstance(change.obj, kinds)}
+    for stack in map(tx.view.stack, sorted(touched - {""})):
+        members = (*stack.members(Service), *stack.members(Network))
+        if stack.revisions and not stack.preview and all(member.pending_delete for member in members):
+            variables.leave(tx, factory, stack.name)
 
 
 def _record_edit(

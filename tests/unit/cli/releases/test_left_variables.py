@@ -91,3 +91,14 @@ def test_an_earlier_releases_removal_is_recognized(manager, removal):
     upgrade_manager(manager)
     left = manager.objects(lambda view: {record.id: record.left for record in view.all(StackVariables)})
     assert left == {"shop": ("KEY", "TOKEN"), "shop:previews": ("TEST_KEY",), "blog": None}
+
+
+def test_a_removal_piece_by_piece_counts_but_recreating_a_service_does_not(manager, project):
+    """Docker's `stack rm` removes the services, and then the networks."""
+    write(project, {"web": service(environment=["KEY"])}, name="shop")
+    manager("stack", "env", "set", "shop", f"KEY={OLD}")
+    for _ in range(2):
+        manager("deploy")
+        manager("service", "rm", "shop_web")
+    manager("network", "rm", "shop_default")
+    assert f"{RISK}: this deploy would get KEY," in manager("deploy", code=1).stderr
