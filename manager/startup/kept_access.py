@@ -11,9 +11,11 @@ from manager.core.planner import Transaction
 from manager.core.state import State, View
 from manager.domains.routing.previews import read_routed_specs
 from manager.nodes.changes import forget_node
+from manager.notifications.incidents import forget_channel
 from manager.query import cluster_of
 from pyswarm.docker.labels import LENT_TO
 from pyswarm.objects import (
+    Channel,
     Cluster,
     Config,
     GitSource,
@@ -36,6 +38,9 @@ def keep_access(saved: Iterable[Object], current: Iterable[Object], now: float) 
     tx = Transaction(_load(_keep_in_record(obj, live.get(kind_of(obj), obj.id)) for obj in saved), now)
     _keep_guards(tx, live)
     _keep_secrets(tx, live)
+    for channel in [each for each in tx.view.all(Channel) if live.get(Channel, each.id) is None]:
+        tx.delete(channel)
+        forget_channel(channel.id, tx)
     for node in list(_list_removed_nodes(tx.view, live, now)):
         forget_node(tx, node)
     return tuple(tx.view.objects())
@@ -51,6 +56,8 @@ def _keep_in_record(saved: Object, live: Object | None) -> Object:
     match saved, live:
         case Cluster(), Cluster():
             return _keep_in_cluster(saved, live)
+        case Channel(), Channel():
+            return live
         case GitSource(), GitSource():
             settings = replace(
                 saved.settings, privileged=saved.settings.privileged and live.settings.privileged

@@ -5,10 +5,12 @@ from dataclasses import replace
 from manager.startup.kept_access import keep_access
 from pyswarm.docker.labels import LENT_TO
 from pyswarm.objects import (
+    Channel,
     Cluster,
     GitSettings,
     GitSource,
     Grant,
+    Incident,
     IssuedCertificate,
     JoinTokens,
     Node,
@@ -64,7 +66,11 @@ def test_users_and_tokens_stay_while_other_settings_go_back():
     )
     current = Cluster(
         id="c",
-        spec=ClusterSpec(data_path_encryption="always", sso=SsoSettings(provider=SsoProvider(secret="sso"))),
+        spec=ClusterSpec(
+            data_path_encryption="auto",
+            plain_text_accepted=True,
+            sso=SsoSettings(provider=SsoProvider(secret="sso")),
+        ),
         users=(replace(bob, id="b2", first_id="b", grants=(Grant(),), password=b"2"),),
         root_ca=RootCA(join_tokens=JoinTokens(worker="new")),
     )
@@ -117,3 +123,9 @@ def test_a_removed_node_stays_out_but_one_that_a_restore_dropped_returns():
     restored = restore(nodes, [current])
     assert restored.keys() == {"c", "dropped"}
     assert restored["c"].root_ca.revoked == current.root_ca.revoked
+
+
+def test_no_notification_goes_to_a_destination_that_was_removed():
+    saved = [Channel(id="gone", url=b"old"), Channel(id="moved", url=b"old")]
+    moved = Channel(id="moved", url=b"new", stacks=("shop",))
+    assert restore([*saved, Incident(id="i", channels=("gone",))], [moved]) == {"c": CLUSTER, "moved": moved}
