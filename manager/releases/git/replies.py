@@ -1,7 +1,7 @@
 """What the leader tells a git job about other stacks. Does no I/O.
 
-The job runs with the rights of whoever connected the repository, but all the stack's viewers read its log, its errors
-and its plans. So it gets its replies as they would."""
+The job runs with the rights of whoever connected the repository, but all the stack's viewers read its log and its
+errors. So it gets its replies as they would. A plan's job has its caller's rights, and only she reads it."""
 
 from __future__ import annotations
 

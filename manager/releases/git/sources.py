@@ -141,7 +141,7 @@ def deploy(tx: Transaction, factory: ObjectFactory, request: DeployRequest, acce
     deployed only once, even if the leader fails.
     """
     attempt = request.release.git_attempt
-    if _is_plan(request):
+    if is_plan(request):
         return _deploy(tx, factory, request, access)
     source = tx.view.stack(request.stack).repository
     if source is None or source.attempt != attempt:
@@ -167,13 +167,13 @@ def deploy(tx: Transaction, factory: ObjectFactory, request: DeployRequest, acce
     return response
 
 
-def _is_plan(request: DeployRequest) -> bool:
+def is_plan(request: DeployRequest) -> bool:
     return request.dry_run and request.release.git_attempt in (PLAN_ATTEMPT, PRIVILEGED_PLAN_ATTEMPT)
 
 
 def is_confined(view: View, request: DeployRequest) -> bool:
     """Return whether the request deploys a commit that has only its stack's rights."""
-    if _is_plan(request):
+    if is_plan(request):
         return request.release.git_attempt == PLAN_ATTEMPT
     source = view.stack(request.stack).repository
     return bool(request.release.git_attempt) and not (source and source.settings.privileged)
@@ -200,7 +200,7 @@ def _deploy(
 def _explain_limit(view: View, request: DeployRequest) -> str:
     stack, source = request.stack, view.stack(request.stack).repository
     retry, remedy = "", "add --privileged"
-    if source and not _is_plan(request):
+    if source and not is_plan(request):
         retry = f" Once the cause is gone, `pyswarm stack git deploy {stack}` tries again."
         remedy = f"run `{describe_connection(stack, replace(source.settings, privileged=True))}`"
     return (

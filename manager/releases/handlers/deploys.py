@@ -62,7 +62,7 @@ class DeployService:
     """The running git jobs, by stack."""
 
     async def deploy(self, request: DeployRequest, peer: Peer) -> DeployResponse:
-        if not request.release.git_attempt:
+        if not request.release.git_attempt or git_sources.is_plan(request):
             return await self._deploy(request, peer)
         try:  # see `manager.releases.git.replies`
             response = await self._deploy(request, peer)

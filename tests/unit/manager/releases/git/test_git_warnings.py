@@ -133,3 +133,9 @@ def test_a_plan_has_values_only_when_asked(swarm, repository):
     repository.push("Second", compose(1, environment=["KEY=new"]))
     assert "change variable KEY\n" in swarm(*plan).stdout
     assert 'change variable KEY from "old" to "new"' in swarm(*plan, "--reveal").stdout
+
+
+def test_a_plan_names_what_its_caller_may_see(swarm, repository):
+    swarm("service", "create", "-d", "--name", "backup", "-p", "8080:80", service(1)["image"])
+    repository.push("First", compose(1, ports=["8080:80"]))
+    assert "by service backup" in swarm("stack", "plan", "--git", repository.url, "shop").stderr
