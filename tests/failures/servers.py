@@ -20,7 +20,7 @@ NO_LEADER = Delay(
     starts_at_repair=True,
 )
 _OVERLAY_RULE = (
-    "table ip provider { chain in { type filter hook input priority -10; udp dport 4789 drop; }; }"
+    "table ip provider { chain in { type filter hook input priority -10; udp dport 4790 drop; }; }"
 )
 
 
@@ -46,7 +46,7 @@ def use_up_inodes(team: Team) -> Iterator[Promise]:
 def block_overlay_port(team: Team) -> Iterator[Promise]:
     server = stage.data_server(team.lab)
     team.lab.machine(server).run("nft", _OVERLAY_RULE)
-    yield named(Effect.DISTURBED, server, "4789|no path")
+    yield named(Effect.DISTURBED, server, "4790|no path")
     team.lab.machine(server).run("nft", "delete table ip provider")
 
 
