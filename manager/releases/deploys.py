@@ -64,7 +64,12 @@ class _Staged:
 
 
 def deploy(
-    tx: Transaction, factory: ObjectFactory, request: DeployRequest, access: Access, *, author: str = ""
+    tx: Transaction,
+    factory: ObjectFactory,
+    request: DeployRequest,
+    access: Access,
+    *,
+    author: str | None = None,
 ) -> DeployResponse:
     """Deploy a stack, and record the deploy as a revision by `author`, or else by the caller.
 
@@ -86,9 +91,8 @@ def deploy(
     if request.dry_run:
         return staged.response
     revision = _new_revision(tx.view, factory, request, access, staged.content)
-    revision = replace(
-        revision, author=author or revision.author, accepted_risks=name_refusing(staged.response.all_risks)
-    )
+    author = revision.author if author is None else author
+    revision = replace(revision, author=author, accepted_risks=name_refusing(staged.response.all_risks))
     if (live := _repeated(factory, before, release, staged)) is not None:
         revision = _note_repetition(tx, live, revision, before)
     elif staged.commands:

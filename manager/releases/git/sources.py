@@ -183,7 +183,9 @@ def _deploy(
     tx: Transaction, factory: ObjectFactory, request: DeployRequest, access: Access
 ) -> DeployResponse:
     """Deploy with only the stack's rights, or with the user's own if the repository is `privileged`."""
-    own = access.limited_to(request.stack) if is_confined(tx.view, request) else access
+    own = access
+    if is_confined(tx.view, request):  # a refusal is not about the user, who may have more rights
+        own = replace(access.limited_to(request.stack), name="a commit")
     try:
         own.authorize_stack(tx.view, request)
         if not own.everything:

@@ -108,3 +108,11 @@ def test_free_names_need_no_privilege(swarm, repository, connected):
             for kind in KINDS
         }
         assert not push(swarm, repository, using(**fixed))
+
+
+def test_a_name_does_not_adopt_an_object_outside_the_stack(swarm, repository, connected):
+    for kind in ("volume", "config"):
+        swarm(kind, "create", "common", input="text")
+    assert "may not use volume common" in push(swarm, repository, using(volume={"name": "common"}))
+    failure = push(swarm, repository, using(config={"name": "common", "file": "data"}))
+    assert failure.startswith("a commit may not change config common")
