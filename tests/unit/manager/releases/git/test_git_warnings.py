@@ -7,8 +7,10 @@ import json
 import pytest
 
 from manager.notifications import deploys
-from pyswarm.objects import Channel, GitSettings, GitSource
-from tests.unit.leader_parts import part
+from pyswarm.api import ConnectGitRequest, PlanGitRequest, SaveUserRequest
+from pyswarm.objects import Channel, GitSettings, GitSource, Grant
+from pyswarm.transport.rpc import Peer
+from tests.unit.leader_parts import call, part
 from tests.unit.manager.releases.git.git_stacks import compose, connect, push_and_wait, source
 from tests.unit.stack_releases import service, write
 
@@ -139,3 +141,8 @@ def test_a_plan_names_what_its_caller_may_see(swarm, repository):
     swarm("service", "create", "-d", "--name", "backup", "-p", "8080:80", service(1)["image"])
     repository.push("First", compose(1, ports=["8080:80"]))
     assert "by service backup" in swarm("stack", "plan", "--git", repository.url, "shop").stderr
+    user = SaveUserRequest(name="ann", grants=(Grant(role="operator", stack="shop"),), create=True)
+    ann = Peer("user", call(swarm, swarm.control.save_user(user, Peer("admin"))).id)
+    connection = ConnectGitRequest(stack="shop", settings=GitSettings(url=repository.url))
+    plan = repr(call(swarm, swarm.control.plan_git(PlanGitRequest(connection=connection), ann)))
+    assert "by service (hidden)" in plan and "service backup" not in plan
