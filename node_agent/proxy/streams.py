@@ -38,24 +38,29 @@ function Session:new()
   return setmetatable({{due = core.now().sec + PERIOD}}, Session)
 end
 
-function Session:check(txn)
+function Session:has_ended(txn)
   local now = core.now().sec
-  if now >= self.due then
-    if not is_admitted(txn, now) then txn:done() end
-    self.due = now + PERIOD
-  end
+  if now < self.due then return false end
+  if not is_admitted(txn, now) then return true end
+  self.due = now + PERIOD
+  return false
 end
 
 function Session:http_headers(txn, message)
   if not txn:get_var("txn.watched") then return end
-  self:check(txn)
+  if self:has_ended(txn) then return filter.ERROR end
   if not message:is_resp() then self.upgrade = txn.f:req_hdr_cnt("upgrade") > 0 end
   -- Most messages are complete by now, and are spared the calls for their data.
   if self.upgrade or not message:eom() then filter.register_data_filter(self, message.channel) end
 end
 
 function Session:http_payload(txn, data)
-  self:check(txn)
+  if self:has_ended(txn) then
+    -- This callback cannot return an error. `done` drops the data and raises, with a code that would count as bytes
+    -- to forward, on which HAProxy spins.
+    pcall(txn.done, txn)
+    return 0
+  end
   -- The timer calls this function for a silent stream too.
   if data:is_resp() then filter.wake_time(PERIOD * 1000) end
 end

@@ -90,6 +90,9 @@ class App:
             )
             await events.prepare(request)
             await events.write(b"data: first\n\n")
+            while "busy" in request.query:
+                await asyncio.sleep(0.05)
+                await events.write(b"data: more\n\n")
         if request.path in ("/events", "/silent"):
             await asyncio.Event().wait()
         headers = {name.lower(): ",".join(request.headers.getall(name)) for name in request.headers}

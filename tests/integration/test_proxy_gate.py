@@ -10,7 +10,7 @@ import re
 import socket
 import ssl
 import time
-from contextlib import closing
+from contextlib import closing, suppress
 from dataclasses import replace
 from http.cookies import SimpleCookie
 from urllib.parse import parse_qs, urlsplit
@@ -560,3 +560,42 @@ async def test_streams_end_with_their_session_also_in_a_replaced_process(rig):
         await staying.wait_for_end()
     finally:
         await background.end()
+
+
+async def test_busy_streams_end_with_their_session(rig):
+    """Their filter finds the session ended while it holds data, which a silent stream's never does."""
+
+    async def read_events():
+        events = await rig.client.get(rig.url("app.test/events?busy"), headers=cookie())
+        with pytest.raises(aiohttp.ClientPayloadError):
+            await events.read()
+
+    async def read_events_over_http2():
+        assert await curl(rig, "app.test/events?busy", "--http2", "-b", cookie()["Cookie"]) == "2 200"
+
+    async def chat():
+        async with rig.client.ws_connect(rig.url("app.test/ws"), headers=cookie()) as socket:
+            with suppress(ConnectionError):
+                while not socket.closed:
+                    await socket.send_str("hello")
+                    await socket.receive()
+
+    async def upload():
+        async def pieces():
+            while True:
+                yield b"more"
+                await asyncio.sleep(0.05)
+
+        with suppress(aiohttp.ClientError):
+            async with rig.client.post(rig.url("app.test/"), data=pieces(), headers=cookie()) as response:
+                assert response.status >= 400
+
+    app = service("app", [private("app.test", compress=True)], rig.task)
+    await rig.serve(app, web_ui(ANN))
+    clients, count = (read_events, read_events_over_http2, chat, upload), len(rig.task.seen)
+    async with asyncio.timeout(DEADLINE), asyncio.TaskGroup() as group:
+        for client in clients:
+            group.create_task(client())
+        await until(lambda: len(rig.task.seen) == count + len(clients))
+        await rig.serve(app, web_ui())
+    assert (await rig.fetch("app.test", headers=cookie())).status == 401
