@@ -55,6 +55,7 @@ MAX_NAME = 63
 MAX_SOURCE = 100
 """The maximum length of a sign-in's client address. An IPv6 address with a zone has up to 61 characters."""
 BAD_CREDENTIALS = "incorrect user name or password"
+WRONG_CURRENT = "changing your own password needs the current one, which is missing or incorrect"
 
 
 class UserService:
@@ -103,7 +104,7 @@ class UserService:
         user = named(users, name)
         _refuse_sso(user)
         if user.identity == access.user_id and (user.password or not access.everything):
-            await self._authenticate(name, request.current, f"user {access.user_id}")
+            await self._authenticate(name, request.current, f"user {access.user_id}", WRONG_CURRENT)
         passwords.check(request.password)
         digest = await self._digest(request.password)
 
@@ -174,7 +175,9 @@ class UserService:
             await self._controller.submit(write)
         return Empty()
 
-    async def _authenticate(self, name: str, password: str, source: str) -> User:
+    async def _authenticate(
+        self, name: str, password: str, source: str, refusal: str = BAD_CREDENTIALS
+    ) -> User:
         """Return the user with this name and password. Raises PermissionDenied; an unknown name gives the same message
         after the same delay."""
         with self._attempts.attempt(name, source, self._clock):
@@ -184,7 +187,7 @@ class UserService:
             fits = await self._run_hash(lambda: passwords.matches(password, stored))
             if user is None or not fits:
                 log.warning("failed sign-in for %r from %s", name, source or "this machine")
-                raise PermissionDenied(BAD_CREDENTIALS)
+                raise PermissionDenied(refusal)
             return user
 
     async def _digest(self, password: str) -> bytes:

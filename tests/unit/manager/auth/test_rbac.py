@@ -467,7 +467,7 @@ async def test_an_administrators_own_password_changes_only_with_the_current_one(
     async with cluster() as c:
         boss = await c.user("boss", Grant(role="admin"), password=old)
         for name in ("", "boss"):
-            with pytest.raises(PermissionDenied, match="incorrect"):
+            with pytest.raises(PermissionDenied, match="needs the current one"):
                 await c.api.set_password(SetPasswordRequest(name=name, password=new), boss)
         with pytest.raises(PermissionDenied, match="only with the current one"):
             await c.api.save_user(SaveUserRequest(name="boss", password=new), boss)
@@ -491,7 +491,7 @@ async def test_a_password_change_ends_sessions_permanently():
         with pytest.raises(PermissionDenied, match="sign in"):
             await c.api.info(Empty(), sessions[0])
         await c.api.info(Empty(), sessions[1])
-        with pytest.raises(PermissionDenied, match="incorrect user name or password"):
+        with pytest.raises(PermissionDenied, match="needs the current one"):
             await c.api.set_password(
                 SetPasswordRequest(password="battery staple horse", current="guess"), sessions[1]
             )
