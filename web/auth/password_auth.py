@@ -82,10 +82,10 @@ class PasswordAuth:
     def view(self, user: SignedInUser) -> tuple[Hashable, Client]:
         """Return a key that identifies which cluster objects `user` may see, and a client that can read those objects.
 
-        Users with the same key share one copy of the cluster's state. Users with a cluster-wide role see everything, so
-        they all get the same key, and the web server's own client.
+        Users with the same key share one copy of the cluster's state. Operators of the whole cluster see every object
+        and value, so they all get the same key, and the web server's own client.
         """
-        if isinstance(user, SignedIn) and any(not grant.stack for grant in user.grants):
+        if user.may("operator") and not user.stacks:
             return "everything", self._client
         return user, self.client(user)
 
