@@ -41,7 +41,7 @@ def revisions(view: View, stack: str, access: Access) -> tuple[StackRevision, ..
         if access.may("viewer", name) and (history := view.revisions(name)):
             listed += history[:-1] if stack else ()
             listed.append(replace(history[-1], update_obstacles=tuple(_list_update_obstacles(view, name))))
-    return tuple(replace(each, content=b"", log=b"") for each in listed)
+    return tuple(map(_for_clients, listed))
 
 
 def _list_update_obstacles(view: View, stack: str) -> Iterator[str]:
@@ -91,10 +91,11 @@ def revision(
         sources=sources,
         declared=() if found else tuple(map(without_auth, declared.services(view, factory, stack).values())),
     )
-    if not (request.secrets or request.reveal):
+    # A viewer's reply is masked later, by whole texts, which a placeholder in them would prevent.
+    if access.may("operator", stack) and not (request.secrets or request.reveal):
         earlier = {name: deployed.variables.get(name, "") for name in deployed.generated_variables}
         content = hide_values(content, earlier, generated)
-    return GetRevisionResponse(revision=found and replace(found, content=b"", log=b""), content=content)
+    return GetRevisionResponse(revision=found and _for_clients(found), content=content)
 
 
 def _with_payloads(view: View, factory: ObjectFactory, sources: StackSources, secrets: bool) -> StackSources:
@@ -126,3 +127,8 @@ def keeping_images(view: View, command: NodeCommand) -> NodeCommand:
     request = read(PruneImages, command.args)
     images = needed_images(view)
     return replace(command, args=replace(request, keep=tuple(sorted({*request.keep, *images}))).arguments())
+
+
+def _for_clients(revision: StackRevision) -> StackRevision:
+    """Drop what only the managers read. A host name may hold a value, which no mask finds in lower case."""
+    return replace(revision, content=b"", log=b"", declared_names=())

@@ -8,6 +8,7 @@ from __future__ import annotations
 import zlib
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
+from pathlib import PurePosixPath
 
 from manager.core.sealed import Cipher, inputs_of, unpack
 from manager.core.state import View
@@ -17,7 +18,8 @@ from pyswarm.errors import Fatal
 from pyswarm.identity.stack_names import stack_of
 from pyswarm.objects import Config, Secret, Service
 from pyswarm.plumbing.url_passwords import find_passwords
-from pyswarm.rules.masking import Masker
+from pyswarm.rules.masking import Masker, list_assigned
+from pyswarm.rules.secrets.values import list_maskable
 from pyswarm.rules.users.label_registry import LABELS
 from pyswarm.specs import ContainerSpec
 
@@ -86,17 +88,18 @@ def _list_variable_values(content: RevisionContent) -> Iterator[str]:
     )
     written = b"\n".join(yaml_files).decode(errors="replace").replace("$$", "$")
     values = {value for service in content.services for value in _list_values(service.task.container)}
-    values.update(_list_shown_values(content))
+    files = (file.spec for file in (*content.secrets, *content.configs))
+    for spec in (*content.services, *content.networks, *content.volumes, *files):
+        values.update(list_maskable(spec, LABELS))
+    used = "\0".join(values)
+    for file in sources.files:
+        if file.name in sources.env_files or PurePosixPath(file.name).name == ".env":
+            # A program may print one of these without the text that the Compose file puts around it.
+            values.update(
+                value for value in list_assigned(file.data.decode(errors="replace")) if value in used
+            )
     values -= {"CMD-SHELL"}  # the loader adds it
     yield from (line for value in values for line in value.splitlines() if line.strip() not in written)
-
-
-def _list_shown_values(content: RevisionContent) -> Iterator[str]:
-    """Yield the labels and URL paths, which viewers read. They may hold a password's hash or a webhook's token."""
-    containers = (service.task.container for service in content.services)
-    for spec in (*content.services, *containers, *content.networks, *content.volumes):
-        yield from (text for key, text in spec.labels.items() if key not in LABELS)
-    yield from (route.path.strip("/*") for service in content.services for route in service.domains)
 
 
 def _list_values(container: ContainerSpec) -> Iterator[str]:

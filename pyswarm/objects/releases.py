@@ -225,7 +225,8 @@ class StackRevision(Message):
     accepted_risks: tuple[str, ...] = ()
     """The names of the refusing risks that its author has accepted."""
     declared_names: tuple[str, ...] = ()
-    """The DNS names of the services in the stack's Compose files, whether or not those services exist."""
+    """The DNS names of the services in the stack's Compose files, whether or not those services exist. Empty in
+    listings."""
     working_routes: tuple[str, ...] = ()
     """The addresses of the routes that worked before the revision. It fails if one of them stops working."""
     phrases: tuple[StoredPhrase, ...] = ()

@@ -142,6 +142,11 @@ class Masker:
         return re2.compile(pattern, options)
 
 
+def list_assigned(text: str) -> list[str]:
+    """Return the value of each setting in a file of settings."""
+    return [setting.strip() for pattern in _ASSIGNED for setting in pattern.findall(text)]
+
+
 def _measure_remainder(data: bytes, forms: Iterable[bytes]) -> int:
     """Return the length of the longest end of a form with which the data starts, or 0."""
     start, longest = data[:_MIN_REMAINDER], 0
@@ -172,7 +177,7 @@ def _list_parts(value: str, *, is_secret: bool) -> set[str]:
     confidential = [form for password in find_passwords(value) for form in (password, unquote(password))]
     if is_secret:
         confidential += lines
-        confidential += (setting.strip() for pattern in _ASSIGNED for setting in pattern.findall(value))
+        confidential += list_assigned(value)
     parts = {part for part in confidential if len(part) >= MIN_SECRET_LENGTH}
     parts.update(line for line in lines if len(line) >= MIN_VARIABLE_LENGTH)
     return parts - ORDINARY_VALUES

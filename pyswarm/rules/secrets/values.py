@@ -6,7 +6,7 @@ Each text field of a spec is in `SHOWN` or in `VALUES`; one that is in neither i
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Container, Iterable, Iterator, Mapping
 from dataclasses import replace
 from functools import cache
 from typing import Any, TypeVar
@@ -76,9 +76,12 @@ SHOWN: Mapping[type, str] = {
 """The text fields that name, address or configure something, and that readers need."""
 
 _FREE_TEXT = frozenset(
-    {"hostname", "domainname", "dir", "working_dir", "user", "hosts", "sysctls", "path", "open_paths"}
+    {"hostname", "domainname", "dir", "working_dir", "user", "hosts", "sysctls", "open_paths"}
 )
-"""The fields in `SHOWN` that no reader parses, so that any known secret can be masked in them."""
+"""The fields in `SHOWN` that no reader parses, so that any known secret can be masked in them. Plans leave them out,
+because a client does not know the variables of earlier deploys."""
+_MASKABLE = _FREE_TEXT | {"path"}
+"""A route's path is part of its address, which plans show."""
 
 _SHOWN_VARIABLES = frozenset({"PGDATA"})
 """Clients need these to explain a database's failure."""
@@ -245,6 +248,11 @@ def lacks_values(specs: Iterable[Message]) -> bool:
     return any(path for spec in specs for path in find_placeholders(spec))
 
 
+def is_shown_in_plans(cls: type, name: str) -> bool:
+    """Return whether a plan has the text of this field of a spec without `--reveal`."""
+    return name in SHOWN.get(cls, "").split() and name not in _FREE_TEXT
+
+
 def list_settings(spec: Message) -> Iterator[str]:
     """Yield the shown texts that readers act on, such as names, images, domains and schedules."""
     shown = SHOWN.get(type(spec), "").split()
@@ -252,8 +260,25 @@ def list_settings(spec: Message) -> Iterator[str]:
         value = getattr(spec, field.name)
         if field.name not in shown:
             yield from (text for part in _list_parts(value) for text in list_settings(part))
-        elif value and field.name not in _FREE_TEXT:
+        elif value and field.name not in _MASKABLE:
             yield from _list_texts(value)
+
+
+def list_maskable(spec: Message, own_labels: Container[str]) -> Iterator[str]:
+    """Yield the texts that viewers get but do not act on: users' labels, URL paths and free text. They may hold a
+    password's hash or a webhook's token. `own_labels` are the labels that pyswarm acts on."""
+    for field in own_fields(spec):
+        value, hide = getattr(spec, field.name), VALUES.get(type(spec), {}).get(field.name)
+        if not value:
+            continue
+        if hide is hide_labels:
+            yield from (text for key, text in value.items() if key not in own_labels)
+        elif hide is hide_url:
+            yield value.partition("?")[0].split("/", 3)[-1] if "://" in value else value
+        elif field.name in _MASKABLE:
+            yield from (word.strip("/*") for text in _list_texts(value) for word in text.split())
+        else:
+            yield from (text for part in _list_parts(value) for text in list_maskable(part, own_labels))
 
 
 def _list_parts(value: object) -> list[Message]:

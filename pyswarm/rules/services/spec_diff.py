@@ -9,7 +9,7 @@ from dataclasses import dataclass, field
 from typing import Any  # the value of any field of a spec
 
 from pyswarm.plumbing.message import own_fields
-from pyswarm.rules.secrets.values import HIDDEN, SHOWN
+from pyswarm.rules.secrets.values import HIDDEN, is_shown_in_plans
 
 _KEYS: Mapping[str, tuple[str, ...]] = {
     "mounts": ("target",),
@@ -47,7 +47,7 @@ def diff(old: object, new: object, path: str = "", *, reveal: bool = False) -> t
 class _Display:
     """Converts a part of a spec to JSON-compatible data.
 
-    Text shows only in the fields that `SHOWN` lists. That is stricter than what a viewer gets, because plans end up in
+    Text shows only in names and settings. That is stricter than what a viewer gets, because plans end up in
     CI logs and chats, and need no labels or programs to be understood."""
 
     reveal: bool
@@ -57,7 +57,7 @@ class _Display:
         """Return the display for a field or entry of `parent`."""
         if self.reveal or not dataclasses.is_dataclass(parent):
             return self
-        return _Display(self.reveal, name in SHOWN.get(type(parent), "").split())
+        return _Display(self.reveal, is_shown_in_plans(type(parent), name))
 
     def convert(self, value: Any) -> object:
         """Return the data, without the unset fields of dataclasses. Bytes are shown as size and digest."""
