@@ -5,6 +5,7 @@ without knowing their origin, so their messages get `${NAME}` for each variable 
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable, Mapping
 from dataclasses import replace
 from os.path import commonprefix
@@ -15,7 +16,8 @@ InterpolatedValues = Mapping[Position, Mapping[str, str]]
 """For the position of a key or value, the variables that were interpolated at or below it."""
 
 MIN_LENGTH = 8
-"""A shorter value, such as `80` or `true`, occurs in other text by chance."""
+"""A shorter value, such as `80` or `true`, occurs in other text by chance. So it is hidden only where it is quoted,
+or ends a path."""
 _SHORTEST_CUT = 40
 """A message that shortens a value keeps at least this many characters."""
 
@@ -39,11 +41,17 @@ def hide_in_errors(
 
 def _hide(message: str, variables: Mapping[str, str]) -> str:
     for name, value in sorted(variables.items(), key=lambda item: -len(item[1])):
-        if len(value) < MIN_LENGTH:
-            continue
-        for form in dict.fromkeys((value, repr(value)[1:-1])):
-            start, rest = form[:_SHORTEST_CUT], form[_SHORTEST_CUT:]
-            first, *others = message.split(start)
-            tails = (text.removeprefix(commonprefix((text, rest))) for text in others)  # noqa: RUF071 (no paths)
-            message = f"${{{name}}}".join((first, *tails))
+        if len(value) >= MIN_LENGTH:
+            for form in dict.fromkeys((value, repr(value)[1:-1])):
+                message = _replace_shortened(message, form, f"${{{name}}}")
+        for part in filter(None, (value, *value.split(":"))):  # the short syntaxes split at colons
+            quoted = rf"""(?<=["'_]){re.escape(part)}(?=["'])|(?<=/){re.escape(part)}(?![^\s"':])"""
+            message = f"${{{name}}}".join(re.split(quoted, message, flags=re.IGNORECASE))
     return message
+
+
+def _replace_shortened(message: str, value: str, placeholder: str) -> str:
+    start, rest = value[:_SHORTEST_CUT], value[_SHORTEST_CUT:]
+    first, *others = message.split(start)
+    tails = (text.removeprefix(commonprefix((text, rest))) for text in others)  # noqa: RUF071 (no paths)
+    return placeholder.join((first, *tails))

@@ -882,7 +882,7 @@ class _Loader:
             value = self._source_environments.get(variable.pos, self._environment).get(variable.text())
             if value is None:
                 unset = MissingVariable(variable.text(), required=True)
-                return Content(missing=f"variable {unset.name} is not set", variables=(unset,))
+                return Content(missing=f'variable "{unset.name}" is not set', variables=(unset,))
             self._budget.spend(variable.pos, size=byte_size(value))
             return Content(value.encode(errors="surrogateescape"))
         if file is not None:

@@ -38,6 +38,7 @@ _GRACE = 5.0
 """Seconds that an interrupted restic gets to remove its lock."""
 CHECK_TIMEOUT = 45.0
 """Seconds that a destination gets to answer while it is being checked."""
+_BAD_URL = re.compile(rb'parsing repository location failed: .*parse "')
 _RETRY = re.compile(rb"returned error, retrying after \S+ (.*)\n")
 """Matches the warning that restic prints before it repeats a request, which it does for up to 15 minutes."""
 _LOCK_PAUSES = (0.2, 1.0, 2.0)
@@ -270,6 +271,10 @@ def _jail_for(arguments: Sequence[str]) -> Sequence[str]:
 def _failure(errors: bytes | bytearray, code: int | None) -> Invalid:
     """Return the error for restic's exit code, which is None if restic has stalled. Of restic's warnings about retried
     requests, it has only the last one's cause."""
+    if _BAD_URL.search(errors):  # restic hides a URL's password only once it has parsed the URL
+        return Invalid(
+            "restic: the destination is not a valid URL: check its port, and percent-encode its password"
+        )
     retried = [cause.decode(errors="replace") for cause in _RETRY.findall(errors)[-1:]]
     other = b"".join(line for line in errors.splitlines(keepends=True) if not _RETRY.search(line))
     lines = _STACK_FRAME.sub(b"", other).decode(errors="replace").strip().splitlines()

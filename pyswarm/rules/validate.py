@@ -441,7 +441,7 @@ def _resources(resources: ResourceRequirements) -> Problems:
         if generic.value <= 0 and not generic.string_value:
             yield FieldProblem(
                 ("resources", "reservations", "generic"),
-                f"{generic.kind}: ask for a whole number of 1 or more",
+                f"{generic.kind!r}: ask for a whole number of 1 or more",
             )
 
 

@@ -6,7 +6,7 @@ import re
 from dataclasses import dataclass
 from typing import NoReturn
 
-from pyswarm.docker.gotemplate.values import TemplateError
+from pyswarm.docker.gotemplate.values import TemplateSyntaxError
 
 
 @dataclass(frozen=True, slots=True)
@@ -45,7 +45,9 @@ class Lexer:
         return self.source.count("\n", 0, pos) + 1
 
     def fail(self, pos: int, message: str) -> NoReturn:
-        raise TemplateError(f"template: :{self.line(pos)}: {message}")
+        error = TemplateSyntaxError(f"template: :{self.line(pos)}: {message}")
+        error.line = self.line(pos)
+        raise error
 
     def _run(self) -> None:
         pos, trim = 0, False

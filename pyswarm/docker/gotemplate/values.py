@@ -18,6 +18,12 @@ class TemplateError(Invalid):
     """The template is malformed or refers to missing data. The message is Go's."""
 
 
+class TemplateSyntaxError(TemplateError):
+    """The template is malformed. The message may quote a part of it."""
+
+    line = 1
+
+
 class Struct(dict[str, Value]):
     """Emulates a Go struct in templates: a fixed set of fields.
 

@@ -70,10 +70,15 @@ def _expander(task: Task, node: Node, functions: Functions | None = None) -> Exp
             return text
         # The template engine is slow to import, and most deploys have no template.
         from pyswarm.docker.gotemplate.executor import Allowance, Template
+        from pyswarm.docker.gotemplate.values import TemplateSyntaxError
 
         allowance = allowance or Allowance()
         try:
             return Template(text, functions=functions).execute(context, allowance)
+        except TemplateSyntaxError as error:  # the text may be a password that happens to contain braces
+            raise invalid_field(
+                where, f"template: invalid syntax or unknown function in line {error.line}"
+            ) from None
         except Invalid as error:
             raise invalid_field(where, str(error)) from error
 

@@ -381,7 +381,7 @@ def test_missing_contents_are_errors_when_used(stack: Convert) -> None:
         )
     shown = str(caught.value)
     assert "secrets.f: cannot read" in shown
-    assert "configs.e: variable NOPE is not set" in shown
+    assert 'configs.e: variable "NOPE" is not set' in shown
 
 
 def test_builds(stack: Convert, tmp_path: Path) -> None:

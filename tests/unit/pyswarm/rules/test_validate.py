@@ -101,7 +101,7 @@ BAD: list[tuple[ServiceSpec, str]] = [
     (reserved(memory=9 << 20), r"resources\.reservations\.memory: the reservation is more than the limit"),
     (reserved(nano_cpus=2 * 10**9), r"resources\.reservations\.cpus: the reservation is more than the limit"),
     (reserved(pids=5), r"resources\.reservations\.pids"),
-    (reserved(generic=(GenericResource(kind="gpu", value=0),)), r"reservations\.generic: gpu"),
+    (reserved(generic=(GenericResource(kind="gpu", value=0),)), r"reservations\.generic: 'gpu'"),
     (task(restart=RestartPolicy(delay=-1.0)), r"restart_policy\.delay"),
     (task(restart=RestartPolicy(max_attempts=-1)), r"restart_policy\.max_attempts"),
     (task(restart=RestartPolicy(window=-1.0)), r"restart_policy\.window"),
