@@ -58,7 +58,7 @@ from pyswarm.operations.volumes.warnings import (
 from pyswarm.plumbing.concurrency import run_concurrently
 from pyswarm.remote import releases
 from pyswarm.remote.resuming import outlast_outages
-from pyswarm.rules.stacks.generated_values import refuse_placeholders
+from pyswarm.rules.stacks.generated_values import hide_values, refuse_placeholders
 from pyswarm.rules.stacks.revisions import in_progress
 from pyswarm.specs import ServiceSpec
 from pyswarm.status.codes import Code
@@ -254,7 +254,9 @@ class Deployment:
         planner = partial(asyncio.to_thread, plan_stack, reveal=reveal)
         planned = await requests.planned(self.client, self.stack.specs, self.options.prune, planner, request)
         warnings = dict.fromkeys((*planned.warnings, *await platform_warnings(self.client, self.stack.specs)))
-        return replace(planned, warnings=tuple(warnings), refused=await self._refusal() or planned.refused)
+        planned = replace(planned, warnings=tuple(warnings), refused=await self._refusal() or planned.refused)
+        # A plan shows images, mounts and routes, and a generated value may be part of one.
+        return planned if reveal else hide_values(planned, self.stack.generated_values)
 
     async def make_ready(
         self,

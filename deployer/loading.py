@@ -101,6 +101,13 @@ class Stack:
         return [value for name, value in sources.variables.items() if name in sources.stored_variables]
 
     @property
+    def generated_values(self) -> dict[str, str]:
+        """The stored values of the variables in `x-pyswarm.generate` that the files refer to."""
+        sources, recipes = self.sources or StackSources(), self.project.recipes if self.project else {}
+        names = recipes.keys() & sources.stored_variables
+        return {name: value for name, value in sources.variables.items() if name in names}
+
+    @property
     def name(self) -> str:
         return self.specs.stack
 

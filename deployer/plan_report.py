@@ -8,6 +8,7 @@ from deployer.deployment import Deployment
 from pyswarm.api import PlanReport
 from pyswarm.errors import accept_flags
 from pyswarm.rules.domains import domain_choices
+from pyswarm.rules.stacks.generated_values import hide_values
 
 
 async def plan_report(
@@ -37,7 +38,7 @@ async def plan_report(
         text = planning.render_text(with_short_digests(planned.plan, history), unchanged=unchanged)
     return PlanReport(
         stack=deployment.stack.name,
-        notes=tuple(notes),
+        notes=tuple(notes if reveal else hide_values(notes, deployment.stack.generated_values)),
         text=text.rstrip("\n"),
         has_changes=not planned.plan.empty,
         refused=bool(planned.refused),
