@@ -133,6 +133,8 @@ class Cluster:
     """`values` holds what the table's `$names` stand for."""
 
     users = USERS
+    render = staticmethod(repr)
+    """Turns the reply to an RPC into the answer's text."""
 
     def __init__(self, directory, monkeypatch):
         self._directory, self._monkeypatch = directory, monkeypatch
@@ -376,9 +378,7 @@ class Cluster:
 
     async def _create_objects(self):
         admin, view = self.callers["admin"], self._controller.state.view
-        for greeting in "hello", "hi":
-            await admin.api.unary(methods.DEPLOY, shop(greeting))
-            await self._controller.submit(finish_revisions)
+        await self._deploy_shop()
         variables = api.ChangeVariablesRequest(stack="shop", values={"shop_key": VARIABLE})
         await admin.api.unary(methods.CHANGE_VARIABLES, variables)
         await self._create_preview("shop", "login", {"shop_key": VARIABLE})
@@ -390,12 +390,17 @@ class Cluster:
                 assert response.status == 201, await response.text()
         starting = asyncio.create_task(admin.engine.post("/containers/shop_box/start"))
         wanted = {"shop_web", "shop_box"}
-        await until(lambda: {task.service_name for task in view.tasks() if task.node_id} == wanted)
+        await until(lambda: {task.service_name for task in view.tasks() if task.node_id} >= wanted)
         await end(starting)
         await self._controller.submit(run_tasks)
         (task,) = (task for task in view.tasks() if task.service_name == "shop_web")
         async with admin.engine.post(f"/containers/{task.id}/exec", json={"Cmd": ["true"]}) as response:
             self.values["exec"] = (await response.json())["Id"]
+
+    async def _deploy_shop(self):
+        for greeting in "hello", "hi":
+            await self.callers["admin"].api.unary(methods.DEPLOY, shop(greeting))
+            await self._controller.submit(finish_revisions)
 
     async def _create_preview(self, stack, name, variables):
         admin = self.callers["admin"].api

@@ -20,6 +20,8 @@ from pyswarm.plumbing.concurrency import run_concurrently, until_first
 from pyswarm.plumbing.message import own_fields
 from tests.unit.access.cluster import NODE, REGISTRATION, until
 
+CALLERS = ("viewer", "owner", "neighbour", "operator", "admin", "worker", "nobody")
+"""The columns of the table."""
 OK, REFUSED, NOT_FOUND, ERROR = "ok", "refused", "not found", "error"
 """An answer is one of these, with its text."""
 REFUSAL = "may not|has no role|is not allowed"
@@ -33,6 +35,11 @@ class Row:
     """Text of the error with which the request ends for those who are allowed to make it."""
     waits: bool = False
     """Whether the answer waits for a container. The request then counts as allowed once it writes to the store."""
+
+    @property
+    def refused(self):
+        """The callers who may not send the request."""
+        return {name for name, symbol in zip(CALLERS, self.expected.split(), strict=False) if symbol == "-"}
 
 
 async def attempt(cluster, row, caller):
@@ -83,10 +90,10 @@ class Rpc(Row):
                 cluster.forget_effects()
             request = filled(self.request, values)
             try:
-                return await _call(caller.api, method, request)
+                return await _call(caller.api, method, request, cluster.render)
             except Unreachable:  # the TLS handshake needs a certificate, except on the join port
                 assert caller.name == "nobody"
-                return await _call(caller.join, method, request)
+                return await _call(caller.join, method, request, cluster.render)
 
 
 def _continues(request, message):
@@ -96,13 +103,13 @@ def _continues(request, message):
     return isinstance(request, api.LogsRequest | api.NodeCommand)
 
 
-async def _call(stub, method, request):
+async def _call(stub, method, request, render):
     async def requests():
         yield request
 
     try:
         if not method.server_stream:
-            return OK, repr(await stub.unary(method, request))
+            return OK, render(await stub.unary(method, request))
         stream = stub.duplex(method, requests()) if method.client_stream else stub.stream(method, request)
         async with aclosing(stream):
             messages = []
@@ -110,7 +117,7 @@ async def _call(stub, method, request):
                 messages.append(message)
                 if not _continues(request, message):
                     break
-            return OK, repr(messages)
+            return OK, render(messages)
     except Unreachable:
         raise
     except PermissionDenied as error:

@@ -35,8 +35,6 @@ from tests.unit.access.cluster import (
 )
 from tests.unit.access.requests import Engine, Rpc, Verb, Web
 
-CALLERS = ("viewer", "owner", "neighbour", "operator", "admin", "worker", "nobody")
-
 SPARE = specs.Mount(type="volume", source="shop_spare", target="/data")
 SECOND_WRITER = replace(shop("hi"), services=(service(replicas=2, mounts=(SPARE,)),))
 NO_REPOSITORY = "app.git"

@@ -9,7 +9,7 @@ import pytest_asyncio
 from pyswarm.api import local_agent, methods, node_commands
 from tests.unit.access import table
 from tests.unit.access.cluster import OLD_IMAGE, SECRET, VARIABLE, Cluster
-from tests.unit.access.requests import ERROR, NOT_FOUND, OK, REFUSED, attempt
+from tests.unit.access.requests import CALLERS, ERROR, NOT_FOUND, OK, REFUSED, attempt
 
 pytestmark = [pytest.mark.asyncio(loop_scope="module"), pytest.mark.needs("git")]
 
@@ -44,7 +44,7 @@ def symbol(cluster, row, answer, admins):
 async def test_every_caller_gets_what_the_table_says(cluster, section):
     wrong = []
     for row in getattr(table, section):
-        answers = {name: await attempt(cluster, row, cluster.callers[name]) for name in table.CALLERS}
+        answers = {name: await attempt(cluster, row, cluster.callers[name]) for name in CALLERS}
         for (name, answer), expected in zip(answers.items(), row.expected.split(), strict=True):
             found = symbol(cluster, row, answer, answers["admin"])
             if found != expected:

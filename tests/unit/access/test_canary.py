@@ -140,9 +140,7 @@ class Search:
         """Return what an administrator learns of the marked stack, if viewers may send the request."""
         cluster = self._cluster
         request = repr(filled(row, cluster.values | {"session": ""}))
-        refused = {
-            name for name, symbol in zip(table.CALLERS, row.expected.split(), strict=False) if symbol == "-"
-        }
+        refused = row.refused
         if "viewer" in refused:  # one viewer is enough to read a refusal
             refused.add("neighbours-reader")
         for name in sorted(

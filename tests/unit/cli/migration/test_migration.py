@@ -617,6 +617,27 @@ def test_the_plan_only_reads_and_needs_no_cluster(migrate: Manager, tmp_path: Pa
     assert stat.S_IMODE((tmp_path / "out/shop/compose.yml").stat().st_mode) == 0o600
 
 
+@pytest.mark.parametrize("value", ["marked", "{{marked}}", "$marked ${marked"])
+def test_the_report_has_no_value(docker: Inventory, migrate: Manager, tmp_path: Path, value: str) -> None:
+    variables, labels, check = [f"A={value}"], {"a": value}, {"Test": ["CMD-SHELL", value]}
+    shared = {"Env": variables, "Hostname": value, "User": value, "Healthcheck": check}
+    for each in docker.services:
+        each["Spec"]["Labels"] |= labels
+        each["Spec"]["TaskTemplate"]["ContainerSpec"] |= shared | {"Command": [value], "Args": [value]}
+        each["Spec"]["TaskTemplate"]["LogDriver"] = {"Name": "splunk", "Options": {"splunk-token": value}}
+    for each in filter(lambda details: "State" in details, docker.details.values()):
+        each["Config"] |= shared | {"Entrypoint": [value], "Cmd": [value]}
+        each["Config"]["Labels"] |= labels
+    for each in docker.machines[0].volumes.values():
+        each["Options"] = {"type": "cifs", "device": "//localhost/a", "o": f"password={value}"}
+    (tmp_path / "blog/.env").write_text("NAME=marked-differently")
+    output = migrate().output
+    assert "the variable A" in output
+    assert "marked" not in output.replace(str(tmp_path), "")
+    for name in "shop", "blog":
+        assert "marked" in (tmp_path / "out" / name / "compose.yml").read_text()
+
+
 def test_a_missing_bind_source_blocks_only_its_project(migrate: Manager, tmp_path: Path) -> None:
     source = tmp_path / "blog/site.conf"
     assert "Blocked" not in migrate("blog").stdout
