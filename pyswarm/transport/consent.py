@@ -95,11 +95,16 @@ class Consent:
 
     def _review(self, risks: Sequence[Reason]) -> None:
         """Have the user accept the risks. Raises if that does not happen."""
+        from pyswarm.status.phrases import split
         from pyswarm.status.risks import is_refusing, require_accepted, select_questions
 
         askable = risks if self.checks_first else filter(is_refusing, risks)
         if self.ask is None:
-            require_accepted(risks, self.acceptances)
+            try:
+                require_accepted(risks, self.acceptances)
+            except Unconfirmed as error:
+                # The leader has worded the risks for this user. With references, an f-string would hide their names.
+                raise Unconfirmed(split(str(error))[0], error.names) from None
         elif questions := select_questions(askable, self.acceptances):
             self.ask(questions)
             self.record_answer(questions)

@@ -638,7 +638,8 @@ def test_a_guard_is_bypassed_only_by_a_port_that_other_machines_reach(swarm, pro
     swarm("network", "create", "--driver", "overlay", "--ingress", "ingress")
     deploy_services(swarm, project, {"web": service(ports=["127.0.0.1:8080:80"], **guarded)}, "-d")
     opened = {"web": service(ports=["8080:80"], **guarded)}
-    assert "guard-bypassed: " in deploy_services(swarm, project, opened, "-d", code=1)
+    refusal = "guard-bypassed: service shop_web publishes port 8080, which bypasses the `allow` of a.test"
+    assert refusal in deploy_services(swarm, project, opened, "-d", code=1)
 
 
 def test_a_stack_that_is_created_service_by_service_is_judged_as_new(swarm):
