@@ -54,14 +54,12 @@ async def show_kept_volumes(client: Client, stack: str) -> None:
 
 async def show_kept_inputs(client: Client, stack: str) -> None:
     """Name the variables and the key that outlast a removed stack."""
-    for name, title, flag in (
-        (stack, "variables", ""),
-        (shared_name(stack), "previews' variables", " --previews"),
+    for name, title, arguments in (
+        (stack, "variables", stack),
+        (shared_name(stack), "previews' variables", f"--previews {stack}"),
     ):
         if variables := await client.variables(name):
             warn(f"Kept the {title} {', '.join(sorted(variables))}")
-            warn(
-                f"A new stack must ask for them. `pyswarm stack env unset --all{flag} {stack}` deletes them."
-            )
+            warn(f"A new stack must ask for them. `pyswarm stack env unset --all {arguments}` deletes them.")
     if await client.stack_key(stack) or await client.stack_key(shared_name(stack)):
         warn("Kept the key of its SOPS files")

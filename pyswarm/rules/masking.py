@@ -10,6 +10,7 @@ import re
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from functools import cached_property
+from typing import cast
 from urllib.parse import quote, quote_plus, unquote
 
 from pyswarm.plumbing.grouping import group_by
@@ -139,7 +140,7 @@ class Masker:
         options.log_errors = False  # they would quote the pattern
         # Only a limit. With an eighth of it, RE2 gives up its automaton and becomes 100 times slower.
         options.max_mem += 2048 * len(pattern)
-        return re2.compile(pattern, options)
+        return cast("re.Pattern[bytes]", re2.compile(pattern, options))  # RE2 copies the interface of `re`
 
 
 def list_assigned(text: str) -> list[str]:

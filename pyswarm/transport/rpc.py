@@ -59,7 +59,6 @@ from pyswarm.errors import (
 )
 from pyswarm.plumbing.message import Message
 from pyswarm.previous_release import ServerCheck
-from pyswarm.status.phrases import split
 from pyswarm.transport import error_metadata, request_budget, wire
 from pyswarm.transport.congestion import BULK_SOCKETS
 from pyswarm.transport.error_metadata import CLASS_KEY
@@ -309,6 +308,8 @@ class Servicer(Protocol):
 
 
 async def _abort(context: grpc.aio.ServicerContext[Any, Any], error: Exception, method: AnyMethod) -> None:
+    from pyswarm.status.phrases import split  # only servers need it
+
     code, name = grpc.StatusCode.INTERNAL, "PyswarmError"
     for cls, status in CODES:
         if isinstance(error, cls):

@@ -38,7 +38,8 @@ from pyswarm.specs import (
     VolumeSpec,
 )
 from pyswarm.status.codes import Code
-from pyswarm.status.reasons import reason, with_error
+from pyswarm.status.phrases import phrase
+from pyswarm.status.reasons import reason, with_backup_failure, with_error
 from pyswarm.transport.rpc import Peer
 from tests.unit import cli_manager
 from tests.unit.cli_manager import NODE, CliManager
@@ -106,7 +107,9 @@ OBJECTS = (
         id="v",
         spec=VolumeSpec(name="shop_db", labels={STACK_LABEL: "shop"}, backup=BackupSpec(to="/b", secret="s")),
         node_id=NODE,
-        backups=VolumeBackups(at=NOW - 7200, trouble="the disk is full"),
+        backups=with_backup_failure(
+            VolumeBackups(at=NOW - 7200), reason(Code.BACKUP_FAILED, detail=phrase("the disk is full"))
+        ),
     ),
     revision("shop", 2, "succeeded", 1020),
     revision("crash", 1, "failed", 120),

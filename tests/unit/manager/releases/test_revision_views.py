@@ -8,7 +8,7 @@ from manager.releases.views import RevisionOutcome, RevisionProgress, RevisionRe
 from pyswarm.objects import StackRevision
 from pyswarm.plumbing.message import own_fields
 
-IDENTITY = ("id", "meta", "stack", "number")
+IDENTITY = ("id", "meta", "stack", "number", "phrases")  # `phrases` has the references of texts in all views
 FIELDS = {
     RevisionRequest: (
         *("author", "author_id", "trigger", "restores", "automatic", "from_watch"),
