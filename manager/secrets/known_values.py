@@ -6,13 +6,13 @@ confirm a guess that one of them prints."""
 from __future__ import annotations
 
 import zlib
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress
 from pathlib import PurePosixPath
 
 from manager.core.sealed import Cipher, inputs_of, unpack
 from manager.core.state import View
-from pyswarm.api import RevisionContent
+from pyswarm.api import RevisionContent, StackSources
 from pyswarm.docker.labels import is_lent_to
 from pyswarm.errors import Fatal
 from pyswarm.identity.stack_names import stack_of
@@ -34,6 +34,7 @@ def masker_for(view: View, cipher: Cipher, stack: str) -> Masker:
     revision, so the leader asks `StackMaskers` instead."""
     containers = list(_list_live_containers(view, stack))
     variables: set[str] = set()
+    written: set[str] = set()
     with suppress(Fatal):  # nobody can read a damaged record, and it must not hide the logs
         variables.update(inputs_of(view, cipher, stack).variables.values())
     for revision in view.revisions(stack):
@@ -41,6 +42,9 @@ def masker_for(view: View, cipher: Cipher, stack: str) -> Masker:
             content = unpack(cipher, revision.content)
             containers += (service.task.container for service in content.services)
             variables.update(_list_variable_values(content))
+            written.add(_read_yaml_files(content))
+    # Those of `service update --env-add` or of Docker's client are in no file.
+    variables.update(_omit_written(_list_env_values(containers), "\n".join(written)))
     secrets = [password.encode(errors="replace") for password in _list_url_passwords(view, containers)]
     for secret in _list_secrets(view, stack, containers):
         with suppress(Fatal):
@@ -81,12 +85,6 @@ def _list_variable_values(content: RevisionContent) -> Iterator[str]:
     if (sources := content.sources) is None:
         return
     yield from (value for name, value in sources.variables.items() if name not in _MACHINE_VARIABLES)
-    yaml_files = (
-        file.data
-        for file in sources.files
-        if file.name in sources.compose_files or file.name.endswith((".yml", ".yaml"))  # also included files
-    )
-    written = b"\n".join(yaml_files).decode(errors="replace").replace("$$", "$")
     values = {value for service in content.services for value in _list_values(service.task.container)}
     files = (file.spec for file in (*content.secrets, *content.configs))
     for spec in (*content.services, *content.networks, *content.volumes, *files):
@@ -99,10 +97,29 @@ def _list_variable_values(content: RevisionContent) -> Iterator[str]:
                 value for value in list_assigned(file.data.decode(errors="replace")) if value in used
             )
     values -= {"CMD-SHELL"}  # the loader adds it
-    yield from (line for value in values for line in value.splitlines() if line.strip() not in written)
+    yield from _omit_written(values, _read_yaml_files(content))
+
+
+def _read_yaml_files(content: RevisionContent) -> str:
+    """Return the text of a revision's Compose files, including those that they include."""
+    sources = content.sources or StackSources()
+    files = (
+        file.data
+        for file in sources.files
+        if file.name in sources.compose_files or file.name.endswith((".yml", ".yaml"))
+    )
+    return b"\n".join(files).decode(errors="replace").replace("$$", "$")
+
+
+def _omit_written(values: Iterable[str], written: str) -> Iterator[str]:
+    return (line for value in values for line in value.splitlines() if line.strip() not in written)
+
+
+def _list_env_values(containers: Iterable[ContainerSpec]) -> set[str]:
+    return {entry.partition("=")[2] for container in containers for entry in container.env}
 
 
 def _list_values(container: ContainerSpec) -> Iterator[str]:
-    yield from (entry.partition("=")[2] for entry in container.env)
+    yield from _list_env_values([container])
     yield from (*(container.command or ()), *(container.args or ()))
     yield from container.healthcheck.test if container.healthcheck else ()

@@ -182,3 +182,18 @@ async def test_a_viewer_gets_the_output_of_health_checks_masked_also_where_the_n
         await broker.wait_connected("n1")
         assert await output_for(Peer("admin")) == printed
         assert await output_for(shop.viewer) == "*** ***"
+
+
+async def test_a_variable_that_was_set_outside_the_files_is_masked(shop):
+    deployed = with_container(WEB.spec, env=("HOST=spelled-out",))
+    sources = StackSources(files=(SourceFile(name="compose.yml", data=b"spelled-out"),))
+    earlier, edited = (
+        with_container(deployed, env=("HOST=spelled-out", f"KEY={key}")) for key in ("old-value", "new-value")
+    )
+    contents = (RevisionContent(services=(deployed,), sources=sources), RevisionContent(services=(earlier,)))
+    for number, content in enumerate(contents, 1):
+        sealed = pack(shop.leader.parts.factory, content)
+        await shop.leader.put(StackRevision(id=f"r{number}", stack="shop", number=number, content=sealed))
+    await shop.leader.put(replace(WEB, spec=edited))
+    shop.write("t1", START, "spelled-out old-value new-value")
+    assert await shop.texts(peer=shop.viewer) == (["spelled-out *** ***"], [])
