@@ -142,7 +142,6 @@ def _frontends(process: Process, layout: Layout) -> Iterator[str]:
         *relay.listeners(),
         *clients.proxy_protocol(layout.settings),
         f"log-format '{_LOG_FORMAT}'",
-        *([passthrough.refuse_coalesced(ui)] if ui else ()),
         *routing,
     )
     yield section(
@@ -169,6 +168,7 @@ def _routing(layout: Layout) -> tuple[str, ...]:
         *clients.visitor(layout.settings),
         "http-request set-var(txn.host) req.fhdr(host),field(1,:/),lower,rtrim(.)",
         "http-request set-var(txn.uri) pathq,bytes(0,1024)",
+        *([passthrough.refuse_readable(layout.passthrough)] if layout.passthrough else ()),
         f"http-request return status 200 content-type text/plain lf-string %[{challenge}] "
         f"if {{ path_beg {rules.CHALLENGE_PATH} }} {{ {challenge} -m found }}",
         *spellings.routing_rules(),

@@ -84,7 +84,10 @@ def sections(ui: Passthrough, listeners: Iterable[str]) -> Iterator[str]:
     )
 
 
-def refuse_coalesced(ui: Passthrough) -> str:
-    """Return the rule that has a client open a new connection, if it sends the web UI's request on another host's."""
-    is_for_ui = f"{{ req.fhdr(host),field(1,:/),rtrim(.) -i {ui.host} }}"
-    return f"http-request deny deny_status 421 if {{ ssl_fc_has_sni }} {is_for_ui}"
+def refuse_readable(ui: Passthrough) -> str:
+    """Return the rule that refuses the web UI's HTTPS requests if this worker can read them.
+
+    A browser that has reused another host's connection then opens a new one. Behind a balancer that ends the TLS or
+    sends no server name, the sign-in page does not load, so nobody types a password."""
+    is_for_ui = f"{{ var(txn.host) -m str -i {ui.host} }}"
+    return f"http-request deny deny_status 421 if {{ var(txn.scheme) -m str https }} {is_for_ui}"

@@ -19,8 +19,18 @@ from manager.sockets.ui import WebUISocket
 from pyswarm.host.nodeconfig import NodeConfig
 from pyswarm.objects import Certificate, CertificateSource, ProxyCertificate, UiLink
 from pyswarm.plumbing.concurrency import run_concurrently
-from pyswarm.specs import Route
-from tests.integration.proxy_rig import REFUSING, App, certificate, client, curl, plain, running, service
+from pyswarm.specs import ProxySettings, Route
+from tests.integration.proxy_rig import (
+    REFUSING,
+    App,
+    certificate,
+    client,
+    curl,
+    plain,
+    running,
+    send_raw,
+    service,
+)
 from web.link import Link, link_context
 
 pytestmark = [pytest.mark.root, pytest.mark.needs("haproxy")]
@@ -102,6 +112,12 @@ async def test_a_worker_passes_the_tls_on_and_vouches_for_the_clients_address(tm
         seen = await rig.seen("shop.test", method="POST", trust=others[0])
         assert (seen["x-real-ip"], seen["x-forwarded-proto"]) == ("127.0.0.1", "https")
         assert await curl(rig, "shop.test", "-H", "Host: ui.a.test") == "2 421"
+        assert await curl(rig, "127.0.0.1", "-H", "Host: ui.a.test") == "2 421", "without a server name"
+        balancer = "GET / HTTP/1.0\r\nHost: ui.a.test\r\nX-Forwarded-Proto: https\r\n\r\n"
+        assert " 308 " in await send_raw(balancer)
+        trusting = ProxySettings(trusted_proxies=("127.0.0.1",))
+        await rig.serve(ui, shop, certificates=others, settings=trusting)
+        assert " 421 " in await send_raw(balancer), "a balancer has ended the TLS"
         assert await curl(rig, "blog.a.test") == "1.1 200"
 
         await rig.serve(replace(ui, link=new_link("c1", time.time(), bytes)))
