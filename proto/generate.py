@@ -48,6 +48,7 @@ FILES = {
         objects.bundles,
         objects.dns,
         objects.previews,
+        objects.moments,
     ),
     "api": (
         api.control,
@@ -70,6 +71,7 @@ FILES = {
         api.bundles,
         api.backups,
         api.previews,
+        api.moments,
         api.risks,
         api.drains,
     ),

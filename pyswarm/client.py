@@ -601,6 +601,11 @@ class Client:
         request = api.GetRevisionRequest(stack=stack, number=number, secrets=secrets, reveal=reveal)
         return await self._stub.unary(methods.GET_REVISION, request)
 
+    async def moments(self, stack: str, *, only_recorded: bool = False) -> api.MomentsResponse:
+        """Return the times to which a stack can return, even if it has been removed. See MomentsRequest."""
+        request = api.MomentsRequest(stack=stack, only_recorded=only_recorded)
+        return await self._stub.unary(methods.MOMENTS, request)
+
     async def release_log(self, stack: str, number: int = 0, *, commit: str = "") -> api.ReleaseLog:
         """Return the build and `pre_deploy` output of a revision or git commit, by default of the newest deploy."""
         request = api.ReleaseLogRequest(stack=stack, number=number, commit=commit)

@@ -16,10 +16,13 @@ from pyswarm.objects import (
     KINDS,
     Certificate,
     Cluster,
+    DefinitionFile,
     DnsName,
     Node,
     Object,
     Service,
+    StackDefinition,
+    StackMoment,
     StackOrder,
     StackRevision,
     StoredBundle,
@@ -36,7 +39,7 @@ OVERHEAD = 2 << 10
 
 _UNCOUNTED = (Cluster, Node, Task, StoredBundle)
 """Tasks count with their service, and bundles have `manager.bundles.shares`."""
-_RECORDS = (StackRevision, StackOrder)
+_RECORDS = (StackRevision, StackOrder, StackMoment, StackDefinition, DefinitionFile)
 """These count, but are never refused: scaling down writes them too."""
 
 

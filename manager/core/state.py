@@ -19,6 +19,7 @@ from pyswarm.objects import (
     KINDS,
     Cluster,
     Config,
+    DefinitionFile,
     EncryptionPolicy,
     GitSource,
     Kind,
@@ -29,6 +30,8 @@ from pyswarm.objects import (
     Preview,
     Secret,
     Service,
+    StackDefinition,
+    StackMoment,
     StackPreviews,
     StackRevision,
     StackVariables,
@@ -47,6 +50,18 @@ from pyswarm.specs import ClusterSpec, FileReference, TaskSpec, base_name, domai
 from pyswarm.transport.wire import to_bytes
 
 ObjectT = TypeVar("ObjectT", bound=Object)
+
+_MEMBER_KINDS = (
+    Service,
+    Network,
+    Volume,
+    Secret,
+    Config,
+    StoredBundle,
+    StackMoment,
+    StackDefinition,
+    DefinitionFile,
+)
 
 Key = tuple[str, str]
 """A work key: it names one thing for a reconciler to reconcile, as (kind, id), such as ("service",
@@ -195,8 +210,7 @@ class Tables:
         }
         # Objects outside stacks are left out, so that removing a stack named "" cannot reach them.
         self.members: dict[type, Index[Any]] = {  # `Any`: the key's class
-            kind: self._index(kind, lambda member: filter(None, [stack_of(member)]))
-            for kind in (Service, Network, Volume, Secret, Config, StoredBundle)
+            kind: self._index(kind, lambda member: filter(None, [stack_of(member)])) for kind in _MEMBER_KINDS
         }
         self.revisions_by_stack = self._index(StackRevision, lambda revision: (revision.stack,))
         self.revisions_by_file = self._index(StackRevision, lambda revision: revision.files)
@@ -478,6 +492,16 @@ class StackView:
     @property
     def revisions(self) -> list[StackRevision]:
         return self._view.revisions(self.name)
+
+    @property
+    def moments(self) -> list[StackMoment]:
+        """Oldest first, with those of removed stacks that had its name."""
+        return sorted(self.members(StackMoment), key=lambda moment: (moment.at, moment.id))
+
+    @property
+    def definitions(self) -> list[StackDefinition]:
+        """Oldest first."""
+        return sorted(self.members(StackDefinition), key=lambda definition: (definition.since, definition.id))
 
     @property
     def repository(self) -> GitSource | None:

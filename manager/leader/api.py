@@ -20,6 +20,7 @@ from manager.nodes.disk_survey import DiskSurvey
 from manager.nodes.handlers import DrainService, RebootService
 from manager.notifications.handlers import ChannelService
 from manager.raft.role_manager import RoleManager
+from manager.recovery.catalog import MomentCatalog
 from manager.releases.git.handlers import GitService
 from manager.releases.handlers.deploys import DeployService
 from manager.releases.handlers.pinning import ImagePinning
@@ -79,6 +80,7 @@ def control_handlers(parts: LeaderParts) -> Handlers:
     risks = RiskService(
         controller, permissions, objects, deploys, revisions, variables, disk_survey, image_removals, backups
     )
+    catalog = MomentCatalog(controller, permissions, factory, dispatcher.broker)
     previews = PreviewService(controller, permissions)
     channels = ChannelService(controller, factory)
     usage = UsageService(controller, permissions, dispatcher.stats, dispatcher.usage_history)
@@ -107,6 +109,7 @@ def control_handlers(parts: LeaderParts) -> Handlers:
         bind(methods.UPLOAD_BUNDLE, parts.bundles.upload),
         bind(methods.REVISIONS, revisions.revisions),
         bind(methods.GET_REVISION, revisions.get_revision),
+        bind(methods.MOMENTS, catalog.moments),
         bind(methods.ROLLBACK_STACK, revisions.rollback_stack),
         bind(methods.CANCEL_RELEASE, revisions.cancel_release),
         bind(methods.GET_RELEASE_LOG, release_logs.read),

@@ -1,7 +1,7 @@
 """The layout of etcd's keys, and what a commit checks and writes. Does no I/O.
 
 <prefix>/obj/<kind>/<id>       the object (pyswarm.transport.wire); its version is etcd's mod_revision
-<prefix>/obj2/<kind>/<id>      the same, for kinds of object that were added later; likewise obj3 to obj5
+<prefix>/obj2/<kind>/<id>      the same, for kinds of object that were added later; likewise obj3 to obj6
 <prefix>/data/chunk/<id>       the same, but left out when all kinds are listed or watched
 <prefix>/idx/<kind>/<name>     the id of the object that has this name
 <prefix>/damaged/<kind>/<id>/<version>  the id of the first manager that could not read this record
@@ -36,6 +36,7 @@ _DIRECTORIES: Mapping[str, str] = {
     **dict.fromkeys(("variables", "stackorder", "bundle"), "obj3"),
     **dict.fromkeys(("dnsname", "dnsaddress"), "obj4"),
     "previews": "obj5",
+    **dict.fromkeys(("moment", "definition", "definitionfile"), "obj6"),
     "chunk": "data",
 }
 """Every kind's directory. A released directory is closed: give a new kind the next number."""

@@ -20,6 +20,7 @@ from pyswarm.api.methods import METHOD as METHOD
 from pyswarm.api.methods import METHODS as METHODS
 from pyswarm.api.methods import Method as Method
 from pyswarm.api.methods import Role as Role
+from pyswarm.api.moments import *
 from pyswarm.api.notifications import *
 from pyswarm.api.paths import *
 from pyswarm.api.previews import *

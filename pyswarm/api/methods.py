@@ -80,6 +80,7 @@ from pyswarm.api.membership import (
     SealKeysResponse,
     UnlockRequest,
 )
+from pyswarm.api.moments import MomentsRequest, MomentsResponse
 from pyswarm.api.notifications import AddChannelRequest, ChannelRequest, ChannelsResponse
 from pyswarm.api.paths import PathsRequest, PathsResponse
 from pyswarm.api.previews import AllowInPreviewsRequest, PreviewRequest, PreviewsResponse
@@ -325,6 +326,7 @@ ROLLBACK_STACK = _once(
 )
 REVISIONS = _repeatable("Revisions", RevisionsRequest, RevisionsResponse, "viewer")
 GET_RELEASE_LOG = _repeatable("GetReleaseLog", ReleaseLogRequest, ReleaseLog, "operator")
+MOMENTS = _repeatable("Moments", MomentsRequest, MomentsResponse, "viewer")
 GET_REVISION = _repeatable("GetRevision", GetRevisionRequest, GetRevisionResponse, "viewer")
 """The revision's files need the operator role."""
 BUILDS = _repeatable("Builds", Empty, BuildsResponse, "viewer")

@@ -16,6 +16,7 @@ IN_ANY_STACK = ("label", STACK_LABEL)
 """The list filter for the members of all stacks."""
 
 _RECORDS = (objects.GitSource, objects.StackOrder, objects.StackPreviews, objects.StackVariables)
+_WITH_STACK = (objects.StackRevision, objects.StoredBundle, objects.StackMoment, objects.DefinitionFile)
 
 
 class Labelled(Protocol):
@@ -29,8 +30,10 @@ def labels_of(subject: Object | Labelled) -> Mapping[str, str]:
         return subject.spec.labels
     if isinstance(subject, Task):
         return subject.service_labels  # not its container's, which can name any stack
-    if isinstance(subject, (objects.StackRevision, objects.StoredBundle)):
+    if isinstance(subject, _WITH_STACK):
         return stack_labels(subject.stack)
+    if isinstance(subject, objects.StackDefinition):
+        return stack_labels(subject.revision.stack)
     if isinstance(subject, _RECORDS):
         return stack_labels(owner_of(subject.id))
     return getattr(subject, "labels", {})  # the other records have none

@@ -12,6 +12,7 @@ from pyswarm.objects.contents import *
 from pyswarm.objects.dns import *
 from pyswarm.objects.kinds import *
 from pyswarm.objects.meta import *
+from pyswarm.objects.moments import *
 from pyswarm.objects.networks import *
 from pyswarm.objects.nodes import *
 from pyswarm.objects.notifications import *

@@ -9,6 +9,7 @@ from pyswarm.objects.bundles import StoredBundle, StoredChunk
 from pyswarm.objects.certificates import Certificate, Issuer
 from pyswarm.objects.cluster import Cluster
 from pyswarm.objects.dns import DnsAddress, DnsName
+from pyswarm.objects.moments import DefinitionFile, StackDefinition, StackMoment
 from pyswarm.objects.networks import Network
 from pyswarm.objects.nodes import Node
 from pyswarm.objects.notifications import Channel, Incident
@@ -42,6 +43,9 @@ Object = (
     | DnsName
     | DnsAddress
     | StackPreviews
+    | StackMoment
+    | StackDefinition
+    | DefinitionFile
 )
 Kind = Literal[
     "cluster",
@@ -66,6 +70,9 @@ Kind = Literal[
     "dnsname",
     "dnsaddress",
     "previews",
+    "moment",
+    "definition",
+    "definitionfile",
 ]
 
 KINDS: Mapping[Kind, type[Object]] = {
@@ -91,6 +98,9 @@ KINDS: Mapping[Kind, type[Object]] = {
     "dnsname": DnsName,
     "dnsaddress": DnsAddress,
     "previews": StackPreviews,
+    "moment": StackMoment,
+    "definition": StackDefinition,
+    "definitionfile": DefinitionFile,
 }
 INTERNAL_KINDS: frozenset[Kind] = frozenset(
     {
@@ -108,6 +118,9 @@ INTERNAL_KINDS: frozenset[Kind] = frozenset(
         "dnsname",
         "dnsaddress",
         "previews",
+        "moment",
+        "definition",
+        "definitionfile",
     }
 )
 """The kinds of object that List, Get and Events do not serve. Clients see them only through dedicated API methods."""

@@ -2042,6 +2042,38 @@ class AllowInPreviewsRequest(_message.Message):
     revoke: bool
     def __init__(self, stack: _Optional[str] = ..., kind: _Optional[str] = ..., name: _Optional[str] = ..., revoke: _Optional[bool] = ...) -> None: ...
 
+class MomentsRequest(_message.Message):
+    __slots__ = ("stack", "only_recorded")
+    STACK_FIELD_NUMBER: _ClassVar[int]
+    ONLY_RECORDED_FIELD_NUMBER: _ClassVar[int]
+    stack: str
+    only_recorded: bool
+    def __init__(self, stack: _Optional[str] = ..., only_recorded: _Optional[bool] = ...) -> None: ...
+
+class LogRange(_message.Message):
+    __slots__ = ("volume", "start", "end", "generation")
+    VOLUME_FIELD_NUMBER: _ClassVar[int]
+    START_FIELD_NUMBER: _ClassVar[int]
+    END_FIELD_NUMBER: _ClassVar[int]
+    GENERATION_FIELD_NUMBER: _ClassVar[int]
+    volume: str
+    start: float
+    end: float
+    generation: str
+    def __init__(self, volume: _Optional[str] = ..., start: _Optional[float] = ..., end: _Optional[float] = ..., generation: _Optional[str] = ...) -> None: ...
+
+class MomentsResponse(_message.Message):
+    __slots__ = ("moments", "ranges", "uncovered", "warnings")
+    MOMENTS_FIELD_NUMBER: _ClassVar[int]
+    RANGES_FIELD_NUMBER: _ClassVar[int]
+    UNCOVERED_FIELD_NUMBER: _ClassVar[int]
+    WARNINGS_FIELD_NUMBER: _ClassVar[int]
+    moments: _containers.RepeatedCompositeFieldContainer[_objects_pb2.StackMoment]
+    ranges: _containers.RepeatedCompositeFieldContainer[LogRange]
+    uncovered: _containers.RepeatedCompositeFieldContainer[_objects_pb2.Omission]
+    warnings: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, moments: _Optional[_Iterable[_Union[_objects_pb2.StackMoment, _Mapping]]] = ..., ranges: _Optional[_Iterable[_Union[LogRange, _Mapping]]] = ..., uncovered: _Optional[_Iterable[_Union[_objects_pb2.Omission, _Mapping]]] = ..., warnings: _Optional[_Iterable[str]] = ...) -> None: ...
+
 class WriteBox(_message.Message):
     __slots__ = ("create", "update", "remove", "deploy", "remove_stack", "rollback_stack", "change_variables", "reboot_nodes", "set_up_backups", "save_user", "remove_user", "refill", "node_command")
     CREATE_FIELD_NUMBER: _ClassVar[int]

@@ -3695,6 +3695,94 @@ class StackPreviews(_message.Message):
     phrases: _containers.RepeatedCompositeFieldContainer[StoredPhrase]
     def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., settings: _Optional[_Union[PreviewSettings, _Mapping]] = ..., previews: _Optional[_Iterable[_Union[Preview, _Mapping]]] = ..., branches: _Optional[_Iterable[_Union[IdleBranch, _Mapping]]] = ..., allowed: _Optional[_Iterable[str]] = ..., obstacle: _Optional[str] = ..., phrases: _Optional[_Iterable[_Union[StoredPhrase, _Mapping]]] = ...) -> None: ...
 
+class MomentVolume(_message.Message):
+    __slots__ = ("name", "at", "generation", "snapshot", "kept", "node_id", "has_database")
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    AT_FIELD_NUMBER: _ClassVar[int]
+    GENERATION_FIELD_NUMBER: _ClassVar[int]
+    SNAPSHOT_FIELD_NUMBER: _ClassVar[int]
+    KEPT_FIELD_NUMBER: _ClassVar[int]
+    NODE_ID_FIELD_NUMBER: _ClassVar[int]
+    HAS_DATABASE_FIELD_NUMBER: _ClassVar[int]
+    name: str
+    at: float
+    generation: str
+    snapshot: str
+    kept: str
+    node_id: str
+    has_database: bool
+    def __init__(self, name: _Optional[str] = ..., at: _Optional[float] = ..., generation: _Optional[str] = ..., snapshot: _Optional[str] = ..., kept: _Optional[str] = ..., node_id: _Optional[str] = ..., has_database: _Optional[bool] = ...) -> None: ...
+
+class Omission(_message.Message):
+    __slots__ = ("name", "cause")
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    CAUSE_FIELD_NUMBER: _ClassVar[int]
+    name: str
+    cause: str
+    def __init__(self, name: _Optional[str] = ..., cause: _Optional[str] = ...) -> None: ...
+
+class StackMoment(_message.Message):
+    __slots__ = ("id", "meta", "stack", "kind", "at", "revision", "cause", "definition", "volumes", "omitted", "is_pending", "removed_at")
+    ID_FIELD_NUMBER: _ClassVar[int]
+    META_FIELD_NUMBER: _ClassVar[int]
+    STACK_FIELD_NUMBER: _ClassVar[int]
+    KIND_FIELD_NUMBER: _ClassVar[int]
+    AT_FIELD_NUMBER: _ClassVar[int]
+    REVISION_FIELD_NUMBER: _ClassVar[int]
+    CAUSE_FIELD_NUMBER: _ClassVar[int]
+    DEFINITION_FIELD_NUMBER: _ClassVar[int]
+    VOLUMES_FIELD_NUMBER: _ClassVar[int]
+    OMITTED_FIELD_NUMBER: _ClassVar[int]
+    IS_PENDING_FIELD_NUMBER: _ClassVar[int]
+    REMOVED_AT_FIELD_NUMBER: _ClassVar[int]
+    id: str
+    meta: Meta
+    stack: str
+    kind: str
+    at: float
+    revision: int
+    cause: str
+    definition: str
+    volumes: _containers.RepeatedCompositeFieldContainer[MomentVolume]
+    omitted: _containers.RepeatedCompositeFieldContainer[Omission]
+    is_pending: bool
+    removed_at: float
+    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., stack: _Optional[str] = ..., kind: _Optional[str] = ..., at: _Optional[float] = ..., revision: _Optional[int] = ..., cause: _Optional[str] = ..., definition: _Optional[str] = ..., volumes: _Optional[_Iterable[_Union[MomentVolume, _Mapping]]] = ..., omitted: _Optional[_Iterable[_Union[Omission, _Mapping]]] = ..., is_pending: _Optional[bool] = ..., removed_at: _Optional[float] = ...) -> None: ...
+
+class StackDefinition(_message.Message):
+    __slots__ = ("id", "meta", "revision", "variables", "git_inputs", "files", "since", "removed_at")
+    ID_FIELD_NUMBER: _ClassVar[int]
+    META_FIELD_NUMBER: _ClassVar[int]
+    REVISION_FIELD_NUMBER: _ClassVar[int]
+    VARIABLES_FIELD_NUMBER: _ClassVar[int]
+    GIT_INPUTS_FIELD_NUMBER: _ClassVar[int]
+    FILES_FIELD_NUMBER: _ClassVar[int]
+    SINCE_FIELD_NUMBER: _ClassVar[int]
+    REMOVED_AT_FIELD_NUMBER: _ClassVar[int]
+    id: str
+    meta: Meta
+    revision: StackRevision
+    variables: StackVariables
+    git_inputs: bytes
+    files: _containers.RepeatedScalarFieldContainer[str]
+    since: float
+    removed_at: float
+    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., revision: _Optional[_Union[StackRevision, _Mapping]] = ..., variables: _Optional[_Union[StackVariables, _Mapping]] = ..., git_inputs: _Optional[bytes] = ..., files: _Optional[_Iterable[str]] = ..., since: _Optional[float] = ..., removed_at: _Optional[float] = ...) -> None: ...
+
+class DefinitionFile(_message.Message):
+    __slots__ = ("id", "meta", "stack", "secret", "config")
+    ID_FIELD_NUMBER: _ClassVar[int]
+    META_FIELD_NUMBER: _ClassVar[int]
+    STACK_FIELD_NUMBER: _ClassVar[int]
+    SECRET_FIELD_NUMBER: _ClassVar[int]
+    CONFIG_FIELD_NUMBER: _ClassVar[int]
+    id: str
+    meta: Meta
+    stack: str
+    secret: Secret
+    config: Config
+    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., stack: _Optional[str] = ..., secret: _Optional[_Union[Secret, _Mapping]] = ..., config: _Optional[_Union[Config, _Mapping]] = ...) -> None: ...
+
 class StringList(_message.Message):
     __slots__ = ("values",)
     VALUES_FIELD_NUMBER: _ClassVar[int]

@@ -95,6 +95,7 @@ RPCS = (
     Rpc("- + - + + - -", "Control.GetReleaseLog", api.ReleaseLogRequest(stack="shop")),
     Rpc("+ + ? + + - -", "Control.GetRevision", api.GetRevisionRequest(stack="shop", number=1)),
     Rpc("- - ? - + - -", "Control.GetRevision", api.GetRevisionRequest(stack="shop", number=1, secrets=True)),
+    Rpc("+ + ? + + - -", "Control.Moments", api.MomentsRequest(stack="shop")),
     Rpc("+ + + + + - -", "Control.Builds"),
     Rpc("+ + 0 + + - -", "Control.GitSources"),
     Rpc("- + - + + - -", "Control.ConnectGit", GIT, fails=NO_REPOSITORY),

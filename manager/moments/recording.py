@@ -1,0 +1,87 @@
+"""Records a stack's moments, and marks those that a removed stack has left. Does no I/O."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from dataclasses import replace
+
+from manager.core.planner import Transaction
+from manager.core.state import View
+from manager.moments.definitions import Put, store_definition
+from pyswarm.objects import MomentKind, MomentVolume, Omission, Service, StackMoment, Volume
+from pyswarm.rules.data.contents import server_contents
+from pyswarm.rules.data.mounts import is_system_path, written_sources
+from pyswarm.rules.volumes.generations import generation_of
+
+
+def record_moment(
+    view: View,
+    put: Put,
+    stack: str,
+    kind: MomentKind,
+    volumes: Sequence[MomentVolume],
+    *,
+    now: float,
+    cause: str = "",
+    omitted: Iterable[Omission] = (),
+    is_pending: bool = False,
+) -> StackMoment:
+    """Record that `volumes` belong with the code and settings that the stack has in `view`.
+
+    To add volumes later, put the changed record: its definition stays that of this call."""
+    definition = store_definition(view, put, stack, now)
+    moment = StackMoment(
+        id=view.new_id(),
+        stack=stack,
+        kind=kind,
+        at=min((volume.at for volume in volumes), default=now),
+        revision=definition.revision.number if definition else 0,
+        cause=cause,
+        definition=definition.id if definition else "",
+        volumes=tuple(sorted(volumes, key=lambda volume: volume.name)),
+        omitted=(*omitted, *list_binds(view, stack)),
+        is_pending=is_pending,
+    )
+    put(moment)
+    return moment
+
+
+def describe_volume(volume: Volume, at: float, *, snapshot: str = "", kept: str = "") -> MomentVolume:
+    """Return the entry for the volume's data of the time `at`, which is in a backup or in a kept volume."""
+    return MomentVolume(
+        name=volume.spec.name,
+        at=at,
+        generation=generation_of(volume).id,
+        snapshot=snapshot,
+        kept=kept,
+        node_id=volume.node_id,
+        has_database=has_database(volume),
+    )
+
+
+def has_database(volume: Volume) -> bool:
+    return bool(server_contents(volume.contents))
+
+
+def list_binds(view: View, stack: str) -> list[Omission]:
+    """Return the nodes' own directories that the stack writes to. They are not the cluster's, so no moment has them."""
+    services = (service for service in view.stack(stack).members(Service) if not service.pending_delete)
+    paths = {path for service in services for path in written_sources(service.spec, "bind")}
+    return [Omission(name=path, cause="bind") for path in sorted(paths) if not is_system_path(path)]
+
+
+def leave_moments(tx: Transaction, stack: str) -> None:
+    """Mark the moments of a stack that is being removed, so that no later stack of its name counts them as its own."""
+    _change_removal(tx, stack, 0.0, tx.now)
+
+
+def adopt_moments(tx: Transaction, stack: str, removed_at: float) -> None:
+    """Give the stack the moments of the one that was removed at that time, because a user has restored one of them."""
+    if removed_at:
+        _change_removal(tx, stack, removed_at, 0.0)
+
+
+def _change_removal(tx: Transaction, stack: str, before: float, after: float) -> None:
+    for record in (*tx.view.stack(stack).moments, *tx.view.stack(stack).definitions):
+        if record.removed_at == before:
+            tx.put(replace(record, removed_at=after))

@@ -1,0 +1,1 @@
+"""Lists the times that a stack can return to, and returns it to one."""

@@ -1,0 +1,34 @@
+"""Messages of the Control service about the times to which a stack can return."""
+
+from __future__ import annotations
+
+from pyswarm.objects import Omission, StackMoment
+from pyswarm.plumbing.message import Message, dataclass
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class MomentsRequest(Message):
+    stack: str
+    only_recorded: bool = False
+    """Answer at once from the cluster's records, without asking the destinations."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class LogRange(Message):
+    """A stretch of time within which a database's log reaches every second."""
+
+    volume: str
+    start: float = 0.0
+    end: float = 0.0
+    generation: str = ""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class MomentsResponse(Message):
+    moments: tuple[StackMoment, ...] = ()
+    """Oldest first."""
+    ranges: tuple[LogRange, ...] = ()
+    uncovered: tuple[Omission, ...] = ()
+    """The stack's present data that no backup takes."""
+    warnings: tuple[str, ...] = ()
+    """Why the list may be incomplete, as when a destination does not answer."""

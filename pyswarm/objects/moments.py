@@ -1,0 +1,98 @@
+"""The states of a stack that one can return to, and the code and settings that they share. See `manager.moments`."""
+
+from __future__ import annotations
+
+from dataclasses import field
+from typing import Literal
+
+from pyswarm.objects.meta import Meta
+from pyswarm.objects.releases import StackRevision, StackVariables
+from pyswarm.objects.secrets import Config, Secret
+from pyswarm.plumbing.message import Message, dataclass
+
+MomentKind = Literal["backup", "checkpoint", "replaced"]
+"""A `backup` is at a destination. A `checkpoint` is on the nodes, from before a deploy. `replaced` is on the nodes too,
+and has the data that a restore, load, upgrade or copy has replaced."""
+OmissionCause = Literal["failed", "not-backed-up", "other-schedule", "bind"]
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class MomentVolume(Message):
+    """One volume's data in a moment. It is either in `snapshot` or in `kept`."""
+
+    name: str
+    at: float = 0.0
+    """The point in time that the data reflects."""
+    generation: str = ""
+    """The id of the data's generation."""
+    snapshot: str = ""
+    """restic's full id of the backup."""
+    kept: str = ""
+    """The name of the kept volume."""
+    node_id: str = ""
+    """The volume's home node at that time, if known."""
+    has_database: bool = False
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Omission(Message):
+    """Data of a stack that a moment lacks."""
+
+    name: str
+    """A volume's name, or for a `bind` its path on the node."""
+    cause: OmissionCause = "failed"
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class StackMoment(Message):
+    """A stack's code and data at one time. It outlasts the stack and its history, and ends with its data."""
+
+    id: str
+    meta: Meta = field(default_factory=Meta)
+    stack: str = ""
+    kind: MomentKind = "backup"
+    at: float = 0.0
+    """The time of its oldest volume."""
+    revision: int = 0
+    """The number of the revision that the stack ran, or 0 if its code is unknown."""
+    cause: str = ""
+    """What made it, for display, such as `requested`."""
+    definition: str = ""
+    """The id of its `StackDefinition`, if it has one."""
+    volumes: tuple[MomentVolume, ...] = ()
+    omitted: tuple[Omission, ...] = ()
+    is_pending: bool = False
+    """Whether its kept volumes are still being made. It is then neither listed nor deleted."""
+    removed_at: float = 0.0
+    """When its stack was removed. A later stack of that name must not get its secrets unasked."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class StackDefinition(Message):
+    """A stack's code and settings from one change to the next: copies of its records, with their parts still sealed.
+    Clients never get it."""
+
+    id: str
+    meta: Meta = field(default_factory=Meta)
+    revision: StackRevision = field(default_factory=lambda: StackRevision(id=""))
+    """It has the content, and names the stack, the images and the bundles."""
+    variables: StackVariables = field(default_factory=lambda: StackVariables(id=""))
+    git_inputs: bytes = b""
+    """`GitSource.inputs`, which has the variables of a stack with a git connection."""
+    files: tuple[str, ...] = ()
+    """The ids of its `DefinitionFile` records."""
+    since: float = 0.0
+    """A time at which it was live. For a stack with a database log, that is when it became live."""
+    removed_at: float = 0.0
+    """As in `StackMoment`."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class DefinitionFile(Message):
+    """A copy of a stack's secret or config, under the same id. All definitions that use it share the copy."""
+
+    id: str
+    meta: Meta = field(default_factory=Meta)
+    stack: str = ""
+    secret: Secret | None = None
+    config: Config | None = None
