@@ -5,24 +5,23 @@ from __future__ import annotations
 import click
 
 from cli.app import current_app
-from pyswarm.docker.time_parsing import moment
 from pyswarm.errors import Invalid
 from pyswarm.rules.backups.reference import LATEST, BackupReference
+from pyswarm.rules.recovery import times
 
 at_option = click.option(
     "--at",
     metavar="TIME",
-    help="Use the newest backup at or before this time, such as 2026-01-02T15:04:05Z (UTC) or 36h (ago).",
+    help="Use the newest backup at or before this time, such as 14:32, 'yesterday 18:00' or 36h (ago).",
 )
 
 
-def parse_time(text: str) -> int:
+def parse_time(text: str) -> float:
     """Return the Unix time that --at names. Raises Invalid."""
-    now = current_app().now()
-    at = moment(text, now)
-    if not 0 < at < now + 86_400:
-        raise Invalid(f"--at: {text!r} is not a time in the past")
-    return int(at)
+    try:
+        return times.parse_time(text, current_app().now())
+    except Invalid as error:
+        raise Invalid(f"--at: {error}") from None
 
 
 def selected_backup(snapshot: str, at: str | None, volume: str = "") -> str:
@@ -31,4 +30,6 @@ def selected_backup(snapshot: str, at: str | None, volume: str = "") -> str:
         raise click.UsageError("specify either --snapshot or --at")
     if ":" in snapshot:
         raise Invalid(f"--snapshot: {snapshot!r} is not a backup's id")
-    return str(BackupReference(snapshot=snapshot, at=None if at is None else parse_time(at), volume=volume))
+    return str(
+        BackupReference(snapshot=snapshot, at=None if at is None else int(parse_time(at)), volume=volume)
+    )

@@ -105,7 +105,7 @@ def restore(
         raise click.UsageError("specify either FILE, or --from with --secret-file")
     if at is not None and not source:
         raise click.UsageError("--at needs --from, because a file holds only one point in time")
-    app, until = current_app(), None if at is None else parse_time(at)
+    app, until = current_app(), None if at is None else int(parse_time(at))
     if app.host.startswith("ssh://"):
         raise Invalid(
             f"`restore` only restores onto the machine that it runs on: copy {file or secret_file} to the server, "

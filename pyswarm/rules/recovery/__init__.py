@@ -1,0 +1,1 @@
+"""Decides to which moment a stack returns."""
