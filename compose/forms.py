@@ -416,6 +416,14 @@ def _read_failover(node: Node, path: str, report: Report) -> Node:
     return node if node.value is False else Duration().read(node, path, report)
 
 
+def _read_bool_or_span(node: Node, path: str, report: Report) -> Node:
+    is_bool = isinstance(node.value, bool) or str(node.value).isalpha()
+    return (Bool() if is_bool else Duration()).read(node, path, report)
+
+
+BOOL_OR_SPAN: Shape[bool | float] = Custom(
+    "true, false or a duration such as 14d", _read_bool_or_span, NumberOrObj(Bool(), Duration())
+)
 FAILOVER: Shape[bool | float] = Custom(
     "a duration such as 1m, or false", _read_failover, NumberOrObj(Bool(), Duration())
 )

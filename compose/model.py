@@ -11,6 +11,7 @@ from compose.attributes import Part, called, given, maybe, need, of
 from compose.forms import (
     ANY_STRINGS,
     BOOL,
+    BOOL_OR_SPAN,
     CHECK,
     COMMAND,
     COUNT,
@@ -522,6 +523,9 @@ class VolumeBackup(Part, extensions=False):
     `pyswarm volume backup`."""
     keep: Shape[dict[str, int]] = Obj({span: Int(low=0) for span in KEEP}, extensions=False)
     """How many backups to keep per period, such as `{daily: 7, weekly: 4}`; `0` ends a period. Default: all."""
+    point_in_time = maybe(BOOL_OR_SPAN)
+    """How far back a PostgreSQL in the volume can be restored to any second: `true` for `7d`, or a duration. `false`
+    ends it. Default: `false`."""
 
 
 class Generated(Part):

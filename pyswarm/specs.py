@@ -892,6 +892,10 @@ NO_SIZE = (
 COPY_EVERY = 300.0
 
 
+POINT_IN_TIME = 7 * 86_400.0
+"""The seconds of `BackupSpec.point_in_time` if a user turns it on without a duration."""
+
+
 @dataclass(frozen=True, slots=True, kw_only=True)
 class BackupSpec(Message):
     """Where restic stores a volume's backups, and how many it keeps."""
@@ -905,6 +909,8 @@ class BackupSpec(Message):
     keep: StrMap = field(default_factory=_map)
     """restic's --keep-* options: `daily: 7` keeps the last backup of each of seven days. If empty, all backups are
     kept."""
+    point_in_time: float = 0.0
+    """Seconds for which a PostgreSQL in the volume can be restored to any second; 0 means that its log is not saved."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -914,6 +920,8 @@ class DataBackupSpec(Message):
     every: float = 0.0
     """Seconds between backups. In an update, 0 turns these backups off."""
     keep: StrMap = field(default_factory=_map)
+    """As in `BackupSpec`."""
+    point_in_time: float = 0.0
     """As in `BackupSpec`."""
 
 
@@ -945,7 +953,8 @@ class VolumeSpec(Message):
     backup: BackupSpec | None = None
     ended: tuple[str, ...] = ()
     """In a deploy: the settings that are turned off explicitly. These are `failover`, `before`, `backup`, and the
-    backup's `every` and periods of `keep`. The leader keeps those that are only left out, and stores no such list."""
+    backup's `every`, `point_in_time` and periods of `keep`. The leader keeps those that are only left out, and stores
+    no such list."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

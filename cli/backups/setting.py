@@ -13,6 +13,7 @@ from cli.app import current_app, show_warning
 from cli.backups.rendering import rendering
 from cli.parsing import text_input
 from pyswarm.api import SetUpBackupsRequest
+from pyswarm.docker import human
 from pyswarm.docker.time_parsing import seconds_text
 from pyswarm.errors import Conflict, Invalid
 from pyswarm.operations.backups.on_request import back_up_cluster
@@ -32,6 +33,7 @@ def request_of(
     every: float | None,
     keep: Sequence[str],
     *,
+    point_in_time: float | None = None,
     new_repository: bool,
 ) -> SetUpBackupsRequest:
     """Convert the options of `backup --to` to a request."""
@@ -44,9 +46,14 @@ def request_of(
     data = text_input.read_bytes(secret_file, "--secret-file") if secret_file is not None else b""
     if secret_file is not None and not data:
         raise Invalid(f"--secret-file: {secret_file} is empty: it needs a line RESTIC_PASSWORD=...")
-    schedule = DataBackupSpec(every=every or 0.0, keep=_retention(keep))
+    schedule = DataBackupSpec(every=every or 0.0, keep=_retention(keep), point_in_time=point_in_time or 0.0)
     return SetUpBackupsRequest(
-        to=to, secret=secret, secret_data=data, schedule=schedule, new_repository=new_repository
+        to=to,
+        secret=secret,
+        secret_data=data,
+        schedule=schedule,
+        new_repository=new_repository,
+        ends_point_in_time=point_in_time == 0,
     )
 
 
@@ -62,9 +69,15 @@ def _retention(values: Sequence[str]) -> Mapping[str, str]:
 async def turn_on(client: Client, request: SetUpBackupsRequest) -> None:
     done = await set_up_backups(client, request)
     every = re.sub(r"(?<=[hm])(0m)?0s$", "", seconds_text(done.schedule.every))
+    span = human.duration(done.schedule.point_in_time).lower()
+    log = (
+        f"PostgreSQL's log is sent continuously, and kept for {span}.\n"
+        if done.schedule.point_in_time
+        else ""
+    )
     click.echo(
         "Backups are on. The state is backed up after each change, and built images when services use them.\n"
-        f"Volumes are backed up every {every}, keeping {describe_keep(done.schedule.keep)}.\n\n"
+        f"Volumes are backed up every {every}, keeping {describe_keep(done.schedule.keep)}.\n{log}\n"
         "Keep these outside the cluster, because nothing can be restored without them:\n"
         f"  - the destination, {request.to}\n"
         f"  - the content of the secret {done.secret}, with its RESTIC_PASSWORD"

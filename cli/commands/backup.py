@@ -17,7 +17,8 @@ from cli.consent import risk_options
 from cli.lazy import GoCommand
 from cli.machine.unlock_key import read_unlock_key
 from cli.parsing import text_input
-from cli.parsing.parameters import DURATION
+from cli.parsing.parameters import DURATION, Parsed
+from pyswarm.docker.time_parsing import duration
 from pyswarm.errors import Conflict, Invalid
 
 if TYPE_CHECKING:
@@ -40,6 +41,7 @@ class Options:
     secret_file: Path | None
     every: float | None
     keep: tuple[str, ...]
+    point_in_time: float | None
     now: bool
     off: bool
     show_list: bool
@@ -72,6 +74,13 @@ class Options:
     multiple=True,
     metavar="PERIOD=COUNT",
     help="Backups to keep, or `all` (default last=5,daily=7,weekly=4,monthly=6).",
+)
+@click.option(
+    "--point-in-time",
+    type=Parsed("duration", lambda text: 0.0 if text == "off" else duration(text)),
+    is_flag=False,
+    flag_value="7d",
+    help="Make PostgreSQL restorable to any second of the last 7d, or of this duration; `off` ends that.",
 )
 @click.option("--now", is_flag=True, help="Back everything up to the destination, and wait.")
 @click.option("--off", is_flag=True, help="Stop backing up to the destination.")
@@ -125,6 +134,8 @@ def _mode(options: Options) -> Callable[[Options], None]:
     for_destination = options.secret or options.secret_file or options.every is not None or options.keep
     if for_destination and mode is not _turn_on:
         raise click.UsageError("--secret, --secret-file, --every and --keep need --to")
+    if options.point_in_time is not None and mode is not _turn_on:
+        raise click.UsageError("--point-in-time needs --to")
     for_file = options.encrypt or options.passphrase_file or options.images or options.volumes
     if for_file and mode is not _save_file:
         raise click.UsageError("--encrypt, --passphrase-file, --images and --volumes need FILE")
@@ -144,6 +155,7 @@ def _turn_on(options: Options) -> None:
         options.secret_file,
         options.every,
         options.keep,
+        point_in_time=options.point_in_time,
         new_repository=options.new_repository,
     )
     current_app().run(lambda client: setting.turn_on(client, request))

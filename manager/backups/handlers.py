@@ -125,8 +125,11 @@ class BackupService:
             secret = replace(existing.spec, data=self.factory.content(existing))
         state = replace(state, to=to, secret=secret.name)
         keep = request.schedule.keep or schedule.keep
+        point_in_time = request.schedule.point_in_time or schedule.point_in_time
         schedule = DataBackupSpec(
-            every=request.schedule.every or schedule.every, keep={} if keep == KEEP_ALL else keep
+            every=request.schedule.every or schedule.every,
+            keep={} if keep == KEEP_ALL else keep,
+            point_in_time=0.0 if request.ends_point_in_time else point_in_time,
         )
         spec = replace(current, backup=state, data_backup=schedule)
         validate.secret(secret)

@@ -65,6 +65,9 @@ def _keep_backup(volume: Volume, wanted: VolumeSpec, cluster: ClusterSpec, kept:
     if current and current.every and not backup.every and "every" not in wanted.ended:
         backup = replace(backup, every=current.every)
         kept["backup schedule"] = "`every: 0s` under `backup`"
+    if current and current.point_in_time and not backup.point_in_time and "point_in_time" not in wanted.ended:
+        backup = replace(backup, point_in_time=current.point_in_time)
+        kept["point-in-time recovery"] = "`point_in_time: false` under `backup`"
     if live and backup.keep:  # without any period, all backups are kept
         for period in sorted(live.keep.keys() - {*backup.keep, *wanted.ended}):
             backup = replace(backup, keep={**backup.keep, period: live.keep[period]})

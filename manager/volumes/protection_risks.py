@@ -9,6 +9,7 @@ from collections.abc import Iterator
 
 from manager.core.staged import Staged
 from manager.volumes.groups import staged_group, with_memberships
+from pyswarm.docker import human
 from pyswarm.objects import Cluster, Reason, Service, Volume
 from pyswarm.rules.backups.retention import STATE_KEEP, Keep, describe_keep, is_shortened
 from pyswarm.rules.volumes.backup_rules import backup_settings, data_settings, exclusion
@@ -102,6 +103,11 @@ def _compare_backups(
     if old.every and not new.every:
         yield new_risk(RiskCode.BACKUP_SCHEDULE_ENDS, f"{title} is now backed up only on request", **subject)
     yield from _compare_keeps(old.keep, new.keep, title, **subject)
+    if new.point_in_time < old.point_in_time:
+        text = f"{title} can no longer be restored to the second"
+        if new.point_in_time:
+            text += f" further back than {human.duration(new.point_in_time).lower()}"
+        yield new_risk(RiskCode.RETENTION_SHORTENED, text, point_in_time=round(new.point_in_time), **subject)
 
 
 def _compare_keeps(old: Keep, new: Keep, title: str, **subject: str) -> Iterator[Reason]:

@@ -25,6 +25,8 @@ class SetUpBackupsRequest(Message):
     new_repository: bool = False
     """Create the repositories even if the cluster has used them before, and they have vanished."""
     accepted_risks: tuple[str, ...] | None = None
+    ends_point_in_time: bool = False
+    """Turn the schedule's `point_in_time` off. An empty one keeps the current value."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -14,6 +14,14 @@ class MomentsRequest(Message):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class LogBase(Message):
+    """A backup onto which the log can be replayed."""
+
+    snapshot: str
+    at: float = 0.0
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class LogRange(Message):
     """A stretch of time within which a database's log reaches every second."""
 
@@ -21,6 +29,8 @@ class LogRange(Message):
     start: float = 0.0
     end: float = 0.0
     generation: str = ""
+    bases: tuple[LogBase, ...] = ()
+    """Oldest first; the first is from `start`. A time is reached from the last one that is not after it."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -159,6 +159,28 @@ class VolumeBackups(Message):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class LogState(Message):
+    """How far the log of a volume's PostgreSQL is known to be at the destination. See `manager.recovery.log_states`."""
+
+    history: str = ""
+    """The id of the stretch of log that is being saved; "" before the first upload."""
+    since: float = 0.0
+    """When the history was recorded. A backup that starts later is one of its base copies."""
+    generation: str = ""
+    epoch: int = 0
+    destination: str = ""
+    """With `generation` and `epoch`: what the history belongs to."""
+    position: int = 0
+    at: float = 0.0
+    """The log up to `position` has all commits until this time. While `is_flowing`, both are updated only hourly."""
+    is_flowing: bool = False
+    gap_from: float = 0.0
+    """If this history began because log was lost: the last time that the previous one is known to reach."""
+    reason: Reason | None = None
+    """Why the log is not being saved, or that it has a recent gap."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Verification(Message):
     """The outcome of reading a backup as a test, on a schedule or on request."""
 
@@ -322,6 +344,7 @@ class Volume(Message):
     """Whether a `pre_deploy` command has written this inherited volume, and no replica has started on it yet."""
     predates_record: bool = False
     """Whether a node already had the volume when a task's mount made this record. It then joins no stack by itself."""
+    log: LogState = field(default_factory=LogState)
 
     @property
     def refill(self) -> Refill | None:

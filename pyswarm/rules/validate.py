@@ -42,6 +42,7 @@ from pyswarm.specs import (
     ConfigSpec,
     ContainerSpec,
     CronSchedule,
+    DataBackupSpec,
     FileReference,
     Healthcheck,
     Mount,
@@ -199,13 +200,15 @@ def _backup(backup: BackupSpec) -> Problems:
         )
     if not backup.secret:
         yield FieldProblem(("backup", "secret"), "specify the secret that contains RESTIC_PASSWORD")
-    yield from _backup_schedule(backup.every, backup.keep)
+    yield from _backup_schedule(backup)
 
 
-def _backup_schedule(every: float, keep: Mapping[str, str]) -> Problems:
-    if every and not every >= LEAST_BACKUP_EVERY:  # so that NaN is refused too
+def _backup_schedule(schedule: BackupSpec | DataBackupSpec) -> Problems:
+    if schedule.point_in_time and not 3600 <= schedule.point_in_time <= 366 * 86_400:
+        yield FieldProblem(("backup", "point_in_time"), "must be from 1h to 366d")
+    if schedule.every and not schedule.every >= LEAST_BACKUP_EVERY:  # so that NaN is refused too
         yield FieldProblem(("backup", "every"), f"must be {LEAST_BACKUP_EVERY:.0f}s or more")
-    for span, count in keep.items():
+    for span, count in schedule.keep.items():
         if span not in KEEP or not count.isdecimal() or int(count) < 1:
             yield FieldProblem(
                 ("backup", "keep"), f"{span}: {count}: use a count of 1 or more, for one of {', '.join(KEEP)}"
@@ -243,7 +246,7 @@ def _cluster(spec: ClusterSpec) -> Problems:
     if spec.backup is not None and spec.backup.to:
         yield from _backup(spec.backup)
     if spec.data_backup is not None:
-        yield from _backup_schedule(spec.data_backup.every, spec.data_backup.keep)
+        yield from _backup_schedule(spec.data_backup)
     if not 2 <= spec.stack_history_limit <= 100:
         yield FieldProblem(("stack_history_limit",), "must be from 2 to 100")
     if not spec.node_cert_expiry >= 3600:

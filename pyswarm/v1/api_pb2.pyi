@@ -1985,20 +1985,22 @@ class FetchBundleResponse(_message.Message):
     def __init__(self, stack: _Optional[str] = ..., manifest: _Optional[_Iterable[str]] = ..., chunks: _Optional[_Iterable[_Union[BundleChunk, _Mapping]]] = ...) -> None: ...
 
 class SetUpBackupsRequest(_message.Message):
-    __slots__ = ("to", "secret", "secret_data", "schedule", "new_repository", "accepted_risks")
+    __slots__ = ("to", "secret", "secret_data", "schedule", "new_repository", "accepted_risks", "ends_point_in_time")
     TO_FIELD_NUMBER: _ClassVar[int]
     SECRET_FIELD_NUMBER: _ClassVar[int]
     SECRET_DATA_FIELD_NUMBER: _ClassVar[int]
     SCHEDULE_FIELD_NUMBER: _ClassVar[int]
     NEW_REPOSITORY_FIELD_NUMBER: _ClassVar[int]
     ACCEPTED_RISKS_FIELD_NUMBER: _ClassVar[int]
+    ENDS_POINT_IN_TIME_FIELD_NUMBER: _ClassVar[int]
     to: str
     secret: str
     secret_data: bytes
     schedule: _objects_pb2.DataBackupSpec
     new_repository: bool
     accepted_risks: _objects_pb2.StringList
-    def __init__(self, to: _Optional[str] = ..., secret: _Optional[str] = ..., secret_data: _Optional[bytes] = ..., schedule: _Optional[_Union[_objects_pb2.DataBackupSpec, _Mapping]] = ..., new_repository: _Optional[bool] = ..., accepted_risks: _Optional[_Union[_objects_pb2.StringList, _Mapping]] = ...) -> None: ...
+    ends_point_in_time: bool
+    def __init__(self, to: _Optional[str] = ..., secret: _Optional[str] = ..., secret_data: _Optional[bytes] = ..., schedule: _Optional[_Union[_objects_pb2.DataBackupSpec, _Mapping]] = ..., new_repository: _Optional[bool] = ..., accepted_risks: _Optional[_Union[_objects_pb2.StringList, _Mapping]] = ..., ends_point_in_time: _Optional[bool] = ...) -> None: ...
 
 class SetUpBackupsResponse(_message.Message):
     __slots__ = ("secret", "schedule", "warnings", "risks")
@@ -2050,17 +2052,27 @@ class MomentsRequest(_message.Message):
     only_recorded: bool
     def __init__(self, stack: _Optional[str] = ..., only_recorded: _Optional[bool] = ...) -> None: ...
 
+class LogBase(_message.Message):
+    __slots__ = ("snapshot", "at")
+    SNAPSHOT_FIELD_NUMBER: _ClassVar[int]
+    AT_FIELD_NUMBER: _ClassVar[int]
+    snapshot: str
+    at: float
+    def __init__(self, snapshot: _Optional[str] = ..., at: _Optional[float] = ...) -> None: ...
+
 class LogRange(_message.Message):
-    __slots__ = ("volume", "start", "end", "generation")
+    __slots__ = ("volume", "start", "end", "generation", "bases")
     VOLUME_FIELD_NUMBER: _ClassVar[int]
     START_FIELD_NUMBER: _ClassVar[int]
     END_FIELD_NUMBER: _ClassVar[int]
     GENERATION_FIELD_NUMBER: _ClassVar[int]
+    BASES_FIELD_NUMBER: _ClassVar[int]
     volume: str
     start: float
     end: float
     generation: str
-    def __init__(self, volume: _Optional[str] = ..., start: _Optional[float] = ..., end: _Optional[float] = ..., generation: _Optional[str] = ...) -> None: ...
+    bases: _containers.RepeatedCompositeFieldContainer[LogBase]
+    def __init__(self, volume: _Optional[str] = ..., start: _Optional[float] = ..., end: _Optional[float] = ..., generation: _Optional[str] = ..., bases: _Optional[_Iterable[_Union[LogBase, _Mapping]]] = ...) -> None: ...
 
 class MomentsResponse(_message.Message):
     __slots__ = ("moments", "ranges", "uncovered", "warnings")

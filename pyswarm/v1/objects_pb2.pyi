@@ -857,7 +857,7 @@ class NetworkSpec(_message.Message):
     def __init__(self, name: _Optional[str] = ..., labels: _Optional[_Mapping[str, str]] = ..., driver: _Optional[_Union[Driver, _Mapping]] = ..., internal: _Optional[bool] = ..., attachable: _Optional[bool] = ..., ingress: _Optional[bool] = ..., enable_ipv4: _Optional[bool] = ..., enable_ipv6: _Optional[bool] = ..., scope: _Optional[str] = ..., ipam_driver: _Optional[_Union[Driver, _Mapping]] = ..., ipam: _Optional[_Iterable[_Union[IpamPool, _Mapping]]] = ...) -> None: ...
 
 class BackupSpec(_message.Message):
-    __slots__ = ("to", "secret", "every", "keep")
+    __slots__ = ("to", "secret", "every", "keep", "point_in_time")
     class KeepEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -869,14 +869,16 @@ class BackupSpec(_message.Message):
     SECRET_FIELD_NUMBER: _ClassVar[int]
     EVERY_FIELD_NUMBER: _ClassVar[int]
     KEEP_FIELD_NUMBER: _ClassVar[int]
+    POINT_IN_TIME_FIELD_NUMBER: _ClassVar[int]
     to: str
     secret: str
     every: float
     keep: _containers.ScalarMap[str, str]
-    def __init__(self, to: _Optional[str] = ..., secret: _Optional[str] = ..., every: _Optional[float] = ..., keep: _Optional[_Mapping[str, str]] = ...) -> None: ...
+    point_in_time: float
+    def __init__(self, to: _Optional[str] = ..., secret: _Optional[str] = ..., every: _Optional[float] = ..., keep: _Optional[_Mapping[str, str]] = ..., point_in_time: _Optional[float] = ...) -> None: ...
 
 class DataBackupSpec(_message.Message):
-    __slots__ = ("every", "keep")
+    __slots__ = ("every", "keep", "point_in_time")
     class KeepEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -886,9 +888,11 @@ class DataBackupSpec(_message.Message):
         def __init__(self, key: _Optional[str] = ..., value: _Optional[str] = ...) -> None: ...
     EVERY_FIELD_NUMBER: _ClassVar[int]
     KEEP_FIELD_NUMBER: _ClassVar[int]
+    POINT_IN_TIME_FIELD_NUMBER: _ClassVar[int]
     every: float
     keep: _containers.ScalarMap[str, str]
-    def __init__(self, every: _Optional[float] = ..., keep: _Optional[_Mapping[str, str]] = ...) -> None: ...
+    point_in_time: float
+    def __init__(self, every: _Optional[float] = ..., keep: _Optional[_Mapping[str, str]] = ..., point_in_time: _Optional[float] = ...) -> None: ...
 
 class VolumeSpec(_message.Message):
     __slots__ = ("name", "labels", "driver", "per_node", "copies", "every", "before", "after", "failover", "backup", "ended")
@@ -2398,6 +2402,30 @@ class VolumeBackups(_message.Message):
     ahead_of_failover: str
     def __init__(self, at: _Optional[float] = ..., snapshot: _Optional[str] = ..., asked: _Optional[float] = ..., tried: _Optional[float] = ..., trouble: _Optional[str] = ..., reason: _Optional[_Union[Reason, _Mapping]] = ..., series: _Optional[str] = ..., provisional_until: _Optional[float] = ..., freeze: _Optional[float] = ..., destination: _Optional[str] = ..., new_repository: _Optional[bool] = ..., generation: _Optional[str] = ..., tried_generation: _Optional[str] = ..., ahead_of_failover: _Optional[str] = ...) -> None: ...
 
+class LogState(_message.Message):
+    __slots__ = ("history", "since", "generation", "epoch", "destination", "position", "at", "is_flowing", "gap_from", "reason")
+    HISTORY_FIELD_NUMBER: _ClassVar[int]
+    SINCE_FIELD_NUMBER: _ClassVar[int]
+    GENERATION_FIELD_NUMBER: _ClassVar[int]
+    EPOCH_FIELD_NUMBER: _ClassVar[int]
+    DESTINATION_FIELD_NUMBER: _ClassVar[int]
+    POSITION_FIELD_NUMBER: _ClassVar[int]
+    AT_FIELD_NUMBER: _ClassVar[int]
+    IS_FLOWING_FIELD_NUMBER: _ClassVar[int]
+    GAP_FROM_FIELD_NUMBER: _ClassVar[int]
+    REASON_FIELD_NUMBER: _ClassVar[int]
+    history: str
+    since: float
+    generation: str
+    epoch: int
+    destination: str
+    position: int
+    at: float
+    is_flowing: bool
+    gap_from: float
+    reason: Reason
+    def __init__(self, history: _Optional[str] = ..., since: _Optional[float] = ..., generation: _Optional[str] = ..., epoch: _Optional[int] = ..., destination: _Optional[str] = ..., position: _Optional[int] = ..., at: _Optional[float] = ..., is_flowing: _Optional[bool] = ..., gap_from: _Optional[float] = ..., reason: _Optional[_Union[Reason, _Mapping]] = ...) -> None: ...
+
 class Verification(_message.Message):
     __slots__ = ("at", "tried", "reason")
     AT_FIELD_NUMBER: _ClassVar[int]
@@ -2467,7 +2495,7 @@ class GroupMembership(_message.Message):
     def __init__(self, stack: _Optional[str] = ..., service: _Optional[str] = ..., replica: _Optional[str] = ..., writes: _Optional[bool] = ...) -> None: ...
 
 class Volume(_message.Message):
-    __slots__ = ("id", "meta", "spec", "node_id", "scattered", "anywhere", "move", "trouble", "copies", "copy_trouble", "started_from", "backups", "stranded", "move_reason", "copy_reason", "removed_home", "verification", "owner", "uses", "failed_over_from", "generation", "stored_on", "replaced_copies", "unchecked_nodes", "other_data", "replaced_at", "unchecked_epoch", "failed_targets", "moved_at", "database_subpaths", "settings_from", "memberships", "kept_moment", "contents", "is_scratch", "past_contents", "awaits_replica", "predates_record")
+    __slots__ = ("id", "meta", "spec", "node_id", "scattered", "anywhere", "move", "trouble", "copies", "copy_trouble", "started_from", "backups", "stranded", "move_reason", "copy_reason", "removed_home", "verification", "owner", "uses", "failed_over_from", "generation", "stored_on", "replaced_copies", "unchecked_nodes", "other_data", "replaced_at", "unchecked_epoch", "failed_targets", "moved_at", "database_subpaths", "settings_from", "memberships", "kept_moment", "contents", "is_scratch", "past_contents", "awaits_replica", "predates_record", "log")
     ID_FIELD_NUMBER: _ClassVar[int]
     META_FIELD_NUMBER: _ClassVar[int]
     SPEC_FIELD_NUMBER: _ClassVar[int]
@@ -2506,6 +2534,7 @@ class Volume(_message.Message):
     PAST_CONTENTS_FIELD_NUMBER: _ClassVar[int]
     AWAITS_REPLICA_FIELD_NUMBER: _ClassVar[int]
     PREDATES_RECORD_FIELD_NUMBER: _ClassVar[int]
+    LOG_FIELD_NUMBER: _ClassVar[int]
     id: str
     meta: Meta
     spec: VolumeSpec
@@ -2544,7 +2573,8 @@ class Volume(_message.Message):
     past_contents: _containers.RepeatedCompositeFieldContainer[PastContent]
     awaits_replica: bool
     predates_record: bool
-    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., spec: _Optional[_Union[VolumeSpec, _Mapping]] = ..., node_id: _Optional[str] = ..., scattered: _Optional[bool] = ..., anywhere: _Optional[bool] = ..., move: _Optional[_Union[VolumeMove, _Mapping]] = ..., trouble: _Optional[str] = ..., copies: _Optional[_Iterable[_Union[VolumeCopy, _Mapping]]] = ..., copy_trouble: _Optional[str] = ..., started_from: _Optional[float] = ..., backups: _Optional[_Union[VolumeBackups, _Mapping]] = ..., stranded: _Optional[bool] = ..., move_reason: _Optional[_Union[Reason, _Mapping]] = ..., copy_reason: _Optional[_Union[Reason, _Mapping]] = ..., removed_home: _Optional[_Union[RemovedNode, _Mapping]] = ..., verification: _Optional[_Union[Verification, _Mapping]] = ..., owner: _Optional[_Union[VolumeOwner, _Mapping]] = ..., uses: _Optional[_Iterable[_Union[VolumeUse, _Mapping]]] = ..., failed_over_from: _Optional[str] = ..., generation: _Optional[_Union[Generation, _Mapping]] = ..., stored_on: _Optional[str] = ..., replaced_copies: _Optional[_Iterable[_Union[VolumeCopy, _Mapping]]] = ..., unchecked_nodes: _Optional[_Iterable[str]] = ..., other_data: _Optional[_Union[OtherData, _Mapping]] = ..., replaced_at: _Optional[_Iterable[float]] = ..., unchecked_epoch: _Optional[int] = ..., failed_targets: _Optional[_Iterable[str]] = ..., moved_at: _Optional[float] = ..., database_subpaths: _Optional[_Iterable[str]] = ..., settings_from: _Optional[str] = ..., memberships: _Optional[_Iterable[_Union[GroupMembership, _Mapping]]] = ..., kept_moment: _Optional[float] = ..., contents: _Optional[_Iterable[_Union[MountContent, _Mapping]]] = ..., is_scratch: _Optional[bool] = ..., past_contents: _Optional[_Iterable[_Union[PastContent, _Mapping]]] = ..., awaits_replica: _Optional[bool] = ..., predates_record: _Optional[bool] = ...) -> None: ...
+    log: LogState
+    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., spec: _Optional[_Union[VolumeSpec, _Mapping]] = ..., node_id: _Optional[str] = ..., scattered: _Optional[bool] = ..., anywhere: _Optional[bool] = ..., move: _Optional[_Union[VolumeMove, _Mapping]] = ..., trouble: _Optional[str] = ..., copies: _Optional[_Iterable[_Union[VolumeCopy, _Mapping]]] = ..., copy_trouble: _Optional[str] = ..., started_from: _Optional[float] = ..., backups: _Optional[_Union[VolumeBackups, _Mapping]] = ..., stranded: _Optional[bool] = ..., move_reason: _Optional[_Union[Reason, _Mapping]] = ..., copy_reason: _Optional[_Union[Reason, _Mapping]] = ..., removed_home: _Optional[_Union[RemovedNode, _Mapping]] = ..., verification: _Optional[_Union[Verification, _Mapping]] = ..., owner: _Optional[_Union[VolumeOwner, _Mapping]] = ..., uses: _Optional[_Iterable[_Union[VolumeUse, _Mapping]]] = ..., failed_over_from: _Optional[str] = ..., generation: _Optional[_Union[Generation, _Mapping]] = ..., stored_on: _Optional[str] = ..., replaced_copies: _Optional[_Iterable[_Union[VolumeCopy, _Mapping]]] = ..., unchecked_nodes: _Optional[_Iterable[str]] = ..., other_data: _Optional[_Union[OtherData, _Mapping]] = ..., replaced_at: _Optional[_Iterable[float]] = ..., unchecked_epoch: _Optional[int] = ..., failed_targets: _Optional[_Iterable[str]] = ..., moved_at: _Optional[float] = ..., database_subpaths: _Optional[_Iterable[str]] = ..., settings_from: _Optional[str] = ..., memberships: _Optional[_Iterable[_Union[GroupMembership, _Mapping]]] = ..., kept_moment: _Optional[float] = ..., contents: _Optional[_Iterable[_Union[MountContent, _Mapping]]] = ..., is_scratch: _Optional[bool] = ..., past_contents: _Optional[_Iterable[_Union[PastContent, _Mapping]]] = ..., awaits_replica: _Optional[bool] = ..., predates_record: _Optional[bool] = ..., log: _Optional[_Union[LogState, _Mapping]] = ...) -> None: ...
 
 class Secret(_message.Message):
     __slots__ = ("id", "meta", "spec", "operator", "reserved_for")

@@ -7,6 +7,7 @@ because clients and agents of other versions rely on them."""
 from pyswarm.api.node_commands.backups import *
 from pyswarm.api.node_commands.builds import *
 from pyswarm.api.node_commands.containers import *
+from pyswarm.api.node_commands.database_logs import *
 from pyswarm.api.node_commands.databases import *
 from pyswarm.api.node_commands.images import *
 from pyswarm.api.node_commands.migration import *

@@ -46,6 +46,10 @@ class BackUpVolume(NodeRequest[BackedUp]):
     """Whether a user has asked for this backup. See `pyswarm.rules.backups.retention`."""
     dumps: Mapping[str, str] = field(default_factory=dict[str, str])
     """The dumps to add: by a service's name, the arguments of a `DumpDatabase` command."""
+    log_mark: str = ""
+    """Makes the backup a base copy of a database's log. See `pyswarm.rules.backups.retention.LogMark`."""
+    log_retention: float = 0.0
+    """Seconds for which the base copies that the log needs are kept, whatever `keep` says."""
 
 
 class GroupBackedUp(TypedDict):
@@ -80,6 +84,8 @@ class Backup(TypedDict):
     group: NotRequired[Sequence[str]]
     """The names of the volumes of its stack that were written and backed up together, including its own. Empty if the
     backup has no such record."""
+    log_mark: NotRequired[str]
+    """See `BackUpVolume.log_mark`."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -16,6 +16,7 @@ from pyswarm.plumbing.clock import rfc3339
 from pyswarm.rules.backups.reference import LATEST, BackupReference, restore_command
 from pyswarm.rules.backups.secret_file import variables_in
 from pyswarm.rules.backups.series import is_copy, latest_series, same_writer, series_at, times_by_series
+from pyswarm.rules.data.engines import POSTGRESQL
 from pyswarm.rules.volumes.changed_files import holds_changed_file
 from pyswarm.specs import BackupSpec, ClusterSpec, ServiceSpec
 
@@ -61,7 +62,30 @@ def data_settings(cluster: ClusterSpec) -> BackupSpec | None:
     state, data = cluster.backup, cluster.data_backup
     if state is None or not state.to or data is None:
         return None
-    return BackupSpec(to=data_location(state.to), secret=state.secret, every=data.every, keep=data.keep)
+    return BackupSpec(
+        to=data_location(state.to),
+        secret=state.secret,
+        every=data.every,
+        keep=data.keep,
+        point_in_time=data.point_in_time,
+    )
+
+
+def log_retention(volume: Volume, cluster: ClusterSpec) -> float:
+    """Return the seconds for which the log of the volume's PostgreSQL is kept, or 0 if none is saved."""
+    settings = backup_settings(volume, cluster)
+    return settings.point_in_time if settings is not None and holds_postgresql(volume) else 0.0
+
+
+def holds_postgresql(volume: Volume) -> bool:
+    engines = (content.database.engine for content in volume.contents if content.database)
+    return POSTGRESQL.name in engines and not volume.is_scratch
+
+
+def log_location(volume_name: str, backup: BackupSpec, cluster: ClusterSpec) -> str:
+    """Return the location of the repository for a volume's log. It has the password of the volume's backups."""
+    is_shared = in_data_repository(backup, cluster)
+    return _below(cluster.backup.to if cluster.backup and is_shared else backup.to, f"log-{volume_name}")
 
 
 def keeps_all(cluster: ClusterSpec) -> bool:
@@ -77,10 +101,14 @@ def in_data_repository(backup: BackupSpec, cluster: ClusterSpec) -> bool:
 
 def data_location(destination: str) -> str:
     """Return the location of the data repository at a cluster's destination."""
+    return _below(destination, "volumes")
+
+
+def _below(destination: str, name: str) -> str:
     scheme, _, rest = destination.partition(":")
     if scheme in ("b2", "azure", "gs", "swift") and ":" not in rest:  # only a bucket
-        return f"{destination}:volumes"
-    return f"{destination}volumes" if destination.endswith((":", "/")) else f"{destination}/volumes"
+        return f"{destination}:{name}"
+    return f"{destination}{name}" if destination.endswith((":", "/")) else f"{destination}/{name}"
 
 
 def data_secret(secret: str) -> str:

@@ -1,0 +1,107 @@
+"""Node commands that save PostgreSQL's log at a volume's backup destination, and bring it back.
+
+A *position* is a log sequence number: the count of the log's bytes since the database was created."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import TypedDict
+
+from pyswarm.api.node_commands.backups import Backup
+from pyswarm.api.node_commands.request import Answer, NodeRequest, Nothing
+from pyswarm.plumbing.message import dataclass
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class LogRequest(NodeRequest[Answer]):
+    """The fields that lead to a volume's backups and log. The manager fills in all but `name`."""
+
+    name: str
+    to: str = ""
+    log_to: str = ""
+    secret: str = ""
+    series: str = ""
+    stack: str = ""
+
+
+class Shipped(TypedDict):
+    history: str
+    position: int
+    at: float
+    """The log up to `position` has all commits until this Unix time."""
+    has_more: bool
+    """Whether the server had more log than one command sends."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ShipLog(LogRequest[Shipped | None]):
+    """Send the log that a task's server has written since the last time. Returns None for a standby."""
+
+    verb = "log.ship"
+    task: str
+    path: str
+    """The data directory in the container."""
+    directory: str
+    """The same directory in the volume."""
+    generation: str
+    history: str = ""
+    """The history to continue."""
+    new_history: str = ""
+    """The id of the history to begin if that is impossible. Without one, the result is then None."""
+    retention: float = 0.0
+    """Seconds after which log is deleted; 0 deletes nothing."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ReleaseLog(NodeRequest[Nothing]):
+    """Remove the replication slot of `ShipLog` from a task's server, if it has one. The fields are as there."""
+
+    verb = "log.release"
+    name: str
+    task: str
+    path: str
+    directory: str
+
+
+class Stretch(TypedDict):
+    """A part of a history that the destination has without a gap."""
+
+    history: str
+    generation: str
+    start: int
+    end: int
+    at: float
+    """As in `Shipped`."""
+
+
+class StoredLog(TypedDict):
+    stretches: Sequence[Stretch]
+    bases: Sequence[Backup]
+    """Oldest first."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ListLog(LogRequest[StoredLog]):
+    verb = "log.ls"
+
+
+class FetchedLog(TypedDict):
+    directory: str
+    """The data directory in the volume."""
+    owner: str
+    """That directory's `UID:GID`."""
+    last_segment: str
+    """The name of the last file, which ends with the log and so is shorter than `segment_size`."""
+    segment_size: int
+    end: int
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class FetchLog(LogRequest[FetchedLog]):
+    """Put the log that follows a base copy of the volume `name` into the volume `scratch`, which has that copy."""
+
+    verb = "log.fetch"
+    scratch: str
+    snapshot: str
+    until: float | None = None
+    """The Unix time after which no log is needed."""
