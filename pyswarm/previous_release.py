@@ -11,7 +11,7 @@ from collections.abc import Awaitable, Callable, Iterable, Mapping
 from pyswarm import protocol
 from pyswarm.api import Empty, InfoResponse
 from pyswarm.api.methods import INFO, RequestT, ResponseT, Unary
-from pyswarm.errors import NotAdmitted, PyswarmError, Unavailable
+from pyswarm.errors import Conflict, NotAdmitted, PyswarmError, Unavailable
 from pyswarm.objects import Node, NodeState
 
 
@@ -34,6 +34,17 @@ def needs_ui_key(node: Node) -> bool:
     version = node.description.engine_version
     is_old = bool(protocol.release_numbers(version)) and protocol.number_of(version) < protocol.PROTOCOL
     return is_old and (node.role == "manager" or node.status.state != NodeState.DOWN)
+
+
+def require_upgraded_managers(nodes: Iterable[Node], work: str) -> None:
+    """Raise Conflict if a manager of the previous release could become the leader, and so take over this work."""
+    for node in nodes:
+        version = node.description.engine_version
+        is_old = bool(protocol.release_numbers(version)) and protocol.number_of(version) < protocol.PROTOCOL
+        if is_old and node.role == "manager":
+            raise Conflict(
+                f"{work} needs a newer version on manager {node.hostname_or_id}: run `pyswarm upgrade`"
+            )
 
 
 class ServerCheck:

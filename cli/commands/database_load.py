@@ -7,7 +7,6 @@ import select
 import stat
 import sys
 from collections.abc import AsyncGenerator
-from contextlib import asynccontextmanager
 from pathlib import Path
 from typing import IO, TYPE_CHECKING
 
@@ -16,12 +15,11 @@ import click
 from cli.app import connected, current_app, warn
 from cli.completers import complete
 from cli.consent import accepts_all_risks, risk_options
-from cli.interrupts import omit_interrupt_note
 from cli.lazy import GoCommand
+from cli.output.replacing import showing_steps
 from cli.output.status_line import StatusLine
 from cli.project import SERVICE, VOLUME, NameArgument, NameOption
 from pyswarm.errors import Invalid
-from pyswarm.operations.databases.load.events import Event, Notice, OnEvent, Step
 from pyswarm.operations.databases.load.planning import Target, find_target, plan_load
 from pyswarm.operations.databases.load.reading import CHUNK, DumpReader, check_dump, open_dump
 from pyswarm.operations.databases.load.running import check_kept, load_database, return_to
@@ -31,15 +29,6 @@ from pyswarm.transport.meter import TransferMeter
 
 if TYPE_CHECKING:
     from pyswarm.client import Client
-
-STEPS = {
-    Step.STOPPING: "stopping the services",
-    Step.INITIALIZING: "starting an empty server",
-    Step.LOADING: "loading the dump",
-    Step.FINISHING: "finishing the new data",
-    Step.SWITCHING: "switching to the new data",
-    Step.STARTING: "starting the services",
-}
 
 
 @click.command(cls=GoCommand)
@@ -91,7 +80,7 @@ async def _load(client: Client, name: str, file: IO[bytes]) -> None:
     names = ", ".join(plan.server.database_names) if plan.server else ""
     data = f"all its databases ({names})" if names else "all its databases"
     _confirm(plan.target, f"{data} with a dump of {describe(reader.dump.header)}", *plan.warnings)
-    async with _showing_steps(status) as show:
+    async with showing_steps(status) as show:
         kept = await load_database(client, plan, reader, show)
     click.echo(f"Loaded the dump into {plan.target.database.name}")
     if kept:
@@ -111,7 +100,7 @@ async def _return(client: Client, name: str, volume_name: str) -> None:
     target = await find_target(client, name)
     volume = await check_kept(client, target, volume_name)
     _confirm(target, f"its files with those in {volume.spec.name}")
-    async with _showing_steps(StatusLine(sys.stderr, current_app().clock)) as show:
+    async with showing_steps() as show:
         kept = await return_to(client, target, volume, show)
     click.echo(f"{target.database.name} has the data of {volume.spec.name}")
     warn(str(kept))
@@ -149,18 +138,3 @@ def _confirm(target: Target, replacement: str, *warnings: str) -> None:
         terminal.write(b"Are you sure you want to continue? [y/N]: ")
         if terminal.readline().strip().lower() not in (b"y", b"yes"):
             raise click.Abort
-
-
-@asynccontextmanager
-async def _showing_steps(status: StatusLine) -> AsyncGenerator[OnEvent]:
-    omit_interrupt_note()  # it would be about the removal of a temporary container
-
-    def show(event: Event) -> None:
-        if isinstance(event, Notice):
-            status.clear()
-            warn(event.text)
-        else:
-            status.show(STEPS[event])
-
-    async with status.ticking():
-        yield show

@@ -2,9 +2,7 @@
 
 from __future__ import annotations
 
-import sys
-from collections.abc import AsyncGenerator, Sequence
-from contextlib import asynccontextmanager
+from collections.abc import Sequence
 from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING, Any
@@ -15,9 +13,8 @@ from cli.app import current_app, warn
 from cli.completers import complete
 from cli.compose_files import Sources, environment_options
 from cli.consent import risk_options, will_ask
-from cli.interrupts import omit_interrupt_note
 from cli.output.deploy import deploy_display
-from cli.output.status_line import StatusLine
+from cli.output.replacing import showing_steps
 from cli.project import SERVICE, full_name, given_project, project_option
 from cli.releases import project
 from cli.releases.deploy import files_option
@@ -30,34 +27,20 @@ from pyswarm.identity.stack_names import member_key, member_name, stack_of
 from pyswarm.identity.workloads import is_project_service
 from pyswarm.objects import GitSource, Service
 from pyswarm.operations.databases.upgrade.containers import list_changed_settings, with_settings_of
-from pyswarm.operations.databases.upgrade.events import Event, Notice, OnEvent, Step, StepBegun
 from pyswarm.operations.databases.upgrade.planning import NothingToConvert, plan_upgrade
 from pyswarm.operations.databases.upgrade.running import (
     plan_revert,
     revert_upgrade,
     upgrade_database,
-    wait_until_serving,
 )
 from pyswarm.operations.databases.upgrade.writers import find_writers
+from pyswarm.operations.volumes.starting import wait_until_serving
 from pyswarm.rules.volumes.left_data import format_moment
 from pyswarm.specs import ServiceSpec, marked_as_built, tag_of
 
 if TYPE_CHECKING:
     from deployer.loading import Stack
     from pyswarm.client import Client
-
-STEPS = {
-    Step.AWAITING_EARLIER: "waiting for the work of an interrupted command to end",
-    Step.CHECKING: "checking the image and the data",
-    Step.STOPPING: "stopping the services",
-    Step.PREPARING: "preparing the new data",
-    Step.COPYING: "copying",
-    Step.CONVERTING: "converting the files",
-    Step.COUNTING: "counting the rows",
-    Step.SWITCHING: "switching the data and the image",
-    Step.STARTING: "starting the services",
-    Step.RESUMING: "failed; starting the services on their old data",
-}
 
 
 @click.command()
@@ -158,12 +141,12 @@ def _read_project_service(stack: Stack, deployed: ServiceSpec) -> ServiceSpec:
 
 async def _upgrade(client: Client, name: str, wanted: ServiceSpec | str, dry_run: bool) -> None:
     try:
-        async with _showing_steps() as show:
+        async with showing_steps() as show:
             plan = await plan_upgrade(client, name, wanted, show)
     except NothingToConvert as outcome:
         if outcome.is_deployed and not dry_run:  # as after a command that was killed during the switch
             service = await client.get(Service, name)
-            await wait_until_serving(client, service, await find_writers(client, service))
+            await wait_until_serving(client, [service, *await find_writers(client, service)])
         click.echo(str(outcome))
         return
     old, new = plan.change.old, plan.change.new
@@ -179,7 +162,7 @@ async def _upgrade(client: Client, name: str, wanted: ServiceSpec | str, dry_run
         warn(f"warning: {text}")
     if not _is_confirmed(dry_run):
         return
-    async with _showing_steps() as show:
+    async with showing_steps() as show:
         upgraded = await upgrade_database(client, plan, show)
     tables, rows = len(upgraded.rows), sum(upgraded.rows.values())
     click.echo(f"{name} runs {new.server}: {rows:,} rows in {tables:,} table{'s' * (tables != 1)}, as before")
@@ -194,7 +177,7 @@ async def _upgrade(client: Client, name: str, wanted: ServiceSpec | str, dry_run
 
 
 async def _revert(client: Client, name: str, dry_run: bool) -> None:
-    async with _showing_steps() as show:
+    async with showing_steps() as show:
         plan = await plan_revert(client, name, show)
     previous, since = plan.upgrade.previous, plan.upgrade.at
     kept = ", ".join(volume.spec.name for volume in plan.kept.values())
@@ -207,7 +190,7 @@ async def _revert(client: Client, name: str, dry_run: bool) -> None:
     )
     if not _is_confirmed(dry_run):
         return
-    async with _showing_steps() as show:
+    async with showing_steps() as show:
         replaced = await revert_upgrade(client, plan, show)
     click.echo(f"{name} runs {tag_of(previous)} again")
     for data in replaced:
@@ -236,20 +219,3 @@ def _is_confirmed(dry_run: bool) -> bool:
     if not dry_run and will_ask():
         click.confirm("Are you sure you want to continue?", abort=True, err=True)
     return not dry_run
-
-
-@asynccontextmanager
-async def _showing_steps() -> AsyncGenerator[OnEvent]:
-    omit_interrupt_note()  # it would be about the removal of a temporary container
-    status = StatusLine(sys.stderr, current_app().clock)
-    async with status.ticking():
-        yield partial(_show, status)
-
-
-def _show(status: StatusLine, event: Event) -> None:
-    match event:
-        case StepBegun(step, database):
-            status.show(f"{STEPS[step]} database {database}" if database else STEPS[step])
-        case Notice(text):
-            status.clear()
-            warn(f"note: {text}")

@@ -10,6 +10,7 @@ from typing import Generic, TypeVar
 
 from manager import query
 from manager.auth.permissions import Permissions
+from manager.auth.rbac import Access
 from manager.auth.redaction import box, redacted
 from manager.auth.withholding import Withholding
 from manager.bundles.references import claim_bundles
@@ -20,7 +21,7 @@ from manager.core.manager_info import ManagerInfo
 from manager.core.planner import Transaction
 from manager.core.state import View
 from manager.core.writes import dry_run, when_free
-from manager.databases.refill_requests import stage_refill
+from manager.databases.refill_requests import Subject, stage_refill
 from manager.images.inventory import Inventory
 from manager.mounts import one_offs
 from manager.mounts.backup_series import end_restore, request_state_backup
@@ -34,6 +35,7 @@ from manager.services import desired
 from manager.services import handlers as service_handlers
 from manager.stacks import removal
 from manager.volumes import handlers as volume_handlers
+from manager.volumes.copies import list_writers
 from pyswarm.api import (
     ALL_RISKS,
     CreateRequest,
@@ -51,6 +53,7 @@ from pyswarm.api import (
 )
 from pyswarm.errors import Conflict, Fatal, Invalid, PermissionDenied
 from pyswarm.identity.mentions import display_name
+from pyswarm.identity.stack_names import stack_of
 from pyswarm.identity.workloads import RUN, workload_of
 from pyswarm.objects import Cluster, Config, Kind, Network, Node, Object, Reason, Secret, Service, Volume
 from pyswarm.plumbing.clock import Clock, encode_id
@@ -235,14 +238,26 @@ class ObjectService:
         self, tx: Transaction, request: RefillRequest, peer: Peer, *, is_trial: bool = False
     ) -> RefillResponse:
         access = self.permissions.access(tx.view, peer)
+        subject = self._find_subject(tx, request, access)
+        volumes = tuple(stage_refill(tx, subject, request, is_trial=is_trial))
+        # Data that a client has made can decide what its services run.
+        writers = (service for volume in volumes for service in list_writers(tx.view, volume))
+        for service in writers if request.stack else ():
+            _authorize_new_data(tx.view, access, service)
+        return RefillResponse(volumes=volumes)
+
+    def _find_subject(self, tx: Transaction, request: RefillRequest, access: Access) -> Subject:
+        if request.stack:
+            if not access.may("operator", request.stack):
+                raise PermissionDenied(
+                    f"{access.name} may not replace the data of stack {request.stack}: this requires the operator "
+                    "role for it"
+                )
+            return Subject(request.stack)
         service = query.find(tx.view, "service", request.service, access.sees)
         assert isinstance(service, Service), "a lookup of kind service returns a Service"
-        access.authorize_change(tx.view, service)
-        if not access.everything and not access.may_replace_image(tx.view, service):
-            raise PermissionDenied(
-                f"{access.name} may not change what service {service.spec.name} runs: this requires the admin role"
-            )
-        return RefillResponse(volumes=tuple(stage_refill(tx, service, request, is_trial=is_trial)))
+        _authorize_new_data(tx.view, access, service)
+        return Subject(stack_of(service), service)
 
     async def remove(self, request: RemoveRequest, peer: Peer) -> RisksResponse:
         stage, accepted, disks = partial(self.stage_remove, request=request), request.accepted_risks, None
@@ -263,6 +278,14 @@ class ObjectService:
     def stage_remove(self, tx: Transaction, request: RemoveRequest) -> None:
         kind = query.kind_named(request.kind)
         removal.remove(tx, kind, query.find(tx.view, kind, request.ref, tx.sees).id, force=request.force)
+
+
+def _authorize_new_data(view: View, access: Access, service: Service) -> None:
+    access.authorize_change(view, service)
+    if not access.everything and not access.may_replace_image(view, service):
+        raise PermissionDenied(
+            f"{access.name} may not change what service {service.spec.name} runs: this requires the admin role"
+        )
 
 
 def _kind_in(spec: SpecBox) -> Kind | None:

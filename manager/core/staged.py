@@ -50,10 +50,14 @@ class Staged:
 
     def is_refilled(self, service: Service) -> bool:
         """Return whether the service gets new data with this change, which was made for its new spec."""
+        mounted = {mount.source for mount in service.spec.task.container.mounts}
         return any(
-            after.refill.service_id == service.id and after.refill.state == "committed"
+            after.refill.service_id == service.id
+            or after.spec.name in mounted
+            or (after.owner is not None and after.owner.service == service.spec.name)
             for before, after in self.changed(Volume)
-            if before and after and after.refill and after.refill != before.refill
+            if after and after.refill and after.refill.state == "committed"
+            if before is None or before.refill != after.refill
         )
 
     @property

@@ -3,144 +3,237 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Sequence
-from dataclasses import replace
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass, replace
 
 from manager import query
 from manager.core.planner import Transaction
 from manager.core.state import View
-from manager.databases.refills import stopped_tasks, volumes_of_refill, with_refill
+from manager.databases.refill_targets import choose_nodes, is_on_one_node
+from manager.databases.refills import (
+    abandoned,
+    is_intact,
+    list_writers,
+    stopped_tasks,
+    volumes_of_refill,
+    with_refill,
+)
 from manager.mounts import replica_volumes
 from manager.services.desired import update_service
 from manager.volumes import copies as volume_copies
 from manager.volumes.groups import staged_group
+from manager.volumes.replacements import begin_replaced_moment
+from manager.volumes.swaps import give_up_if_stuck
+from pyswarm import previous_release
 from pyswarm.api import LEASE, RefillRequest
 from pyswarm.docker.labels import BACKUP_LABEL
 from pyswarm.errors import Conflict, Invalid
 from pyswarm.identity.stack_names import stack_labels, stack_of
 from pyswarm.objects import DatabaseUpgrade, Refill, Service, Volume, VolumeMove
 from pyswarm.objects.anonymous_volumes import clean_path
-from pyswarm.rules.tasks.states import live
+from pyswarm.plumbing.printable import plain
+from pyswarm.rules import validate
+from pyswarm.rules.tasks.states import live, lost
 from pyswarm.rules.volumes.volume_owners import display_name
+from pyswarm.rules.volumes.volume_state import is_committed
 from pyswarm.specs import VolumeSpec
 
 _ID = re.compile(r"[0-9a-z]{8,32}")
+_MAX_CAUSE = 40
+
+
+@dataclass(frozen=True, slots=True)
+class Subject:
+    """The service or the whole stack whose data a refill replaces."""
+
+    stack: str
+    service: Service | None = None
+    apply_definition: Callable[[], object] = tuple
+    """Stages the specs that a stack gets with its new data. `begin` tries this out, and `commit` keeps it."""
+
+    @property
+    def name(self) -> str:
+        return self.service.spec.name if self.service else self.stack
+
+    @property
+    def key(self) -> tuple[str, str]:
+        """Return `Refill.service_id` and `Refill.stack`."""
+        return (self.service.id, "") if self.service else ("", self.stack)
 
 
 def stage_refill(
-    tx: Transaction, service: Service, request: RefillRequest, *, is_trial: bool = False
+    tx: Transaction, subject: Subject, request: RefillRequest, *, is_trial: bool = False
 ) -> Sequence[Volume]:
-    """Apply a request about the service's refill, and return that refill's volumes. Raises Invalid or Conflict.
+    """Apply a request about a refill, and return that refill's volumes. Raises Invalid or Conflict.
 
     A trial, which the caller undoes, may commit without waiting for the services to stop."""
     volumes = volumes_of_refill(tx.view, request.id)
     refill = volumes[0].refill if volumes else None
-    if refill is not None and refill.service_id != service.id:
-        raise Conflict(f"refill {request.id} is not of service {service.spec.name}")
+    if refill is not None and (refill.service_id, refill.stack) != subject.key:
+        raise Conflict(f"refill {request.id} is not of {subject.name}")
     if refill is None and request.action == "begin":
-        volumes = _begin(tx, service, request)
+        volumes = _begin(tx, subject, request)
     elif refill is not None and refill.state == "committed":
         return volumes  # it is too late to abandon it, and it needs no lease
     elif request.action == "abandon":
-        volumes = with_refill(volumes, replace(refill, state="abandoned")) if refill else []
-    elif refill is None or refill.state == "abandoned":
+        volumes = with_refill(volumes, abandoned(refill)) if refill else []
+    elif refill is None or refill.state == "abandoned" or not is_intact(tx.view, refill, volumes):
         raise Conflict(
-            f"the managers have given up the new data of {service.spec.name}, because this command did not reach "
-            f"them for {LEASE:g} s, or because its volume has changed nodes"
+            f"the managers have given up the new data of {subject.name}, because this command did not reach "
+            f"them for {LEASE:g} s, or because one of its volumes has lost or changed its node"
         )
     elif request.action == "commit":
-        volumes = _commit(
-            tx, service, replace(refill, state="open") if is_trial else refill, volumes, request
-        )
+        volumes = _commit(tx, subject, replace(refill, state="open") if is_trial else refill, request)
     else:
-        volumes = with_refill(volumes, replace(refill, expires_at=tx.now + LEASE))
+        state = "pausing" if (request.action, refill.state) == ("stop", "filling") else refill.state
+        volumes = with_refill(volumes, replace(refill, state=state, expires_at=tx.now + LEASE))
     for volume in volumes:
         tx.put(volume)
     return volumes
 
 
-def _begin(tx: Transaction, service: Service, request: RefillRequest) -> list[Volume]:
+def _begin(tx: Transaction, subject: Subject, request: RefillRequest) -> list[Volume]:
     if not _ID.fullmatch(request.id) or not request.volumes:
         raise Invalid("a refill needs a volume, and an id of 8 to 32 lower-case letters and digits")
-    volumes = [_find_volume(tx, service, name) for name in sorted(set(request.volumes))]
-    for volume in volumes:
-        if problem := _find_obstacle(tx.view, volume, volumes[0].node_id):
-            raise Conflict(f"volume {display_name(volume)} cannot get new data: {problem}")
-    paused = tuple(sorted({_find_neighbour(tx, service, name).id for name in request.paused} - {service.id}))
-    refill = Refill(id=request.id, service_id=service.id, paused=paused, expires_at=tx.now + LEASE)
+    if request.stack or request.fills_first or request.node:
+        previous_release.require_upgraded_managers(tx.view.nodes(), f"replacing the data of {subject.name}")
+    names = sorted(set(request.volumes))
+    may_create = subject.service is None or request.node
+    created = tuple(name for name in names if may_create and tx.view.by_name(Volume, name) is None)
+    for name in created:
+        _create_volume(tx, subject, name, request.node)
+    volumes = [_find_volume(tx, subject, name, is_new=name in created) for name in names]
+    nodes = _choose_nodes(tx, subject, volumes)
+    service_id, stack = subject.key
+    refill = Refill(
+        id=request.id,
+        service_id=service_id,
+        stack=stack,
+        state="filling" if request.fills_first else "pausing",
+        fills_first=request.fills_first,
+        expires_at=tx.now + LEASE,
+        volumes=tuple(volume.spec.name for volume in volumes),
+        created=created,
+    )
+    paused = {_find_neighbour(tx, subject, name).id for name in request.paused}
     started: list[Volume] = []
     for volume in volumes:
+        node_id = nodes[volume.spec.name]
+        if problem := _find_obstacle(tx.view, volume, node_id):
+            raise Conflict(f"volume {display_name(volume)} cannot get new data: {problem}")
         name = f"{volume.spec.name[:200]}.new-{request.id[:8]}"
         if tx.view.by_name(Volume, name) or tx.view.services_with_volume(name):
             raise Conflict(f"volume {name} already exists")
-        spec = VolumeSpec(name=name, labels={**stack_labels(stack_of(service)), BACKUP_LABEL: "false"})
-        tx.put(Volume(id=tx.view.new_id(), spec=spec, node_id=volume.node_id, is_scratch=True))
-        move = VolumeMove(to=volume.node_id, group=volumes[0].id, since=tx.now, source=name)
-        started.append(replace(volume, move=move, trouble="", move_reason=None))
-    return with_refill(started, refill)
+        spec = VolumeSpec(name=name, labels={**stack_labels(subject.stack), BACKUP_LABEL: "false"})
+        tx.put(Volume(id=tx.view.new_id(), spec=spec, node_id=node_id, is_scratch=True))
+        move = VolumeMove(to=node_id, group=volumes[0].id, since=tx.now, source=name)
+        homed = replace(volume, node_id=volume.node_id or node_id, anywhere=False)
+        started.append(replace(homed, move=move, trouble="", move_reason=None))
+    return with_refill(started, replace(refill, paused=tuple(sorted(paused - {service_id}))))
 
 
-def _find_volume(tx: Transaction, service: Service, name: str) -> Volume:
+def _create_volume(tx: Transaction, subject: Subject, name: str, node: str) -> None:
+    """Record a volume that has been removed, or one that carries files to a directory of `node`."""
+    labels = {**stack_labels(subject.stack), **({BACKUP_LABEL: "false"} if node else {})}
+    spec = VolumeSpec(name=name, labels=labels)
+    validate.volume(spec)
+    tx.put(Volume(id=tx.view.new_id(), spec=spec, node_id=node and query.find(tx.view, "node", node).id))
+
+
+def _find_volume(tx: Transaction, subject: Subject, name: str, *, is_new: bool) -> Volume:
     volume = query.find(tx.view, "volume", name, tx.sees)
     assert isinstance(volume, Volume), "a lookup of kind volume returns a Volume"
-    if service.spec.name not in volume_copies.writing_services(tx.view, volume):
-        raise Invalid(f"service {service.spec.name} does not write to volume {display_name(volume)}")
+    if subject.service is None:
+        if stack_of(volume) != subject.stack:
+            raise Invalid(f"volume {display_name(volume)} is not in stack {subject.stack}")
+        return give_up_if_stuck(tx, volume)
+    if not is_new and subject.name not in volume_copies.writing_services(tx.view, volume):
+        raise Invalid(f"service {subject.name} does not write to volume {display_name(volume)}")
     return volume
 
 
-def _find_neighbour(tx: Transaction, service: Service, name: str) -> Service:
+def _choose_nodes(tx: Transaction, subject: Subject, volumes: Sequence[Volume]) -> dict[str, str]:
+    """A stack's volumes go where the services can run that they will have. A service's stay with their old data."""
+    if subject.service:
+        return {volume.spec.name: volume.node_id for volume in volumes}
+    mark = len(tx.changes)
+    subject.apply_definition()
+    nodes = choose_nodes(tx.view, volumes)
+    tx.undo(mark)
+    return nodes
+
+
+def _find_neighbour(tx: Transaction, subject: Subject, name: str) -> Service:
     neighbour = query.find(tx.view, "service", name, tx.sees)
     assert isinstance(neighbour, Service), "a lookup of kind service returns a Service"
-    if stack_of(neighbour) != stack_of(service):
-        raise Invalid(
-            f"service {name} cannot be paused, because it is not in the stack of {service.spec.name}"
-        )
+    if stack_of(neighbour) != subject.stack:
+        raise Invalid(f"service {name} cannot be paused, because it is not in the stack of {subject.name}")
     return neighbour
 
 
 def _find_obstacle(view: View, volume: Volume, node_id: str) -> str | None:
-    if not node_id or volume.node_id != node_id or volume.spec.per_node or volume.spec.driver.options:
+    if not node_id or not is_on_one_node(volume):
         return "its data is not stored on a single node"
-    if any(member.move for member in staged_group(view, volume)):
-        return "it is being moved, restored or copied: wait for that to finish"
+    for member in staged_group(view, volume):
+        # What waits for a lost node cannot finish.
+        if member.move and (is_committed(member) or not lost(view.node(member.move.to))):
+            return "it is being moved, restored or copied: wait for that to finish"
     if not view.is_ready(node_id):
         return f"node {view.hostname(node_id)} is unreachable"
     return None
 
 
-def _commit(
-    tx: Transaction, service: Service, refill: Refill, volumes: Sequence[Volume], request: RefillRequest
-) -> list[Volume]:
-    """Change the spec now, while no task can start, so that each image only ever opens its own data."""
-    if refill.state != "open" or request.spec is None:
-        raise Invalid(
-            f"the refill of {service.spec.name} cannot be committed before it is open, or without a spec"
-        )
+def _commit(tx: Transaction, subject: Subject, refill: Refill, request: RefillRequest) -> list[Volume]:
+    """Change the specs now, while no task can start, so that each image only ever opens its own data."""
+    if refill.state != "open":
+        raise Invalid(f"the refill of {subject.name} cannot be committed before it is open")
+    replaced = [v for v in volumes_of_refill(tx.view, refill.id) if v.spec.name not in refill.created]
+    begin_replaced_moment(tx.view, tx.put, replaced, plain(request.cause)[:_MAX_CAUSE], tx.now)
+    mark = len(tx.changes)
+    if subject.service:
+        _change_service(tx, subject.service, replaced, request)
+    subject.apply_definition()
+    volumes = volumes_of_refill(tx.view, refill.id)
+    if not is_intact(tx.view, refill, volumes):
+        raise Conflict(f"the new specs of {subject.name} do not store each of its volumes on a single node")
+    # New code must not start on old data, even if it is a new service's.
+    changed = {
+        change.obj.id for change in tx.changes[mark:] if refill.stack and isinstance(change.obj, Service)
+    }
+    writers = list_writers(tx.view, refill, volumes)
+    paused = tuple(sorted({*refill.paused, *changed, *writers}))
+    for task in stopped_tasks(tx.view, writers):
+        tx.put(task)
+    for id in paused:  # they may have been crashing for lack of the database
+        for task in list(filter(live, tx.view.tasks_of_service(id))):
+            tx.put(replace(task, not_before=0.0, backoff=0))
+    return with_refill(map(volume_copies.settled, volumes), replace(refill, state="committed", paused=paused))
+
+
+def _change_service(
+    tx: Transaction, service: Service, volumes: Sequence[Volume], request: RefillRequest
+) -> None:
+    if request.spec is None:
+        raise Invalid(f"the refill of {service.spec.name} cannot be committed without a spec")
     for volume in volumes:
         # The new spec would otherwise open data that was not made for it.
         if service.spec.name not in volume_copies.writing_services(tx.view, volume):
             raise Conflict(f"service {service.spec.name} no longer writes to volume {display_name(volume)}")
-    assert volumes[0].move is not None, "it is being refilled"
     previous = request.upgraded_from
     upgrade = previous and DatabaseUpgrade(
         previous=replace(previous, task=replace(previous.task, registry_auth="")),
         volumes=tuple(volume.spec.name for volume in volumes),
-        kept_moment=volumes[0].move.since,
+        kept_moment=next((volume.move.since for volume in volumes if volume.move), 0.0),
         at=tx.now,
+        kept_in=request.kept_in,
     )
     # With an unchanged spec, the tasks that failed on the old data would count against the next.
     is_unchanged = request.spec.task.container == service.spec.task.container
-    changed = update_service(tx, service, request.spec, force=is_unchanged)
+    changed = update_service(tx, service, request.spec, force=is_unchanged and not request.spec.stopped)
     tx.put(replace(changed, last_upgrade=None if request.is_revert else upgrade or service.last_upgrade))
-    for task in stopped_tasks(tx.view, refill):
-        tx.put(task)
-    for id in refill.paused:  # they may have been crashing for lack of the database
-        for task in list(filter(live, tx.view.tasks_of_service(id))):
-            tx.put(replace(task, not_before=0.0, backoff=0))
 
     # A new image may want the volume at another path, which leaves no data behind.
     targets = {clean_path(mount.target) for mount in changed.spec.task.container.mounts if mount.source}
     for covered in replica_volumes.of_service(tx.view, service):
         if covered.owner and covered.owner.path in targets and not covered.contents:
             tx.put(volume_copies.settled(covered))
-    return with_refill(map(volume_copies.settled, volumes), replace(refill, state="committed"))

@@ -1,27 +1,34 @@
-"""The state machine of refills, in which a client makes new data for a service's volumes while that service is stopped.
+"""The state machine of refills, in which a client makes new data for the volumes of a service or a stack.
 
-A refill is a `volume copy` whose sources, the scratch volumes, have yet to be filled. Its volumes go through these
-states together:
+A refill is a `volume copy` whose sources, the scratch volumes, have yet to be filled. Its volumes, which may be on
+several nodes, go through these states together:
 
-    pausing    the services that use the service stop, while it still answers them
-    stopping   waits until no container uses the volumes
-    open       the client's one-off jobs fill the scratch volumes; only they may mount the original ones
-    committed  the service has its new spec, and `volumes.moves` finishes the copy without the client
+    filling    only if it `fills_first`: the client fills the scratch volumes while the services run
+    pausing    the services that use the databases stop, while those still answer them
+    stopping   the services that write to the volumes stop
+    open       unless it `fills_first`, the client's one-off jobs fill the scratch volumes; only they may mount the
+               original ones
+    committed  the services have their new specs, and `volumes.swaps` finishes without the client
     abandoned  waits until the jobs have ended; then the services start on their unchanged data
 
-The client holds a lease until it commits. So if it is killed or cut off, the refill is abandoned."""
+The client holds a lease until it commits. So if it is killed or cut off, the refill is abandoned. So is one that loses
+a node or a volume."""
 
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import replace
 
+from manager import query
 from manager.core.state import Changed, Key, Plan, View
 from manager.mounts.volume_generations import without_move
-from manager.volumes.users import users
+from manager.volumes import copies as volume_copies
+from manager.volumes.users import is_in_use, users
+from pyswarm.identity.stack_names import stack_of
 from pyswarm.identity.workloads import ONE_OFF, workload_of
 from pyswarm.objects import MovePhase, Node, Refill, Service, Task, TaskState, Volume
-from pyswarm.rules.tasks.states import holds_resources, is_job, live
+from pyswarm.rules.databases.database_remedies import can_pause
+from pyswarm.rules.tasks.states import holds_resources, is_job, live, lost
 
 
 class Refills:
@@ -52,8 +59,10 @@ class Refills:
         for job in jobs.values():
             plan.put(replace(job, pending_delete=True))
         for refill in refills.values():
-            for changed in _advance(view, refill, now):
-                plan.put(changed)
+            if refill.state == "abandoned":
+                _release(view, refill, plan)
+            else:
+                plan.puts.extend(_advance(view, refill, now))
         return plan
 
 
@@ -67,20 +76,35 @@ def with_refill(volumes: Iterable[Volume], refill: Refill) -> list[Volume]:
     changed: list[Volume] = []
     for volume in volumes:
         assert volume.move is not None, "it is being refilled"
-        phase: MovePhase = "copied" if refill.state == "pausing" else "stopping"
+        phase: MovePhase = "copied" if refill.state in ("filling", "pausing") else "stopping"
         if refill.state == "abandoned":
             phase = volume.move.phase  # a service that still runs is not stopped for nothing
         changed.append(replace(volume, move=replace(volume.move, phase=phase, refill=refill)))
     return changed
 
 
-def stopped_tasks(view: View, refill: Refill) -> list[Task]:
-    """Return the live tasks of the refilled service, told to stop so that their successors wait for the data.
+def is_intact(view: View, refill: Refill, volumes: Sequence[Volume]) -> bool:
+    """Return whether the refill still has all its volumes, and the nodes that have their new data."""
+    has_all = set(refill.volumes) <= {volume.spec.name for volume in volumes}
+    return has_all and not any(lost(view.node(volume.move.to)) for volume in volumes if volume.move)
+
+
+def list_writers(view: View, refill: Refill, volumes: Sequence[Volume]) -> list[str]:
+    """Return the ids of the services whose data the refill replaces, as far as it may stop and start them."""
+    writers = (service for volume in volumes for service in volume_copies.list_writers(view, volume))
+    own = (service for service in writers if refill.stack and stack_of(service) == refill.stack)
+    services = filter(None, (view.get(Service, refill.service_id), *own))
+    return sorted({service.id for service in services if can_pause(service.spec) and not is_job(service)})
+
+
+def stopped_tasks(view: View, service_ids: Iterable[str]) -> list[Task]:
+    """Return the live tasks of these services, told to stop so that their successors wait for the data.
 
     A delay from crashes on the old data ends here."""
     return [
         replace(task, desired_state=TaskState.SHUTDOWN, stopped_by_refill=True, not_before=0.0)
-        for task in view.tasks_of_service(refill.service_id)
+        for id in service_ids
+        for task in view.tasks_of_service(id)
         if live(task)
     ]
 
@@ -98,18 +122,33 @@ def _jobs_of(view: View, scratch: Volume) -> list[Service]:
 def _advance(view: View, refill: Refill, now: float) -> Sequence[Volume | Task]:
     """Return the refill's volumes in their next state and the tasks that it stops, or nothing if it has to wait."""
     volumes = volumes_of_refill(view, refill.id)
-    is_in_use = any(users(view, volume.spec.name, volume.node_id) for volume in volumes)
-    if refill.state == "abandoned":
-        # A job may still run a server on the original data, which a second server would corrupt.
-        has_jobs = any(_has_jobs(view, volume) for volume in volumes)
-        return () if has_jobs else [without_move(volume) for volume in volumes]
-    if now >= refill.expires_at:
-        return with_refill(volumes, replace(refill, state="abandoned"))
-    if refill.state == "pausing" and not any(_runs(view, id) for id in refill.paused):
-        return [*with_refill(volumes, replace(refill, state="stopping")), *stopped_tasks(view, refill)]
-    if refill.state == "stopping" and not is_in_use:
+    if now >= refill.expires_at or not is_intact(view, refill, volumes):
+        return with_refill(volumes, abandoned(refill))
+    if any(_runs(view, id) for id in refill.held_services):
+        return ()
+    if refill.state == "pausing":
+        writers = list_writers(view, refill, volumes)
+        stopping = replace(refill, state="stopping", paused=tuple(sorted({*refill.paused, *writers})))
+        return [*with_refill(volumes, stopping), *stopped_tasks(view, writers)]
+    if refill.state == "stopping" and not any(is_in_use(view, volume) for volume in volumes):
         return with_refill(volumes, replace(refill, state="open"))
     return ()
+
+
+def abandoned(refill: Refill) -> Refill:
+    return replace(refill, state="abandoned", paused=refill.held_services)
+
+
+def _release(view: View, refill: Refill, plan: Plan) -> None:
+    volumes = volumes_of_refill(view, refill.id)
+    # A job may still run a server on the original data, which a second server would corrupt.
+    if not refill.fills_first and any(_has_jobs(view, volume) for volume in volumes):
+        return
+    for volume in volumes:
+        if volume.spec.name in refill.created and not query.services_with_volume(view, volume):
+            plan.delete(volume)
+        else:
+            plan.put(without_move(volume))
 
 
 def _has_jobs(view: View, volume: Volume) -> bool:
@@ -117,7 +156,7 @@ def _has_jobs(view: View, volume: Volume) -> bool:
     assert volume.move is not None, "it is being refilled"
     scratch = volume.move.source
     is_planned = any(workload_of(job.spec) is ONE_OFF for job in view.services_with_volume(scratch))
-    return is_planned or bool(users(view, scratch, volume.node_id))
+    return is_planned or bool(users(view, scratch, volume.move.to))
 
 
 def _runs(view: View, service_id: str) -> bool:

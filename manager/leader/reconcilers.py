@@ -37,6 +37,7 @@ from manager.volumes.moves import VolumeMoves
 from manager.volumes.owners import VolumeOwners
 from manager.volumes.previews import PreviewVolumes
 from manager.volumes.rejoin import RejoinedNodes
+from manager.volumes.replacements import Replacements
 from pyswarm.objects import ProxyReport
 
 __all__ = ["Meter", "TaskUse", "reconcilers"]
@@ -65,6 +66,7 @@ def reconcilers(
         GroupRecorder(),
         Refills(),
         VolumeMoves(),
+        Replacements(),
         GroupSettings(),
         VolumeFailover(),
         ConstraintEnforcer(),

@@ -48,6 +48,7 @@ from pyswarm.rules.volumes.changed_files import holds_changed_file
 from pyswarm.rules.volumes.group_settings import own_spec
 from pyswarm.rules.volumes.left_data import left_on, with_left_on
 from pyswarm.rules.volumes.volume_groups import needs_several_nodes
+from pyswarm.rules.volumes.volume_state import is_committed
 from pyswarm.specs import Driver, Mount, TaskSpec, VolumeSpec, with_replicas
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
@@ -118,7 +119,7 @@ class Homes:
         Usually the task's node becomes the volume's home node. If the tasks that write to the volume cannot all run on
         one node, each node gets its own volume instead. A volume that no service writes to gets no home node."""
         known = self.record(name)
-        if known is not None and known.node_id == task.node_id:
+        if known is not None and (known.node_id == task.node_id or is_committed(known)):
             return None
         record = known or self._new_record(task, name, mount)
         moved = replace(with_home(record, task.node_id, task.status.timestamp), anywhere=False)
@@ -197,7 +198,9 @@ def _is_closed_to(volume: Volume, task: Task) -> bool:
     if move is None or move.refill is None or move.refill.state != "open" or workload_of(task) is not ONE_OFF:
         return True
     # A refill's own jobs are those that mount its scratch volume.
-    return not any(mount.source == move.source for mount in task.spec.container.mounts)
+    return move.refill.fills_first or not any(
+        mount.source == move.source for mount in task.spec.container.mounts
+    )
 
 
 def in_final_sync(volume: Volume) -> bool:

@@ -83,10 +83,10 @@ def dependent_ids(view: View, service: Service, *, only_removed: bool = False) -
 
 
 def find_pause(view: View, service: Service) -> Reason | None:
-    """Return a reason if a refill of another service's volumes keeps this one from running."""
+    """Return a reason if a refill keeps this service from running."""
     for volume in view.refilled_volumes():
-        refill = volume.refill
-        if refill and service.id in refill.paused and (refilled := view.get(Service, refill.service_id)):
+        if (refill := volume.refill) and service.id in refill.held_services:
+            refilled = view.get(Service, refill.service_id) or service
             return reason(Code.WAITING_FOR_NEW_DATA, service=refilled.spec.name)
     return None
 

@@ -24,7 +24,7 @@ from manager.scheduler.filters import node_reason
 from manager.tasks.retry import retry_failed
 from manager.volumes.groups import staged_group
 from manager.volumes.moves import with_new_move
-from manager.volumes.operations import Operation, admit_operation, cancel_operations
+from manager.volumes.operations import Operation, admit_operation, cancel_operations, refuse_if_committed
 from manager.volumes.restore_members import first_home, members_to_restore
 from manager.volumes.restore_sources import source_named, sources
 from manager.volumes.users import (
@@ -140,6 +140,7 @@ def _choose_for_replica(tx: Transaction, chosen: Volume, node_id: str) -> None:
     owner = chosen.owner
     for other in list(tx.view.inherited_volumes(owner.service, owner.replica)) if owner else ():
         if other.id != chosen.id and left_on(other) and node_id in (other.node_id, *left_on(other)):
+            refuse_if_committed(other)
             tx.put(with_left_on(with_home(without_move(other), node_id, tx.now), ()))
 
 
@@ -287,6 +288,7 @@ def restore_volume(
 def record_loaded_volume(tx: Transaction, volume: Volume, node: str) -> Volume:
     """Record that a client has restored the volume on `node` from a backup file. Raises NotFound."""
     node_id = query.find(tx.view, "node", node).id
+    refuse_if_committed(volume)
     loaded = with_left_on(with_loaded_data(without_move(volume), node_id, tx.now), ())
     tx.put(loaded)
     retry_if_data_was_missing(tx, volume)
@@ -364,6 +366,7 @@ def with_new_spec(volume: Volume, spec: VolumeSpec) -> Volume:
         if not released:
             return with_own_spec(volume, spec)
     if spec.per_node:
+        refuse_if_committed(volume)
         left = OtherData(node_id=volume.node_id) if has_data(volume) and not volume.spec.per_node else None
         volume = replace(with_home(volume, "", volume.meta.updated_at), other_data=left)
     return replace(with_own_spec(volume, spec), scattered=False)

@@ -27,14 +27,14 @@ from pyswarm.status.reasons import move_failure, quote
 
 def writing_services(view: View, volume: Volume) -> list[str]:
     """Return the names of the services whose next tasks would write to the volume."""
-    return sorted(service.spec.name for service in _list_writers(view, volume))
+    return sorted(service.spec.name for service in list_writers(view, volume))
 
 
 def mention_writers(view: View, volume: Volume) -> Phrase:
-    return join(", ", sorted(map(mention, _list_writers(view, volume))))
+    return join(", ", sorted(map(mention, list_writers(view, volume))))
 
 
-def _list_writers(view: View, volume: Volume) -> list[Service]:
+def list_writers(view: View, volume: Volume) -> list[Service]:
     base = volume.spec.labels.get(SLOT_OF_LABEL)
     services = [s for s in writers(view, base or volume.spec.name) if s.spec.volumes_per_slot == bool(base)]
     if owner := replica_volumes.owner(view, volume):

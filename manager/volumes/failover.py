@@ -25,7 +25,7 @@ from manager.volumes.users import eligible_targets, is_data_missing, users
 from pyswarm.objects import Node, NodeState, OtherData, Service, Task, Volume, VolumeCopy
 from pyswarm.rules.tasks.states import lost, running
 from pyswarm.rules.volumes.volume_groups import unfenced
-from pyswarm.rules.volumes.volume_state import allowed_copy_age
+from pyswarm.rules.volumes.volume_state import allowed_copy_age, is_committed
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import copy_failure
 
@@ -167,9 +167,9 @@ def _fenced_by(view: View, group: Sequence[Volume], volume: Volume) -> bool:
 
 
 def _is_uncertain(view: View, volume: Volume) -> bool:
-    """Return whether a recorded replica may be gone: its disk is unchecked, or a restore is about to replace it."""
+    """Return whether a recorded replica may be gone: its disk is unchecked, or new data is about to replace it."""
     is_restoring = volume.move is not None and is_swapping(volume) and view.is_ready(volume.move.to)
-    return is_restoring or awaits_disk_check(view, volume)
+    return is_restoring or is_committed(volume) or awaits_disk_check(view, volume)
 
 
 def _failover_target(view: View, volumes: Sequence[Volume]) -> Node | None:

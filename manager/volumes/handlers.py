@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
+from manager import query
 from manager.auth.rbac import Access
 from manager.core.planner import Transaction
-from manager.volumes import changes
+from manager.volumes import changes, swaps
 from manager.volumes.copy_requests import copy_volume
 from pyswarm.api import (
     UpdateRequest,
@@ -21,8 +22,15 @@ def stage_update(tx: Transaction, volume: Volume, request: UpdateRequest, access
         return changes.request_backup(
             tx, volume, take_over=request.take_over, new_repository=request.new_repository
         )
+    is_sent_elsewhere = (
+        not request.move and request.node is not None and not _is_target(tx, volume, request.node)
+    )
+    if request.snapshot or request.loaded or is_sent_elsewhere:
+        volume = swaps.give_up_if_stuck(tx, volume)
     if request.snapshot:
         return _restore(tx, volume, request, access)
+    if volume.is_scratch and request.node is not None:
+        raise Invalid(f"volume {volume.spec.name} has new data for another volume, and must stay on its node")
     if request.node and request.loaded:
         return changes.record_loaded_volume(tx, volume, request.node)
     if request.node is not None and request.move:
@@ -32,6 +40,10 @@ def stage_update(tx: Transaction, volume: Volume, request: UpdateRequest, access
     if request.spec.volume is not None:
         return changes.relabel_volume(tx, volume, request.spec.volume)
     raise Invalid("the request to update the volume contains no change")
+
+
+def _is_target(tx: Transaction, volume: Volume, node: str) -> bool:
+    return bool(node) and volume.move is not None and query.find(tx.view, "node", node).id == volume.move.to
 
 
 def _restore(tx: Transaction, volume: Volume, request: UpdateRequest, access: Access) -> Volume:

@@ -114,6 +114,8 @@ class VolumeMover(VolumeWork):
         try:
             if moves := await self._run_phase(volumes):
                 await self._controller.submit(lambda tx: _record_moves(tx, volumes, moves))
+                if moves[0].refill and moves[0].error:  # nothing aborts it, so it is repeated
+                    await asyncio.sleep(RETRY_DELAY)
         except (Conflict, Unavailable) as error:  # the next attempt repeats it, possibly under a new leader
             log.info("volume %s: cannot record the move's progress: %s", volumes[0].spec.name, error)
             await asyncio.sleep(RETRY_DELAY)
@@ -125,7 +127,7 @@ class VolumeMover(VolumeWork):
         try:
             if move.source:
                 await self._clone_together(volumes, move.to)
-                return [replace(_move_of(member), phase="finished") for member in volumes]
+                return [replace(_move_of(member), phase="finished", error="") for member in volumes]
             if move.phase == "copying":
                 await self._fetch_images(copy, move)
             async with self._turn(volume, move), self._locks[volume.id]:
@@ -336,9 +338,9 @@ def to_copy(view: View) -> list[Volume]:
 
 
 def _due_batches(view: View) -> list[list[Volume]]:
-    """Return the volumes `to_copy`: the targets of one `volume copy` together, and each other volume alone."""
+    """Return the volumes `to_copy`: the targets of one copy on one node together, and each other volume alone."""
     copying = (volume for volume in view.volumes() if volume.move and volume.move.source)
-    copies = group_by(copying, lambda volume: _move_of(volume).group).values()
+    copies = group_by(copying, lambda volume: (_move_of(volume).group, _move_of(volume).to)).values()
     due = to_copy(view)
     alone = [[volume] for volume in due if not _move_of(volume).source]
     return alone + [targets for targets in copies if all(target in due for target in targets)]

@@ -30,11 +30,14 @@ from manager.mounts.volume_affinity import Homes, local_volumes
 from manager.mounts.volume_generations import arrived, without_move
 from manager.scheduler.filters import node_reason
 from manager.volumes import copies as volume_copies
+from manager.volumes import swaps
 from manager.volumes.move_turns import may_stop_tasks
+from manager.volumes.replacements import begin_replaced_moment
 from manager.volumes.users import (
     about_work,
     arriving_tasks,
     eligible_targets,
+    is_in_use,
     lack_of_room,
     move_group,
     users,
@@ -109,9 +112,11 @@ class VolumeMoves:
                     _gather(view, task, plan, now)
                 continue
             volumes = [v for v in view.volumes() if v.move is not None and v.move.group == key[1]]
-            if not volumes or any(map(_awaits_commit, volumes)):
+            if not volumes:
                 continue
-            if failure := _abandon_reason(view, volumes, plan, key, now):
+            if any(volume.refill for volume in volumes):
+                plan.puts.extend(swaps.advance(view, volumes, now))
+            elif failure := _abandon_reason(view, volumes, plan, key, now):
                 for volume in volumes:
                     plan.put(_aborted(view, volume, failure, now))
             elif not _awaits_turn(view, volumes):
@@ -122,11 +127,6 @@ class VolumeMoves:
             else:
                 plan.wake_at(key, now + TURN_CHECK_PERIOD)
         return plan
-
-
-def _awaits_commit(volume: Volume) -> bool:
-    """Return whether the volume's move is a refill that `manager.databases.refills` still decides about."""
-    return volume.refill is not None and volume.refill.state != "committed"
 
 
 def _waits_with_inherited_volumes(task: Task) -> bool:
@@ -203,8 +203,7 @@ def _abandon_reason(view: View, volumes: Sequence[Volume], plan: Plan, key: Key,
             node = view.get(Node, id)
             if node is None:
                 return reason(Code.MOVE_NODE_REMOVED, node=id)
-            # A refilled volume waits for its node: its service already has the spec for the new data.
-            if node.status.state == NodeState.READY or volume.move.refill:
+            if node.status.state == NodeState.READY:
                 continue
             end = node.status.since + (0.0 if _blocked_by(view, volume, node) else UNREACHABLE_TIMEOUT)
             if end <= now:
@@ -222,8 +221,8 @@ def _find_filled_target(view: View, volumes: Sequence[Volume]) -> Reason | None:
     target = view.node(move.to)
     if home is None or home.spec.availability != "drain" or target is None or node_reason((), target):
         return None
-    is_in_use = any(users(view, volume.spec.name, home.id) for volume in volumes)
-    if is_in_use and (detail := lack_of_room(view, volumes, target)):
+    has_users = any(users(view, volume.spec.name, home.id) for volume in volumes)
+    if has_users and (detail := lack_of_room(view, volumes, target)):
         return reason(Code.MOVE_FAILED, volume=mention(first), detail=phrase("{}", detail))
     return None
 
@@ -269,9 +268,12 @@ def _advance(view: View, volumes: Sequence[Volume], plan: Plan, now: float) -> N
         return
     if phases == {"copied"} and target_ready:
         _enter_phase(plan, volumes, "stopping")
-    elif phases == {"stopping"} and not any(_in_use(view, v) for v in volumes):
+    elif phases == {"stopping"} and not any(is_in_use(view, v) for v in volumes):
         _enter_phase(plan, volumes, "finishing")
     elif phases == {"finished"}:
+        if replaced := [v for v in volumes if v.move and (v.move.snapshot or v.move.source)]:
+            cause = "volume copy" if sources else "volume restore"
+            begin_replaced_moment(view, plan.put, replaced, cause, now)
         for source in sources:
             plan.put(volume_copies.settled(source))
         for volume in volumes:
@@ -280,14 +282,6 @@ def _advance(view: View, volumes: Sequence[Volume], plan: Plan, now: float) -> N
                 plan.put(source)
             is_chosen = volume.move.snapshot or volume.move.source  # which ends a notice about an empty start
             plan.put(with_left_on(arrived(volume, volume.move, now), () if is_chosen else left_on(volume)))
-
-
-def _in_use(view: View, volume: Volume) -> bool:
-    """Return whether a task on the volume's home node may still write to it. During a restore from a backup, the tasks
-    of a home node that is down are ignored, so that the restore does not wait for that node."""
-    lost = not view.is_ready(volume.node_id)
-    restored = volume.move is not None and volume.move.snapshot
-    return not (lost and restored) and bool(users(view, volume.spec.name, volume.node_id))
 
 
 def _enter_phase(plan: Plan, volumes: Sequence[Volume], phase: MovePhase) -> None:
@@ -332,6 +326,8 @@ def drain_target(view: View, volumes: Sequence[Volume], plan: Plan) -> str:
     A node that already has a replica of one of the volumes is preferred, because less data must be copied. One that
     warns about its disk comes last. Whether the data fits shows before the first pass, which then fails at once.
     The tasks of other moves, under way or in `plan`, count as if they had arrived."""
+    if any(volume.is_scratch for volume in volumes):
+        return ""  # its refill needs it where it is
     failed = {node_id for volume in volumes for node_id in volume.failed_targets}
     with_replica = {copy.node_id for volume in volumes for copy in volume.copies}
     planned = (obj for obj in plan.puts if isinstance(obj, Volume))

@@ -12,6 +12,7 @@ from pyswarm.errors import Conflict
 from pyswarm.identity.mentions import mention
 from pyswarm.objects import Volume, VolumeMove
 from pyswarm.rules.tasks.states import lost
+from pyswarm.rules.volumes.volume_state import is_committed
 from pyswarm.status.codes import Code
 from pyswarm.status.phrases import phrase
 from pyswarm.status.reasons import reason, with_move_failure
@@ -23,7 +24,7 @@ class Operation(Enum):
     MOVE = "moving to another node"
     RESTORE = "being restored"
     COPY = "being replaced by a copy"
-    REFILL = "getting new data from a database's upgrade"
+    REFILL = "getting new data"
 
 
 def operation_of(move: VolumeMove) -> Operation:
@@ -39,6 +40,7 @@ def admit_operation(tx: Transaction, group: Iterable[Volume], wanted: Operation)
 
     One of the same kind amends the running one, as when a move gets another target."""
     for member in group:
+        refuse_if_committed(member)
         if member.move is None or (running := operation_of(member.move)) is wanted:
             continue
         if running is not Operation.RESTORE and lost(tx.view.node(member.node_id)):
@@ -46,11 +48,24 @@ def admit_operation(tx: Transaction, group: Iterable[Volume], wanted: Operation)
         raise Conflict(phrase("volume {} is {}: wait for that to finish", mention(member), running.value))
 
 
+def refuse_if_committed(volume: Volume) -> None:
+    """Raise Conflict if the volume's services have the specs for data that is not yet in place."""
+    if is_committed(volume):
+        raise Conflict(
+            phrase(
+                "volume {} is switching to its new data: see `pyswarm why {}`",
+                mention(volume),
+                mention(volume),
+            )
+        )
+
+
 def cancel_operations(tx: Transaction, group: Iterable[Volume]) -> None:
     """Cancel what runs on these volumes, for every volume that takes part. Raises Conflict if it is too late."""
     operation_ids = {member.move.group for member in group if member.move}
     cancelled = [(v, v.move) for v in tx.view.volumes() if v.move and v.move.group in operation_ids]
     for volume, move in cancelled:
+        refuse_if_committed(volume)
         if move.refill and tx.view.is_ready(move.to):  # its jobs may have the volume open
             raise Conflict(
                 phrase(

@@ -86,6 +86,17 @@ def users(view: View, name: str, node_id: str) -> Sequence[Task]:
     ]
 
 
+def is_in_use(view: View, volume: Volume) -> bool:
+    """Return whether a task on the volume's home node may still write to it.
+
+    Data that comes from a backup, or from a refill on another node, does not wait for a home node that is down."""
+    move = volume.move
+    is_home_needless = move is not None and (move.snapshot or (move.refill and move.to != volume.node_id))
+    if is_home_needless and not view.is_ready(volume.node_id):
+        return False
+    return bool(users(view, volume.spec.name, volume.node_id))
+
+
 def about_work(view: View, text: str, volumes: Sequence[Volume]) -> Phrase:
     """Return a node's text about work on these volumes. It may name any of them, or any service that uses one."""
     services = (service for volume in volumes for service in view.services_with_volume(volume.spec.name))

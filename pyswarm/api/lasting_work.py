@@ -58,7 +58,9 @@ def reboot(request: RebootNodesRequest, response: object) -> LastingWork | None:
 def refill(request: RefillRequest, response: object) -> LastingWork | None:
     if request.action != "commit":
         return None  # it ends with its client
-    return LastingWork(f"switch of {request.service} to its new data", "see `pyswarm status`")
+    return LastingWork(
+        f"switch of {request.service or request.stack} to its new data", "see `pyswarm status`"
+    )
 
 
 def deploy(request: DeployRequest, response: object) -> LastingWork | None:

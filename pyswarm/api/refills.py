@@ -1,9 +1,10 @@
-"""Messages of the Control service for refilling a service's volumes. See `manager.databases.refills`."""
+"""Messages of the Control service for refilling volumes. See `manager.databases.refills`."""
 
 from __future__ import annotations
 
 from typing import Literal
 
+from pyswarm.api.releases import RollbackStackRequest
 from pyswarm.objects import Reason, Volume
 from pyswarm.plumbing.message import Message, dataclass
 from pyswarm.specs import ServiceSpec
@@ -14,12 +15,14 @@ LEASE = 30.0
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RefillRequest(Message):
-    action: Literal["renew", "begin", "commit", "abandon"] = "renew"
+    action: Literal["renew", "begin", "commit", "abandon", "stop"] = "renew"
+    """`stop` follows once a refill that `fills_first` has its data."""
     id: str
     """Chosen by the client that begins the refill, so that every request is safe to repeat."""
-    service: str
+    service: str = ""
+    """The service whose data is replaced. A request has either this or `stack`."""
     volumes: tuple[str, ...] = ()
-    """For `begin`: the names of the service's volumes that get new data."""
+    """For `begin`: the names of the volumes that get new data. A stack's may have been removed, or lost their node."""
     paused: tuple[str, ...] = ()
     """For `begin`: the names of the services that stop first, and start again when the refill has ended."""
     spec: ServiceSpec | None = None
@@ -29,6 +32,18 @@ class RefillRequest(Message):
     is_revert: bool = False
     """For `commit`: whether the new data is that from before the last upgrade."""
     accepted_risks: tuple[str, ...] = ()
+    stack: str = ""
+    fills_first: bool = False
+    """For `begin`: see `Refill.fills_first`."""
+    rollback: RollbackStackRequest | None = None
+    """The code and settings that the stack gets with the commit. `begin` tries them out."""
+    cause: str = ""
+    """For `commit`: the command that replaces the data, for `StackMoment.cause`."""
+    node: str = ""
+    """For `begin`, if the service's files are in a directory of this node: the volumes are created there, and only
+    carry the new files, which the client then copies."""
+    kept_in: str = ""
+    """For `commit`: see `DatabaseUpgrade.kept_in`."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -126,6 +126,8 @@ class DatabaseUpgrade(Message):
     """The `Volume.kept_moment` of that data."""
     at: float = 0.0
     """When the service got the new image."""
+    kept_in: str = ""
+    """If the files were in a node's directory: the volume with a copy of the old ones, in place of `volumes`."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -175,6 +177,8 @@ class Service(Message):
     """The ids of the nodes that have kept logs of its deleted tasks."""
     logs_lost_at: float = 0.0
     """The last time at which some of those logs were lost with their node."""
+    data_replaced_at: float = 0.0
+    """Set while its `pre_deploy` command is due, because data of its stack was replaced at this time."""
 
     @property
     def schedule_paused(self) -> bool:

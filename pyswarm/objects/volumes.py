@@ -37,15 +37,28 @@ class Generation(Message):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Refill(Message):
-    """The making of new data for a service's volumes by a client. See `manager.databases.refills`."""
+    """The making of new data for volumes by a client. See `manager.databases.refills`."""
 
     id: str
     service_id: str
-    state: Literal["pausing", "stopping", "open", "committed", "abandoned"] = "pausing"
+    """The service whose spec changes with the data, or "" in a refill of `stack`."""
+    state: Literal["filling", "pausing", "stopping", "open", "committed", "abandoned"] = "pausing"
     paused: tuple[str, ...] = ()
-    """The ids of the other services that do not run meanwhile."""
+    """The ids of the services that do not run meanwhile. Those that write to the volumes are added last."""
     expires_at: float = 0.0
     """When the client's lease ends."""
+    stack: str = ""
+    fills_first: bool = False
+    """Whether the new data is made while the services still run, and so without access to their volumes."""
+    volumes: tuple[str, ...] = ()
+    """The names of all its volumes. It is abandoned if one of them leaves it."""
+    created: tuple[str, ...] = ()
+    """Those of `volumes` that did not exist before it."""
+
+    @property
+    def held_services(self) -> tuple[str, ...]:
+        """Return the ids of the services that must not run now."""
+        return () if self.state == "filling" else self.paused
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

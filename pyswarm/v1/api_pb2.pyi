@@ -1589,7 +1589,7 @@ class RebootNodesRequest(_message.Message):
     def __init__(self, node_ids: _Optional[_Iterable[str]] = ..., cancel: _Optional[bool] = ..., accepted_risks: _Optional[_Union[_objects_pb2.StringList, _Mapping]] = ...) -> None: ...
 
 class RefillRequest(_message.Message):
-    __slots__ = ("action", "id", "service", "volumes", "paused", "spec", "upgraded_from", "is_revert", "accepted_risks")
+    __slots__ = ("action", "id", "service", "volumes", "paused", "spec", "upgraded_from", "is_revert", "accepted_risks", "stack", "fills_first", "rollback", "cause", "node", "kept_in")
     ACTION_FIELD_NUMBER: _ClassVar[int]
     ID_FIELD_NUMBER: _ClassVar[int]
     SERVICE_FIELD_NUMBER: _ClassVar[int]
@@ -1599,6 +1599,12 @@ class RefillRequest(_message.Message):
     UPGRADED_FROM_FIELD_NUMBER: _ClassVar[int]
     IS_REVERT_FIELD_NUMBER: _ClassVar[int]
     ACCEPTED_RISKS_FIELD_NUMBER: _ClassVar[int]
+    STACK_FIELD_NUMBER: _ClassVar[int]
+    FILLS_FIRST_FIELD_NUMBER: _ClassVar[int]
+    ROLLBACK_FIELD_NUMBER: _ClassVar[int]
+    CAUSE_FIELD_NUMBER: _ClassVar[int]
+    NODE_FIELD_NUMBER: _ClassVar[int]
+    KEPT_IN_FIELD_NUMBER: _ClassVar[int]
     action: str
     id: str
     service: str
@@ -1608,7 +1614,13 @@ class RefillRequest(_message.Message):
     upgraded_from: _objects_pb2.ServiceSpec
     is_revert: bool
     accepted_risks: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, action: _Optional[str] = ..., id: _Optional[str] = ..., service: _Optional[str] = ..., volumes: _Optional[_Iterable[str]] = ..., paused: _Optional[_Iterable[str]] = ..., spec: _Optional[_Union[_objects_pb2.ServiceSpec, _Mapping]] = ..., upgraded_from: _Optional[_Union[_objects_pb2.ServiceSpec, _Mapping]] = ..., is_revert: _Optional[bool] = ..., accepted_risks: _Optional[_Iterable[str]] = ...) -> None: ...
+    stack: str
+    fills_first: bool
+    rollback: RollbackStackRequest
+    cause: str
+    node: str
+    kept_in: str
+    def __init__(self, action: _Optional[str] = ..., id: _Optional[str] = ..., service: _Optional[str] = ..., volumes: _Optional[_Iterable[str]] = ..., paused: _Optional[_Iterable[str]] = ..., spec: _Optional[_Union[_objects_pb2.ServiceSpec, _Mapping]] = ..., upgraded_from: _Optional[_Union[_objects_pb2.ServiceSpec, _Mapping]] = ..., is_revert: _Optional[bool] = ..., accepted_risks: _Optional[_Iterable[str]] = ..., stack: _Optional[str] = ..., fills_first: _Optional[bool] = ..., rollback: _Optional[_Union[RollbackStackRequest, _Mapping]] = ..., cause: _Optional[str] = ..., node: _Optional[str] = ..., kept_in: _Optional[str] = ...) -> None: ...
 
 class RefillResponse(_message.Message):
     __slots__ = ("volumes", "risks")

@@ -160,12 +160,12 @@ async def replaced_data(client: Client, volume: Volume, before: Sequence[Volume]
     left = [
         ReplacedData(old, left_on=hosts[old.node_id])
         for old in group.values()
-        if move.snapshot and old.node_id != move.to and old.node_id in hosts
+        if (move.snapshot or move.refill) and old.move and old.node_id != old.move.to and old.node_id in hosts
     ]
     return left + [
         ReplacedData(old, kept_in=kept.spec.name)
         for kept in await client.volumes([("label", KEPT_OF)])
-        if kept.node_id == move.to
+        if (old := group.get(kept.spec.labels[KEPT_OF]))
+        and kept.node_id == (old.move or move).to
         and kept.meta.created_at >= move.since
-        and (old := group.get(kept.spec.labels[KEPT_OF]))
     ]

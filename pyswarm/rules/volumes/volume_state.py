@@ -5,7 +5,9 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import replace
 
+from pyswarm.identity.stack_names import stack_of
 from pyswarm.objects import Cluster, Node, Reason, Volume, VolumeMove
+from pyswarm.rules.tasks.states import lost
 from pyswarm.rules.volumes.backup_rules import backup_settings
 from pyswarm.specs import COPY_EVERY
 from pyswarm.status.codes import Code
@@ -100,3 +102,31 @@ def move_outcome(move: VolumeMove) -> str:
 def copied_at(volume: Volume) -> float:
     """Return the time of the volume's newest copy; 0 if it has none."""
     return max((copy.at for copy in volume.copies), default=0.0)
+
+
+def is_committed(volume: Volume) -> bool:
+    """Return whether the volume is in a refill that can no longer be abandoned."""
+    return volume.refill is not None and volume.refill.state == "committed"
+
+
+def is_swap_stuck(volume: Volume, target: Node | None) -> bool:
+    """Return whether a committed refill cannot put the volume's new data in place on the node `target` for now."""
+    move = volume.move
+    if move is None or not is_committed(volume) or move.phase == "finished":
+        return False
+    return bool(move.error) or lost(target)
+
+
+def describe_stuck_swap(volume: Volume, nodes: Mapping[str, Node]) -> str | None:
+    """Return why the volume's new data is not in place yet and how to give it up, if its swap is stuck."""
+    if volume.move is None or not is_swap_stuck(volume, target := nodes.get(volume.move.to)):
+        return None
+    name, host = volume.spec.name, target.hostname_or_id if target else volume.move.to
+    cause = f"node {host} is down" if lost(target) else f"node {host} reports: {volume.move.error}"
+    commands = f"`pyswarm volume restore {name}`"
+    if stack := stack_of(volume):
+        commands = f"`pyswarm stack restore {stack}` or {commands}"
+    return (
+        f"The new data of {name} is not in place, because {cause}. The managers keep trying, and its services wait. "
+        f"To give that data up, run {commands}"
+    )

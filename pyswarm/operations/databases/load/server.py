@@ -13,10 +13,10 @@ from pyswarm.objects import Task
 from pyswarm.objects.anonymous_volumes import clean_path, is_within
 from pyswarm.operations.databases import tools
 from pyswarm.operations.databases.jobs import describe_job, on_node, running_job
-from pyswarm.operations.databases.load.events import Notice, OnEvent, Step
 from pyswarm.operations.databases.load.planning import LoadPlan, Target
 from pyswarm.operations.databases.load.reading import DumpReader, edited
 from pyswarm.operations.databases.tools import ToolFailed, describe_server
+from pyswarm.operations.volumes.events import Notice, OnEvent, Step, StepBegun
 from pyswarm.remote.wait import last_lines
 from pyswarm.rules.data import engines
 from pyswarm.rules.databases.dumps import mysql, postgresql
@@ -74,7 +74,7 @@ async def make_files(
     """Make the new files in `mount`, which stands in for the target's. The server has stopped when this returns."""
     target = plan.target
     database, scripts = target.database, target.database.tools
-    on_event(Step.INITIALIZING)
+    on_event(StepBegun(Step.INITIALIZING))
     spec = describe_job(database.service.spec, _describe_container(target, mount), "load")
     async with running_job(client, on_node(spec, target.node_id), await_end=True) as task:
         server = await _await_server(client, task, target)
@@ -85,9 +85,9 @@ async def make_files(
         accounts = carried.accounts or await tools.run(client, task, scripts.command(scripts.accounts))
         try:
             await tools.run(client, task, scripts.command(scripts.prepare, *load.arguments), accounts)
-            on_event(Step.LOADING)
+            on_event(StepBegun(Step.LOADING))
             await _load(client, task, target, load, reader, on_event)
-            on_event(Step.FINISHING)
+            on_event(StepBegun(Step.FINISHING))
             await _report_missing_database(client, task, load, on_event)
             output = await tools.run(client, task, scripts.command(scripts.finish, *load.arguments), accounts)
             if carried.settings:

@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING
 
 from pyswarm.errors import Invalid
 from pyswarm.objects import Service, Task
-from pyswarm.operations.databases.upgrade.events import OnEvent
 from pyswarm.operations.databases.upgrade.jobs import Job
+from pyswarm.operations.volumes.events import OnEvent
 from pyswarm.rules.data.versions import Server
 from pyswarm.specs import ContainerSpec, Mount, ServiceSpec
 

@@ -7,9 +7,9 @@ from __future__ import annotations
 
 import json
 
-from pyswarm.operations.databases.upgrade.events import OnEvent, Step, StepBegun
 from pyswarm.operations.databases.upgrade.jobs import Job
 from pyswarm.operations.databases.upgrade.methods import Change, RowCounts, in_place, refuse
+from pyswarm.operations.volumes.events import OnEvent, Step, StepBegun
 
 # The server gets none of the service's options, so it asks for no password. `storage.bson` has those that the files
 # depend on. Documents that expire must stay until both servers have counted them.

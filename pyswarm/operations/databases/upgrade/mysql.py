@@ -6,9 +6,9 @@ MariaDB and older versions of MySQL need their upgrade program too."""
 from __future__ import annotations
 
 from pyswarm.operations.databases.upgrade.containers import server_flags
-from pyswarm.operations.databases.upgrade.events import OnEvent, Step, StepBegun
 from pyswarm.operations.databases.upgrade.jobs import Job
 from pyswarm.operations.databases.upgrade.methods import Change, RowCounts, Side, in_place, refuse
+from pyswarm.operations.volumes.events import OnEvent, Step, StepBegun
 from pyswarm.rules.data.engines import MARIADB, MYSQL, version_numbers
 from pyswarm.rules.data.versions import Server
 from pyswarm.specs import ContainerSpec

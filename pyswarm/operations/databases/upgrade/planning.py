@@ -25,11 +25,11 @@ from pyswarm.operations.databases.upgrade.containers import (
     with_recorded_image,
     with_server_of,
 )
-from pyswarm.operations.databases.upgrade.events import OnEvent, Step, StepBegun
 from pyswarm.operations.databases.upgrade.jobs import OLD_DATA, plain_mount, start_job
 from pyswarm.operations.databases.upgrade.methods import Change, Facts, Method, Side
 from pyswarm.operations.databases.upgrade.writers import find_writers, require_one_replica
 from pyswarm.operations.events import ignore
+from pyswarm.operations.volumes.events import OnEvent, Step, StepBegun
 from pyswarm.operations.volumes.refilling import wait_for_refills
 from pyswarm.plumbing.grouping import group_by
 from pyswarm.rules.data import engines
@@ -120,7 +120,7 @@ async def plan_upgrade(
 
     Raises NothingToConvert, or Invalid with the way that works instead."""
     service = await client.get(Service, name)
-    await wait_for_refills(client, service, lambda: on_event(StepBegun(Step.AWAITING_EARLIER)))
+    await wait_for_refills(client, service, on_event)
     on_event(StepBegun(Step.CHECKING))
     service = await client.get(Service, service.id)
     require_one_replica(service)

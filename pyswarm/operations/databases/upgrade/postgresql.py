@@ -19,9 +19,9 @@ from pyswarm.operations.databases import tools
 from pyswarm.operations.databases.tools import ToolFailed
 from pyswarm.operations.databases.upgrade import postgresql_scripts as scripts
 from pyswarm.operations.databases.upgrade.containers import server_flags
-from pyswarm.operations.databases.upgrade.events import Notice, OnEvent, Step, StepBegun
 from pyswarm.operations.databases.upgrade.jobs import WORK_DIRECTORY, Job
 from pyswarm.operations.databases.upgrade.methods import Change, Facts, Method, Needs, RowCounts, refuse
+from pyswarm.operations.volumes.events import Notice, OnEvent, Step, StepBegun
 from pyswarm.plumbing.concurrency import both
 from pyswarm.rules.data.engines import POSTGRESQL
 from pyswarm.rules.databases.dumps.postgresql import TOOLS

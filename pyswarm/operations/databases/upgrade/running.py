@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Mapping, Sequence
-from contextlib import AsyncExitStack, suppress
+from collections.abc import Mapping, Sequence
+from contextlib import AsyncExitStack
 from dataclasses import dataclass, replace
 from functools import partial
 from typing import TYPE_CHECKING
@@ -11,24 +11,21 @@ from typing import TYPE_CHECKING
 from pyswarm.api.node_commands import SeedVolume
 from pyswarm.docker import human
 from pyswarm.docker.labels import KEPT_OF
-from pyswarm.errors import Conflict, NotFound, PyswarmError, reworded
+from pyswarm.errors import Conflict, NotFound
 from pyswarm.objects import DatabaseUpgrade, Service, Volume
 from pyswarm.objects.anonymous_volumes import is_within, mount_at
 from pyswarm.operations.databases.upgrade.containers import with_server_of
-from pyswarm.operations.databases.upgrade.events import Notice, OnEvent, Step, StepBegun
 from pyswarm.operations.databases.upgrade.jobs import OLD_DATA, plain_mount, start_job
 from pyswarm.operations.databases.upgrade.methods import RowCounts, Side
 from pyswarm.operations.databases.upgrade.planning import PROBE_LIFETIME, UpgradePlan
 from pyswarm.operations.databases.upgrade.writers import find_writers, require_one_replica
 from pyswarm.operations.events import ignore
 from pyswarm.operations.volumes.copies import ReplacedData, arrived, copies_of
-from pyswarm.operations.volumes.refilling import Refill, Replacement, wait_for_refills
-from pyswarm.plumbing.clock import SystemClock
+from pyswarm.operations.volumes.events import OnEvent, Step, StepBegun
+from pyswarm.operations.volumes.refilling import Replacement, Scratch, replace_data, wait_for_refills
 from pyswarm.plumbing.concurrency import both
 from pyswarm.remote import node_client
-from pyswarm.remote.wait import NotConverged, Wait, converged
 from pyswarm.rules.data.mounts import written_sources
-from pyswarm.rules.services.convergence.progress import Progress
 from pyswarm.specs import Mount, ServiceSpec
 
 if TYPE_CHECKING:
@@ -63,38 +60,33 @@ async def upgrade_database(client: Client, plan: UpgradePlan, on_event: OnEvent 
     Until the switch, a failure or a cancellation leaves the old data in place, and the services start again."""
     change = plan.change
     replacement = Replacement(
-        service=change.service,
-        volumes=plan.volumes,
+        subject=change.service,
+        volumes=[volume.spec.name for volume in plan.volumes],
         paused=plan.paused,
+        cause="database upgrade",
+        way_back=lambda _: f"pyswarm database upgrade --revert {change.service.spec.name}",
         change_spec=partial(with_server_of, other=change.new.spec),
         upgraded_from=change.old.spec,
     )
-    refill, rows = Refill(client, replacement), dict[str, int]()
+    rows: dict[str, int] = {}
 
-    async def fill(scratch: Mapping[str, str]) -> None:
-        rows.update(await _convert(client, plan, refill, scratch, on_event))
+    async def fill(scratch: Scratch) -> None:
+        on_event(StepBegun(Step.PREPARING))
+        await _seed(client, plan, scratch.names)
+        rows.update(await _convert(client, plan, scratch, on_event))
 
-    replaced = await _replace_data(client, refill, replacement, fill, on_event)
-    try:
-        await wait_until_serving(client, change.service, plan.paused, on_event)
-    except NotConverged as error:
-        name = change.service.spec.name
-        raise NotConverged(
-            f"{error}\nThe data was upgraded. To return to the old data, run `pyswarm database upgrade --revert {name}`"
-        ) from None
-    return Upgraded(rows, replaced)
+    return Upgraded(rows, await replace_data(client, replacement, fill, on_event))
 
 
-async def _convert(
-    client: Client, plan: UpgradePlan, refill: Refill, scratch: Mapping[str, str], on_event: OnEvent
-) -> RowCounts:
-    on_event(StepBegun(Step.PREPARING))
-    change, method = plan.change, plan.method
+async def _seed(client: Client, plan: UpgradePlan, scratch: Mapping[str, str]) -> None:
     for name, scratch_name in scratch.items():
-        emptied = () if method.is_in_place else tuple(p.path for p in plan.places if p.volume == name)
+        emptied = () if plan.method.is_in_place else tuple(p.path for p in plan.places if p.volume == name)
         seed = SeedVolume(name=scratch_name, source=name, emptied=emptied, size=plan.size)
         await node_client.ask(client, seed, node=plan.node.id)
 
+
+async def _convert(client: Client, plan: UpgradePlan, volumes: Scratch, on_event: OnEvent) -> RowCounts:
+    change, method, scratch = plan.change, plan.method, volumes.names
     if method.is_in_place:
         old_mounts, new_mounts = _on_scratch(change.old, scratch), _on_scratch(change.new, scratch)
     else:
@@ -105,7 +97,7 @@ async def _convert(
             jobs.enter_async_context(start_job(client, change.new.spec, new_mounts, role="new")),
         )
         # Only a job that exists while the refill is open is ended before the service may open its data again.
-        await refill.renew()
+        await volumes.renew()
         before, after = await method.convert(change, old, new, on_event)
         # The switch goes on after a power cut, so the new files must be on the disk before it begins.
         await new.run('sync -f "$1" 2> /dev/null || sync', change.new.directory)
@@ -162,66 +154,10 @@ def require_equal_counts(before: RowCounts, after: RowCounts) -> None:
         )
 
 
-async def _replace_data(
-    client: Client,
-    refill: Refill,
-    replacement: Replacement,
-    fill: Callable[[Mapping[str, str]], Awaitable[None]],
-    on_event: OnEvent,
-) -> list[ReplacedData]:
-    """Run the refill. If it fails before the switch, the error says whether the services run again."""
-    service = replacement.service
-
-    async def fill_and_report(scratch: Mapping[str, str]) -> None:
-        await fill(scratch)
-        on_event(StepBegun(Step.SWITCHING))
-
-    await refill.check_risks()
-    on_event(StepBegun(Step.STOPPING))
-    try:
-        return await refill.run(fill_and_report)
-    except PyswarmError as error:
-        if refill.is_committed:
-            raise
-        outcome = await _await_resumption(client, replacement, on_event)
-        raise reworded(error, f"{error}\nThe data of {service.spec.name} is unchanged, {outcome}") from None
-    except BaseException:
-        on_event(Notice(refill.describe_interruption()))
-        raise
-
-
-async def _await_resumption(client: Client, replacement: Replacement, on_event: OnEvent) -> str:
-    on_event(StepBegun(Step.RESUMING))
-    with suppress(PyswarmError):
-        node_ids = {node.id for node in await node_client.ready(client)}
-        if replacement.volumes[0].node_id in node_ids:
-            await wait_for_refills(client, replacement.service)
-            await wait_until_serving(client, replacement.service, replacement.paused)
-            return "and its services run again"
-    return "but its services do not run yet: see `pyswarm status`"
-
-
-class _Unseen:
-    def show(self, found: Sequence[Progress], waiting: float) -> None:
-        pass
-
-    def finish(self, found: Sequence[Progress]) -> None:
-        pass
-
-
-async def wait_until_serving(
-    client: Client, database: Service, paused: Sequence[Service], on_event: OnEvent = ignore
-) -> None:
-    """Wait for the database and its paused services. Raises NotConverged."""
-    on_event(StepBegun(Step.STARTING))
-    ids = [service.id for service in (database, *paused) if not service.spec.cron]
-    await converged(client, Wait(services=ids), SystemClock(), _Unseen())
-
-
 async def plan_revert(client: Client, name: str, on_event: OnEvent = ignore) -> RevertPlan:
     """Plan the return to the data and the image from before the service's last upgrade. Raises NotFound."""
     service = await client.get(Service, name)
-    await wait_for_refills(client, service, lambda: on_event(StepBegun(Step.AWAITING_EARLIER)))
+    await wait_for_refills(client, service, on_event)
     service = await client.get(Service, service.id)
     candidates = await client.volumes([("label", KEPT_OF)])
     if (upgrade := service.last_upgrade) is None:
@@ -274,19 +210,19 @@ async def revert_upgrade(client: Client, plan: RevertPlan, on_event: OnEvent = i
             on_event(StepBegun(Step.PREPARING))
             await arrived(client, await client.move(kept, node_id))
 
-    async def fill(scratch: Mapping[str, str]) -> None:
+    async def fill(scratch: Scratch) -> None:
         on_event(StepBegun(Step.COPYING))
-        for name, scratch_name in scratch.items():
+        for name, scratch_name in scratch.names.items():
             seed = SeedVolume(name=scratch_name, source=plan.kept[name].spec.name, size=plan.sizes[name])
             await node_client.ask(client, seed, node=node_id)
 
     replacement = Replacement(
-        service=plan.service,
-        volumes=plan.volumes,
+        subject=plan.service,
+        volumes=plan.upgrade.volumes,
+        cause="database upgrade --revert",
+        way_back=lambda _: "",
         paused=plan.paused,
         change_spec=partial(with_server_of, other=plan.upgrade.previous),
         is_revert=True,
     )
-    replaced = await _replace_data(client, Refill(client, replacement), replacement, fill, on_event)
-    await wait_until_serving(client, plan.service, plan.paused, on_event)
-    return replaced
+    return await replace_data(client, replacement, fill, on_event)

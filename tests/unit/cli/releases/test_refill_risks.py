@@ -11,7 +11,7 @@ import pytest
 from pyswarm.client import Client
 from pyswarm.errors import Unconfirmed
 from pyswarm.objects import Service, Volume
-from pyswarm.operations.volumes.refilling import Refill, Replacement
+from pyswarm.operations.volumes.refilling import Replacement, replace_data
 from pyswarm.specs import PortConfig, with_container
 from pyswarm.transport.consent import Consent
 from tests.unit.service_data import DATA, POSTGRES_16, image, postgres, report_content
@@ -21,9 +21,9 @@ from tests.unit.stack_releases import service, specs, write
 @pytest.fixture
 def shop(swarm, project, monkeypatch):
     """A stack in Swarm's form, whose anonymous volumes end with their tasks."""
-    monkeypatch.setattr(
-        "pyswarm.operations.volumes.refilling.arrived", AsyncMock()
-    )  # no node would swap the data
+    # No node would swap the data.
+    monkeypatch.setattr("pyswarm.operations.volumes.refilling._Refill.finish", AsyncMock())
+    monkeypatch.setattr("pyswarm.operations.volumes.refilling.start_on_new_data", AsyncMock())
     write(
         project,
         {"db": postgres(16), "web": service(volumes=["files:/files"])},
@@ -45,14 +45,14 @@ def refill(shop, change_spec, *accepted):
         async with Client.local(shop.run_dir / "pyswarm.sock") as plain:
             client = plain.with_consent(Consent(warn=lambda _: None, accepted=accepted, checks_first=True))
             replacement = Replacement(
-                service=await client.get(Service, "shop_db"),
-                volumes=[await client.get(Volume, "shop_data")],
+                cause="test",
+                way_back=lambda _: "",
+                subject=await client.get(Service, "shop_db"),
+                volumes=["shop_data"],
                 paused=[await client.get(Service, "shop_web")],
                 change_spec=change_spec,
             )
-            operation = Refill(client, replacement)
-            await operation.check_risks()
-            await operation.run(lambda _: asyncio.sleep(0))
+            await replace_data(client, replacement, lambda _: asyncio.sleep(0))
 
     asyncio.run(run())
 

@@ -6,12 +6,13 @@ from dataclasses import replace
 
 import pytest
 
-from manager.databases.refill_requests import stage_refill
+from manager.databases.refill_requests import Subject, stage_refill
 from manager.services.desired import create_service, update_service
 from manager.volumes.replication import backups_due
 from pyswarm.api import LEASE, RefillRequest
 from pyswarm.errors import Conflict, Invalid
 from pyswarm.identity.one_off import one_off
+from pyswarm.identity.stack_names import stack_of
 from pyswarm.objects import Service, Volume
 from pyswarm.rules.tasks.states import live, running
 from pyswarm.rules.volumes.generations import generation_of
@@ -31,7 +32,8 @@ def stage(stage):
 
 def send(stage, action, id=ID, **fields):
     request = RefillRequest(action=action, id=id, service="db", **fields)
-    stage._change(lambda tx: stage_refill(tx, stage.view.by_name(Service, "db"), request))
+    service = stage.view.by_name(Service, "db")
+    stage._change(lambda tx: stage_refill(tx, Subject(stack_of(service), service), request))
     stage.tick(0)
 
 
@@ -144,8 +146,8 @@ def test_the_database_does_not_start_while_a_job_may_have_its_files_open(stage):
 def test_a_committed_refill_finishes_without_its_client_after_an_outage(stage):
     begin(stage)
     stage.do("freeze")
-    stage.do(f"down {data(stage).node_id}")
     commit(stage)
+    stage.do(f"down {data(stage).node_id}")
     send(stage, "abandon")
     stage.new_leader()
     stage.tick(600)

@@ -1,0 +1,28 @@
+"""Shows the progress of the commands that replace data."""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import AsyncGenerator
+from contextlib import asynccontextmanager
+
+from cli.app import current_app, warn
+from cli.interrupts import omit_interrupt_note
+from cli.output.status_line import StatusLine
+from pyswarm.operations.volumes.events import Event, Notice, OnEvent
+
+
+@asynccontextmanager
+async def showing_steps(status: StatusLine | None = None) -> AsyncGenerator[OnEvent]:
+    omit_interrupt_note()  # it would be about the removal of a temporary container
+    line = status or StatusLine(sys.stderr, current_app().clock)
+
+    def show(event: Event) -> None:
+        if isinstance(event, Notice):
+            line.clear()
+            warn(event.text)
+        else:
+            line.show(str(event))
+
+    async with line.ticking():
+        yield show
