@@ -14,10 +14,10 @@ from pyswarm.identity.workloads import RETURNS_AFTER_EVICTION
 from pyswarm.objects import Service, Volume
 from pyswarm.objects.anonymous_volumes import clean_path
 from pyswarm.operations.databases.directories import Directory, describe_return, kept_prefix, replace_files
+from pyswarm.operations.databases.idle_jobs import plain_mount
 from pyswarm.operations.databases.load.planning import LoadPlan, Target
 from pyswarm.operations.databases.load.reading import DumpReader
 from pyswarm.operations.databases.load.server import make_files, read_carried
-from pyswarm.operations.databases.upgrade.jobs import plain_mount
 from pyswarm.operations.events import ignore
 from pyswarm.operations.volumes.copies import ReplacedData
 from pyswarm.operations.volumes.events import OnEvent

@@ -10,11 +10,11 @@ from typing import TYPE_CHECKING
 
 from pyswarm.errors import Conflict, Invalid, NotFound, Unavailable, reworded
 from pyswarm.objects import Task
-from pyswarm.objects.anonymous_volumes import clean_path, is_within
 from pyswarm.operations.databases import tools
 from pyswarm.operations.databases.jobs import describe_job, on_node, running_job
 from pyswarm.operations.databases.load.planning import LoadPlan, Target
 from pyswarm.operations.databases.load.reading import DumpReader, edited
+from pyswarm.operations.databases.servers import describe_container
 from pyswarm.operations.databases.tools import ToolFailed, describe_server
 from pyswarm.operations.volumes.events import Notice, OnEvent, Step, StepBegun
 from pyswarm.remote.wait import last_lines
@@ -23,16 +23,13 @@ from pyswarm.rules.databases.dumps import mysql, postgresql
 from pyswarm.rules.databases.dumps.framing import DumpHeader
 from pyswarm.rules.databases.dumps.loading import Load, check_fit
 from pyswarm.rules.tasks.states import running
-from pyswarm.specs import ContainerSpec, Mount
+from pyswarm.specs import Mount
 
 if TYPE_CHECKING:
     from pyswarm.client import Client
 
 START_TIMEOUT = 600.0
 RETRY_DELAY = 0.5
-STOP_TIMEOUT = 600.0
-_INIT_SCRIPTS = "/docker-entrypoint-initdb.d"
-_RUNTIME_DIRECTORIES = ("/run", "/var/run", "/var/log", "/tmp", "/var/lib/mysql-files", "/data/configdb")
 
 _PACK = """
 cd "$1" && command -v tar > /dev/null || exit 0
@@ -75,7 +72,10 @@ async def make_files(
     target = plan.target
     database, scripts = target.database, target.database.tools
     on_event(StepBegun(Step.INITIALIZING))
-    spec = describe_job(database.service.spec, _describe_container(target, mount), "load")
+    container = describe_container(database.service.spec.task.container, mount, target.directory)
+    spec = describe_job(
+        database.service.spec, replace(container, env=mysql.with_root_login(container.env)), "load"
+    )
     async with running_job(client, on_node(spec, target.node_id), await_end=True) as task:
         server = await _await_server(client, task, target)
         check_fit(reader.dump.header, server, database.name)
@@ -142,30 +142,6 @@ async def _report_missing_database(client: Client, task: Task, load: Load, on_ev
     if wanted not in loaded.database_names and wanted != dump.header.database and loaded.database_names:
         names = ", ".join(loaded.database_names)
         on_event(Notice(f"warning: database {wanted} is empty, because the dump has only others: {names}"))
-
-
-def _describe_container(target: Target, data: Mount) -> ContainerSpec:
-    """Return the service's container with the new files. It can change no other data, and runs no init scripts."""
-    container = target.database.service.spec.task.container
-    others = (mount for mount in container.mounts if clean_path(mount.target) != clean_path(data.target))
-    mounts = [_harmless(mount, target) for mount in others if not is_within(mount.target, _INIT_SCRIPTS)]
-    return replace(
-        container,
-        env=mysql.with_root_login(container.env),
-        mounts=(*mounts, data, Mount(type="tmpfs", target=_INIT_SCRIPTS)),
-        configs=tuple(file for file in container.configs if not is_within(file.target, _INIT_SCRIPTS)),
-        secrets=tuple(file for file in container.secrets if not is_within(file.target, _INIT_SCRIPTS)),
-        stop_grace_period=STOP_TIMEOUT,
-    )
-
-
-def _harmless(mount: Mount, target: Target) -> Mount:
-    if mount.type == "tmpfs" or mount.read_only or not mount.source:
-        return mount
-    is_around_data = is_within(target.directory, mount.target)
-    if is_around_data or any(is_within(mount.target, path) for path in _RUNTIME_DIRECTORIES):
-        return Mount(type="tmpfs", target=mount.target)
-    return replace(mount, read_only=True)
 
 
 async def _await_server(client: Client, task: Task, target: Target) -> DumpHeader:

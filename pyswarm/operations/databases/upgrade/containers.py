@@ -109,12 +109,3 @@ def place_of(mounts: Iterable[Mount], path: str) -> Place | None:
         return None
     below = posixpath.relpath(clean_path(path), clean_path(mount.target))
     return Place(mount.source, clean_path(f"{mount.volume_subpath}/{below}"))
-
-
-def server_flags(container: ContainerSpec, programs: Sequence[str]) -> tuple[str, ...]:
-    """Return the options that the container gives its server. A command that is a script has none that can be read."""
-    words = (*(container.command or ()), *(container.args or ()))
-    if words and words[0].startswith("-"):  # the official entrypoints put the server's name in front
-        return words
-    names = [posixpath.basename(word) for word in words]
-    return next((words[index + 1 :] for index, name in enumerate(names[:2]) if name in programs), ())

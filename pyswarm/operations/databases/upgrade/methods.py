@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 from pyswarm.errors import Invalid
 from pyswarm.objects import Service, Task
-from pyswarm.operations.databases.upgrade.jobs import Job
+from pyswarm.operations.databases.idle_jobs import Job
 from pyswarm.operations.volumes.events import OnEvent
 from pyswarm.rules.data.versions import Server
 from pyswarm.specs import ContainerSpec, Mount, ServiceSpec

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import json
 
-from pyswarm.operations.databases.upgrade.jobs import Job
+from pyswarm.operations.databases.idle_jobs import Job
 from pyswarm.operations.databases.upgrade.methods import Change, RowCounts, in_place, refuse
 from pyswarm.operations.volumes.events import OnEvent, Step, StepBegun
 

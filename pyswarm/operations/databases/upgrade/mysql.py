@@ -5,48 +5,27 @@ MariaDB and older versions of MySQL need their upgrade program too."""
 
 from __future__ import annotations
 
-from pyswarm.operations.databases.upgrade.containers import server_flags
-from pyswarm.operations.databases.upgrade.jobs import Job
-from pyswarm.operations.databases.upgrade.methods import Change, RowCounts, Side, in_place, refuse
+from pyswarm.operations.databases.idle_jobs import Job
+from pyswarm.operations.databases.servers import MYSQL_CLIENT, SOCKETS, prepare_mysql
+from pyswarm.operations.databases.upgrade.methods import Change, RowCounts, in_place, refuse
 from pyswarm.operations.volumes.events import OnEvent, Step, StepBegun
-from pyswarm.rules.data.engines import MARIADB, MYSQL, version_numbers
+from pyswarm.rules.data.engines import MYSQL, version_numbers
 from pyswarm.rules.data.versions import Server
 from pyswarm.specs import ContainerSpec
 
 _CONVERTS_ITSELF = (8, 0, 16)
 
-# Without the grant tables no password is needed, which may be a random one, and no scheduled event runs. The later of
-# two options wins, so these follow the service's own.
-_SERVE = r"""directory=$1; shift
-unset MYSQL_PWD MYSQL_HOST MYSQL_TCP_PORT
-client() {
-    "$(command -v mariadb || echo mysql)" --no-defaults --socket=$work/socket --user=root \
-        --default-character-set=utf8mb4 --init-command="SET sql_mode = ''" --batch --skip-column-names "$@"
-}
-is_ready() { client --execute='DO 1'; }
-serve() {
-    start_server TERM "$(command -v mariadbd || echo mysqld)" "$@" --datadir="$directory" --socket=$work/socket \
-        --pid-file=$work/pid --skip-log-error --skip-networking --skip-grant-tables \
-        --loose-skip-mysqlx --loose-wsrep-on=OFF --loose-skip-slave-start --loose-innodb-buffer-pool-load-at-startup=0
-}
-"""
-
-_START = _SERVE + 'serve "$@"'
-
-# The program ends by reading the grant tables, so the server has to start again before it can be asked anything.
 _RUN_UPGRADE_PROGRAM = (
-    _SERVE
-    + r"""
-serve "$@"
-"$(command -v mariadb-upgrade || echo mysql_upgrade)" --no-defaults --socket=$work/socket --user=root --force \
-    > $work/report 2>&1 || { tail -n 3 $work/report >&2; exit 1; }
-stop_server
+    MYSQL_CLIENT
+    + rf"""
+"$(command -v mariadb-upgrade || echo mysql_upgrade)" --no-defaults --socket={SOCKETS}/socket --user=root --force \
+    > $work/report 2>&1 || {{ tail -n 3 $work/report >&2; exit 1; }}
 """
 )
 
 # The other engines keep no rows in these files.
 _COUNT_ROWS = (
-    _SERVE
+    MYSQL_CLIENT
     + r"""
 client --raw > $work/counts.sql <<'SQL'
 SELECT CONCAT(
@@ -62,7 +41,7 @@ client < $work/counts.sql
 
 # MySQL 8.4 has turned this plugin off, and 9.0 has removed it.
 _LIST_LOCKED_OUT = (
-    _SERVE
+    MYSQL_CLIENT
     + r"""
 client <<'SQL'
 SELECT CONCAT(QUOTE(user), '@', QUOTE(host)) FROM mysql.user
@@ -78,7 +57,7 @@ def find_removed_options(server: Server, container: ContainerSpec) -> list[str]:
     """Find the option that most files for MySQL 8.0 have, and with which 8.4 does not start."""
     if server.engine != MYSQL.name or version_numbers(server.version) < (8, 4):
         return []
-    flags = (flag.replace("_", "-") for flag in server_flags(container, MYSQL.programs))
+    flags = (flag.replace("_", "-") for flag in (*(container.command or ()), *(container.args or ())))
     if not any(flag.startswith("--default-authentication-plugin") for flag in flags):
         return []
     return [
@@ -88,21 +67,22 @@ def find_removed_options(server: Server, container: ContainerSpec) -> list[str]:
 
 
 async def _convert(change: Change, old: Job, new: Job, on_event: OnEvent) -> tuple[RowCounts, RowCounts]:
-    async def run(job: Job, side: Side, script: str, *options: str) -> str:
-        flags = server_flags(side.container, (*MYSQL.programs, *MARIADB.programs))
-        return await job.run(script, side.directory, *flags, *options, user=change.owner)
-
-    await run(old, change.old, _START, "--innodb-fast-shutdown=0")
-    before = _parse_counts(await run(old, change.old, _COUNT_ROWS))
-    await run(old, change.old, "stop_server")
+    old_server = await prepare_mysql(old, change.old.container, change.old.directory)
+    await old_server.start("--innodb-fast-shutdown=0")
+    before = _parse_counts(await old.run(_COUNT_ROWS))
+    await old_server.stop()
 
     on_event(StepBegun(Step.CONVERTING))
     server = change.new.server
     is_mysql = server.engine == MYSQL.name
+    new_server = await prepare_mysql(new, change.new.container, change.new.directory)
+    await new_server.start()
     if not is_mysql or version_numbers(server.version) < _CONVERTS_ITSELF:
-        await run(new, change.new, _RUN_UPGRADE_PROGRAM)
-    await run(new, change.new, _START)
-    if is_mysql and (accounts := (await run(new, change.new, _LIST_LOCKED_OUT)).splitlines()):
+        await new.run(_RUN_UPGRADE_PROGRAM, user=await new_server.find_owner())
+        # The program ends by reading the grant tables, so the server has to start again before it can be asked.
+        await new_server.stop()
+        await new_server.start()
+    if is_mysql and (accounts := (await new.run(_LIST_LOCKED_OUT)).splitlines()):
         problem = (
             f"{server} would lock out {', '.join(accounts)}, because it does not load mysql_native_password: run "
             "`ALTER USER ... IDENTIFIED WITH caching_sha2_password BY ...` first, or on 8.4 add "
@@ -111,8 +91,8 @@ async def _convert(change: Change, old: Job, new: Job, on_event: OnEvent) -> tup
         refuse(change, [problem])
 
     on_event(StepBegun(Step.COUNTING))
-    after = _parse_counts(await run(new, change.new, _COUNT_ROWS))
-    await run(new, change.new, "stop_server")
+    after = _parse_counts(await new.run(_COUNT_ROWS))
+    await new_server.stop()
     return before, after
 
 

@@ -15,6 +15,7 @@ from pyswarm.host.full_disk import reserved_for_services
 from pyswarm.identity.stack_names import member_key, stack_of
 from pyswarm.objects import DatabaseFiles, MountContent, Node, Service, Task, Volume
 from pyswarm.objects.anonymous_volumes import clean_path, mount_at
+from pyswarm.operations.databases.idle_jobs import OLD_DATA, plain_mount, start_job
 from pyswarm.operations.databases.tools import find_database
 from pyswarm.operations.databases.upgrade import containers, mongodb, mysql, postgresql
 from pyswarm.operations.databases.upgrade.containers import (
@@ -25,7 +26,6 @@ from pyswarm.operations.databases.upgrade.containers import (
     with_recorded_image,
     with_server_of,
 )
-from pyswarm.operations.databases.upgrade.jobs import OLD_DATA, plain_mount, start_job
 from pyswarm.operations.databases.upgrade.methods import Change, Facts, Method, Side
 from pyswarm.operations.databases.upgrade.writers import find_writers, require_one_replica
 from pyswarm.operations.events import ignore

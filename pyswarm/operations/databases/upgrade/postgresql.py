@@ -16,15 +16,16 @@ from typing import TYPE_CHECKING, Any
 from pyswarm.objects import Task
 from pyswarm.objects.anonymous_volumes import clean_path, is_within, mount_at
 from pyswarm.operations.databases import tools
+from pyswarm.operations.databases.idle_jobs import Job
+from pyswarm.operations.databases.servers import SOCKETS, TemporaryServer, find_superuser, prepare_postgresql
 from pyswarm.operations.databases.tools import ToolFailed
 from pyswarm.operations.databases.upgrade import postgresql_scripts as scripts
-from pyswarm.operations.databases.upgrade.containers import server_flags
-from pyswarm.operations.databases.upgrade.jobs import WORK_DIRECTORY, Job
 from pyswarm.operations.databases.upgrade.methods import Change, Facts, Method, Needs, RowCounts, refuse
 from pyswarm.operations.volumes.events import Notice, OnEvent, Step, StepBegun
 from pyswarm.plumbing.concurrency import both
 from pyswarm.rules.data.engines import POSTGRESQL
 from pyswarm.rules.databases.dumps.postgresql import TOOLS
+from pyswarm.rules.databases.server_commands import find_server_command
 from pyswarm.specs import tag_of
 
 if TYPE_CHECKING:
@@ -38,6 +39,11 @@ _MAX_LOG_SIZE = 1 << 30
 _EMPTY_SIZE = 64 << 20
 _BUILT_IN = ("template1", "postgres")
 """The databases that initdb makes. Each is replaced over a connection to the other."""
+_WHILE_LOADING = (
+    *("--fsync=off", "--full_page_writes=off", "--synchronous_commit=off"),
+    *("--wal_level=minimal", "--max_wal_senders=0", "--archive_mode=off", "--max_wal_size=1GB"),
+)
+"""The upgrade syncs the finished files once, before it switches to them."""
 _OWN_DIRECTORY = re.compile(r"base|global|pg_(?!stat_tmp$|.*\.conf$).*")
 _UNKNOWN_SETTING = re.compile(r'unrecognized configuration parameter "([^"]+)" in file "([^"]+)" line (\d+)')
 
@@ -48,13 +54,13 @@ class Survey:
 
     server: Mapping[str, Any]
     """The fields of `SURVEY`."""
-    extensions: Mapping[str, Sequence[str]]
-    """By database."""
+    extensions: Mapping[str, Mapping[str, str]]
+    """For each database, its extensions' versions."""
 
 
 async def _take_survey(query: Query) -> Survey:
     (server,) = await query(scripts.SURVEY, "template1")
-    extensions = {name: await query(scripts.EXTENSIONS, name) for name in server["databases"]}
+    extensions = {name: dict(await query(scripts.EXTENSIONS, name)) for name in server["databases"]}
     return Survey(server=server, extensions=extensions)
 
 
@@ -104,7 +110,16 @@ def _linked(change: Change, fact: str) -> list[str]:
 def _find_layout_problems(change: Change) -> Iterator[str]:
     if change.facts.get("standby"):
         yield "it is a standby: upgrade its primary, and copy that anew"
-    flags = server_flags(change.new.container, POSTGRESQL.programs)
+    if change.facts.get("nameless") and mount_at(change.new.mounts, "/etc/passwd") is None:
+        yield (
+            f"{tag_of(change.new.spec)} has neither a name for user {change.facts['uid'][0]} nor nss_wrapper, and "
+            "initdb needs one: choose an official image, or mount an /etc/passwd with that user"
+        )
+    # The official entrypoint stands in for the image's own: the service's options are all that matters here.
+    command = find_server_command(
+        change.new.container, {"Entrypoint": ["entrypoint.sh"]}, POSTGRESQL.programs
+    )
+    flags = command.options if command else ()
     if any(flag.startswith("-D") or re.search("data[_-]directory=", flag) for flag in flags):
         yield "its command names the data directory: set PGDATA instead"
     for mount in change.old.mounts:
@@ -122,6 +137,15 @@ def _find_problems(change: Change, survey: Survey) -> Iterator[str]:
                     f"{image} lacks the extension {missing}, which database {database} uses: choose an image that "
                     "has it, or drop it"
                 )
+    for database, extensions in survey.extensions.items():
+        installed, (offered, *_) = extensions.get("timescaledb"), change.facts.get("timescaledb", [""])
+        if (
+            installed and offered and installed != offered
+        ):  # a dump has its catalog, which differs between versions
+            yield (
+                f"database {database} has TimescaleDB {installed}, and {image} has {offered}: choose an image with "
+                "the same version, or first run `ALTER EXTENSION timescaledb UPDATE` with the old PostgreSQL"
+            )
     if closed := ", ".join(server["closed_databases"]):
         yield f"database {closed} cannot be dumped: run `ALTER DATABASE ... ALLOW_CONNECTIONS true`, or drop it"
     if server["prepared_transactions"]:
@@ -149,16 +173,15 @@ class _Conversion:
 
     async def run(self) -> tuple[RowCounts, RowCounts]:
         change = self._change
-        flags = server_flags(change.old.container, POSTGRESQL.programs)
-        started = await self._old.run(
-            scripts.START_OLD, change.old.directory, *flags, user=self._change.owner
-        )
-        superuser = bytes.fromhex(started.strip()).decode()
+        directory = change.old.directory
+        old = await prepare_postgresql(self._old, change.old.container, directory, sockets=directory)
+        superuser = await find_superuser(old)
+        await old.start()
         query_old = partial(self._query, superuser, change.old_files)
-        query_new = partial(self._query, superuser, WORK_DIRECTORY)
+        query_new = partial(self._query, superuser, SOCKETS)
         survey = await _take_survey(query_old)
         refuse(change, list(_find_problems(change, survey)))
-        await self._start_new(superuser, survey)
+        new = await self._start_new(superuser, survey)
 
         databases = sorted(survey.server["databases"], key=lambda name: (name not in _BUILT_IN, name))
         await self._new.run(scripts.COPY_ROLES, superuser, change.old_files, survey.server["superuser"])
@@ -167,9 +190,10 @@ class _Conversion:
 
         self._on_event(StepBegun(Step.COUNTING))
         counts = await both(
-            self._count_old(query_old, databases), _count_rows(query_new, databases, analyze=True)
+            _count_and_stop(old, query_old, databases), _count_rows(query_new, databases, analyze=True)
         )
-        await self._new.run(scripts.STOP_NEW, change.new.directory, user=self._new_user)
+        await new.stop()
+        await self._new.run(scripts.CHECK_STOPPED, change.new.directory, user=self._new_user)
         return counts
 
     async def _query(self, superuser: str, socket: str, statements: str, database: str) -> list[Any]:
@@ -178,7 +202,7 @@ class _Conversion:
         )
         return [json.loads(row) for row in output.split("\n") if row]
 
-    async def _start_new(self, superuser: str, survey: Survey) -> None:
+    async def _start_new(self, superuser: str, survey: Survey) -> TemporaryServer:
         change, user = self._change, self._new_user
         directory, log = change.new.directory, _linked(change, "log_link")
         mount = mount_at(change.new.mounts, directory)
@@ -189,14 +213,17 @@ class _Conversion:
         options = [*_initdb_options(superuser, survey), *(f"--waldir={path}" for path in log)]
         await self._new.run(scripts.INITIALIZE, directory, *options, user=user)
         await self._new.run(scripts.COPY_SETTINGS, change.old_files, directory)
-        flags = server_flags(change.new.container, POSTGRESQL.programs)
-        await self._disable_unknown_settings(flags)
-        await self._new.run(scripts.START_NEW, directory, superuser, *flags, user=user)
+        server = await prepare_postgresql(
+            self._new, change.new.container, directory, previous=change.old_files
+        )
+        await self._disable_unknown_settings(server)
+        await server.start(*_WHILE_LOADING)
+        return server
 
-    async def _disable_unknown_settings(self, flags: Sequence[str]) -> None:
+    async def _disable_unknown_settings(self, server: TemporaryServer) -> None:
         """Comment out the settings that the new version has removed, in the copied files. Any other stops its start."""
         change, user = self._change, self._new_user
-        errors = await self._new.run(scripts.CHECK_SETTINGS, change.new.directory, *flags, user=user)
+        errors = await server.read_errors("-C", "port")
         for name, path, line in _UNKNOWN_SETTING.findall(errors):
             mount = mount_at(change.new.mounts, path)
             if not is_within(path, change.new.directory) or mount != mount_at(
@@ -220,10 +247,11 @@ class _Conversion:
         except ToolFailed as error:
             raise ToolFailed(f"database {database} was not copied: {error}") from None
 
-    async def _count_old(self, query: Query, databases: Sequence[str]) -> RowCounts:
-        counts = await _count_rows(query, databases, analyze=False)
-        await self._old.run("stop_server", user=self._change.owner)
-        return counts
+
+async def _count_and_stop(server: TemporaryServer, query: Query, databases: Sequence[str]) -> RowCounts:
+    counts = await _count_rows(query, databases, analyze=False)
+    await server.stop()
+    return counts
 
 
 async def _count_rows(query: Query, databases: Sequence[str], *, analyze: bool) -> RowCounts:

@@ -2,11 +2,16 @@
 
 from __future__ import annotations
 
+from pyswarm.operations.databases.servers import NAME_USER
+
 PROBE = r"""old=$1
+id -un > /dev/null 2>&1 || ls /usr/lib/libnss_wrapper.so /usr/lib/*/libnss_wrapper.so 2> /dev/null | grep -q . ||
+    echo nameless=yes
 echo "PGDATA=${PGDATA-}"
 for control in "$(pg_config --sharedir 2> /dev/null)"/extension/*.control; do
     name=${control##*/}
     [ ! -e "$control" ] || echo "extension=${name%.control}"
+    [ "$name" != timescaledb.control ] || sed -n "s/^default_version *= *'\(.*\)'.*/timescaledb=\1/p" "$control"
 done
 [ ! -e "$old/standby.signal" ] && [ ! -e "$old/recovery.conf" ] || echo standby=yes
 [ ! -L "$old/pg_wal" ] || echo "log_link=$(readlink "$old/pg_wal")"
@@ -19,36 +24,6 @@ log=$(du -sk "$old/pg_wal" 2> /dev/null | cut -f1)
 echo "data_size=$((total - ${log:-0}))"
 """
 
-# The later of two settings wins, so these follow the service's own. They admit only the upgrade's socket, and stop
-# whatever would write by itself: autovacuum, an extension's scheduler, or a subscription.
-_SERVE = r"""
-unset PGHOST PGHOSTADDR PGPORT PGSERVICE PGOPTIONS
-is_ready() { pg_isready --host="$socket" --username="$superuser" --dbname=template1; }
-serve() {
-    echo 'local all all trust' > $work/hba.conf
-    start_server INT postgres -D "$directory" "$@" -c data_directory="$directory" -c port=5432 \
-        -c listen_addresses= -c unix_socket_directories="$socket" -c unix_socket_permissions=0777 \
-        -c hba_file=$work/hba.conf -c ssl=off -c synchronous_standby_names= \
-        -c autovacuum=off -c max_worker_processes=0 \
-        -c logging_collector=off -c log_destination=stderr -c log_statement=none -c log_min_duration_statement=-1
-}
-"""
-
-START_OLD = (
-    "directory=$1 socket=$1; shift"
-    + _SERVE
-    + r"""
-# The variables may no longer name the superuser that initdb made. Hexadecimal survives the prompts of this mode.
-question="SELECT 'name:' || encode(convert_to(rolname::text, 'UTF8'), 'hex') FROM pg_authid WHERE oid = 10"
-echo "$question" | postgres --single -D "$directory" "$@" -c data_directory="$directory" -c logging_collector=off \
-    template1 > $work/answer
-name=$(sed -n 's/.* = "name:\([0-9a-f]*\)".*/\1/p' $work/answer)
-superuser=postgres
-serve "$@"
-echo "$name"
-"""
-)
-
 MAKE_DIRECTORIES = r"""
 umask 022
 for path; do
@@ -57,18 +32,9 @@ for path; do
 done
 """
 
-INITIALIZE = r"""directory=$1; shift
-# initdb needs a name for its user, which the official images provide through nss_wrapper.
-if ! id -un > /dev/null 2>&1; then
-    for library in /usr/lib/libnss_wrapper.so /usr/lib/*/libnss_wrapper.so; do
-        [ ! -e "$library" ] || export LD_PRELOAD="$library"
-    done
-    export NSS_WRAPPER_PASSWD=$work/users NSS_WRAPPER_GROUP=$work/groups
-    echo "postgres:x:$(id -u):$(id -g)::$directory:/bin/false" > $work/users
-    echo "postgres:x:$(id -g):" > $work/groups
-fi
-initdb --pgdata="$directory" --no-sync --auth=trust "$@" > /dev/null
-"""
+INITIALIZE = (
+    "directory=$1; shift" + NAME_USER + 'initdb --pgdata="$directory" --no-sync --auth=trust "$@" > /dev/null'
+)
 
 COPY_SETTINGS = r"""old=$1 directory=$2
 owner=$(stat -c %u:%g "$directory")
@@ -86,22 +52,7 @@ for path in "$old"/* "$old"/.[!.]*; do
 done
 """
 
-CHECK_SETTINGS = r"""directory=$1; shift
-LC_ALL=C postgres -C port -D "$directory" "$@" 2>&1 || true
-"""
-
-# The upgrade syncs the finished files once, before it switches to them.
-START_NEW = (
-    "directory=$1 superuser=$2 socket=$work; shift 2"
-    + _SERVE
-    + r"""
-serve "$@" -c fsync=off -c full_page_writes=off -c synchronous_commit=off \
-    -c wal_level=minimal -c max_wal_senders=0 -c archive_mode=off -c max_wal_size=1GB
-"""
-)
-
-STOP_NEW = r"""directory=$1
-stop_server
+CHECK_STOPPED = r"""directory=$1
 LC_ALL=C pg_controldata "$directory" | grep -q 'cluster state: *shut down$' || { tail -n 3 $work/log >&2; exit 1; }
 """
 
@@ -112,7 +63,9 @@ client() { psql --no-psqlrc --no-password --quiet --no-align --tuples-only --set
 
 # A pipeline has the exit code of its last command, and a dump that is cut off between two statements would load.
 dump() { "$@" --host="$socket" --no-password || : > $work/failed; }
-load() { client --host=$work --dbname="$1" --output=/dev/null; }
+load() {
+    PGOPTIONS="$PGOPTIONS -c timescaledb.restoring=on" client --host=$work/run --dbname="$1" --output=/dev/null
+}
 """
 
 QUERY = _CONNECT + 'client --host="$socket" --dbname="$1"'
@@ -149,7 +102,7 @@ SELECT json_build_object(
 );
 """
 
-EXTENSIONS = "SELECT to_json(extname) FROM pg_extension ORDER BY extname;"
+EXTENSIONS = "SELECT json_build_array(extname, extversion) FROM pg_extension ORDER BY extname;"
 
 # An extension fills its own tables, and a materialized view is computed anew, so their rows may differ.
 COUNT_ROWS = r"""

@@ -14,8 +14,8 @@ from pyswarm.docker.labels import KEPT_OF
 from pyswarm.errors import Conflict, NotFound
 from pyswarm.objects import DatabaseUpgrade, Service, Volume
 from pyswarm.objects.anonymous_volumes import is_within, mount_at
+from pyswarm.operations.databases.idle_jobs import OLD_DATA, plain_mount, start_job
 from pyswarm.operations.databases.upgrade.containers import with_server_of
-from pyswarm.operations.databases.upgrade.jobs import OLD_DATA, plain_mount, start_job
 from pyswarm.operations.databases.upgrade.methods import RowCounts, Side
 from pyswarm.operations.databases.upgrade.planning import PROBE_LIFETIME, UpgradePlan
 from pyswarm.operations.databases.upgrade.writers import find_writers, require_one_replica

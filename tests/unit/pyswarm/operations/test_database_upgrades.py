@@ -11,7 +11,6 @@ from pyswarm.operations.databases.upgrade.containers import (
     Place,
     list_changed_settings,
     place_of,
-    server_flags,
     with_server_of,
 )
 from pyswarm.operations.databases.upgrade.mysql import find_removed_options
@@ -93,19 +92,6 @@ def test_a_service_that_shares_a_written_volume_is_paused():
     database = spec(mounts=(socket, scripts))
     assert uses_database(spec("shop_web", mounts=(socket,)), database)
     assert not uses_database(spec("shop_web", mounts=(scripts,)), database)
-
-
-@pytest.mark.parametrize(
-    ("words", "flags"),
-    [
-        (("postgres", "-c", "a=1"), ("-c", "a=1")),
-        (("-c", "a=1"), ("-c", "a=1")),
-        (("docker-entrypoint.sh", "/usr/bin/postgres", "-N", "5"), ("-N", "5")),
-        (("sh", "-c", "postgres -N 5"), ()),
-    ],
-)
-def test_the_temporary_server_gets_the_services_options(words, flags):
-    assert server_flags(ContainerSpec(args=words), ("postgres",)) == flags
 
 
 def test_a_path_is_stored_in_its_innermost_mount():

@@ -1,4 +1,4 @@
-"""Runs the idle containers in which an upgrade executes its scripts."""
+"""Runs the idle containers in which an operation executes its scripts."""
 
 from __future__ import annotations
 
@@ -7,10 +7,13 @@ from contextlib import asynccontextmanager
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
+from pyswarm.api.node_commands import InspectImage
+from pyswarm.api.node_commands.request import Struct
 from pyswarm.identity.one_off import REMOVE_ON_EXIT_LABEL
 from pyswarm.objects import Task
 from pyswarm.operations.databases import tools
 from pyswarm.operations.databases.jobs import describe_job, running_job
+from pyswarm.remote import node_client
 from pyswarm.specs import Mount, ServiceSpec
 
 if TYPE_CHECKING:
@@ -44,7 +47,7 @@ start_server() {{
     pid=$!
     echo "$signal $pid" > $work/server
     until is_ready > /dev/null 2>&1; do
-        if ! kill -0 $pid 2> /dev/null; then
+        if [ ! -d /proc/$pid ]; then
             : > $work/server
             grep -E 'FATAL|ERROR|"s":"[EF]"' $work/log >&2 || tail -n 3 $work/log >&2
             return 1
@@ -56,8 +59,7 @@ start_server() {{
 stop_server() {{
     read -r signal pid < $work/server
     kill -s "$signal" "$pid"
-    while kill -0 "$pid" 2> /dev/null; do sleep 0.05; done
-    : > $work/server
+    while [ -d "/proc/$pid" ]; do sleep 0.05; done
 }}
 """
 
@@ -72,6 +74,11 @@ class Job:
         command = ("sh", "-c", _PRELUDE + script, "sh", *arguments)
         output = await tools.run(self.client, self.task, command, source.encode(), user=user)
         return output.decode(errors="replace")
+
+    async def read_image(self) -> Struct:
+        """Return the `Config` of the job's image."""
+        request = InspectImage(name=self.task.status.image_id or self.task.spec.container.image)
+        return (await node_client.ask(self.client, request, node=self.task.node_id))["Config"]
 
 
 def plain_mount(mount: Mount, **changes: str | bool) -> Mount:

@@ -1,0 +1,98 @@
+"""Reads a database container's command line and health check. Does no I/O."""
+
+from __future__ import annotations
+
+import posixpath
+import re
+import shlex
+from collections.abc import Sequence
+from dataclasses import dataclass
+
+from pyswarm.api.node_commands.request import Struct
+from pyswarm.specs import ContainerSpec
+
+_SHELLS = ("sh", "ash", "bash", "dash")
+_SEPARATORS = (";", "&&", "|", "\n")
+_BRANCHES = ("||", "if", "case", "while", "until", "for", "!", "(", "()", "{")
+_EXIT_ON_FAILURE = re.compile(r"\|\|\s*(exit|false)\b")
+_ASSIGNMENT = re.compile(r"\w+=")
+_PLAIN_NAME = re.compile(r"[\w-][\w.-]*|/[\w./-]+")
+
+
+@dataclass(frozen=True, slots=True)
+class ServerCommand:
+    launcher: tuple[str, ...]
+    """The words that run the image's set-up and then the server, with the options that follow them."""
+    options: tuple[str, ...]
+
+
+def _resolve_command(container: ContainerSpec, image: Struct) -> tuple[Sequence[str], Sequence[str]]:
+    """Return the entrypoint and its arguments. `image` is the image's `Config`."""
+    if container.command is not None:
+        return container.command, container.args or ()
+    return image.get("Entrypoint") or (), (
+        image.get("Cmd") or ()
+    ) if container.args is None else container.args
+
+
+def find_server_command(
+    container: ContainerSpec, image: Struct, programs: Sequence[str]
+) -> ServerCommand | None:
+    """Return how the container starts one of the programs, or None if a script does, which takes no options."""
+    entrypoint, arguments = _resolve_command(container, image)
+    words = (*entrypoint, *arguments)
+    if not words or _find_script(words) is not None:
+        return None
+    for start in (0, len(entrypoint)):
+        is_wrapped = len(words) > start and words[start].endswith(".sh")
+        for index in (start, start + 1) if is_wrapped else (start,):
+            if index < len(words) and posixpath.basename(words[index]) in programs:
+                return ServerCommand(words[: index + 1], words[index + 1 :])
+    if entrypoint and arguments and arguments[0].startswith("-"):
+        return ServerCommand(tuple(entrypoint), tuple(arguments))  # the entrypoint adds the server's name
+    return None
+
+
+def list_needed_programs(container: ContainerSpec, image: Struct) -> dict[str, str]:
+    """Return the programs without which the container surely fails, each with the setting that names it."""
+    entrypoint, arguments = _resolve_command(container, image)
+    command = _list_programs((*entrypoint, *arguments))
+    if container.command is None and container.args and any(w.endswith("entrypoint.sh") for w in entrypoint):
+        command += _list_programs(arguments)  # the official entrypoints end by running their arguments
+    own_test = container.healthcheck.test if container.healthcheck else ()
+    kind, *words = own_test or (image.get("Healthcheck") or {}).get("Test") or ("NONE",)
+    check = _list_programs(("sh", "-c", " ".join(words)) if kind == "CMD-SHELL" else words)
+    return dict.fromkeys(check, "health check") | dict.fromkeys(command, "command")
+
+
+def _find_script(words: Sequence[str]) -> str | None:
+    """Return the script of a command such as `sh -c SCRIPT`."""
+    if len(words) > 2 and posixpath.basename(words[0]) in _SHELLS and re.fullmatch(r"-\w*c\w*", words[1]):
+        return words[2]
+    return None
+
+
+def _list_programs(words: Sequence[str]) -> list[str]:
+    script = _find_script(words)
+    names = [*words[:1], *(_list_programs_of_script(script) if script else ())]
+    return [name for name in names if _PLAIN_NAME.fullmatch(name) and not name.startswith("-")]
+
+
+def _list_programs_of_script(script: str) -> list[str]:
+    """Return the first word of each command. A script that chooses between commands needs none of them for sure."""
+    lexer = shlex.shlex(_EXIT_ON_FAILURE.sub(r"; \1", script), posix=True, punctuation_chars="();<>|&\n")
+    lexer.whitespace, lexer.whitespace_split = " \t", True
+    try:
+        words = list(lexer)
+    except ValueError:
+        return []
+    if any(word in _BRANCHES or word.startswith(("<<", "PATH=")) for word in words):
+        return []
+    programs, is_first = list[str](), True
+    for word in words:
+        if word in _SEPARATORS:
+            is_first = True
+        elif is_first and word != "exec" and not _ASSIGNMENT.match(word):
+            programs.append(word)
+            is_first = False
+    return programs

@@ -1,0 +1,85 @@
+"""The images of `tests/databases` under the official images' own entrypoints, which this repository does not have.
+
+Put these files in a directory, and name it in PYSWARM_OFFICIAL_ENTRYPOINTS:
+
+- `postgres.sh`: `docker-entrypoint.sh` of the repository docker-library/postgres.
+- `mariadb-10.11.sh` and `mariadb-11.8.sh`: each version's `docker-entrypoint.sh` of MariaDB/mariadb-docker.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import tarfile
+from pathlib import Path
+
+import pytest
+
+from tests.databases import images, packages, servers
+from tests.databases.layers import Layer, write_archive
+
+VARIABLE = "PYSWARM_OFFICIAL_ENTRYPOINTS"
+needs_entrypoints = pytest.mark.skipif(VARIABLE not in os.environ, reason=f"needs {VARIABLE}: see {__name__}")
+# Like Immich's, this image names a file in its CMD that only its entrypoint writes.
+_WRITES_SETTINGS = """#!/bin/sh
+printf '%s\\n' "shared_preload_libraries = pgaudit" "listen_addresses = '*'" > /etc/generated.conf
+exec docker-entrypoint.sh "$@"
+"""
+
+
+def load(cluster, *names: str) -> None:
+    """Load images such as `postgres:13`, `postgres:15-alpine`, `postgres:17-pgaudit` or `mariadb:11.8`."""
+    for name in names:
+        engine, _, tag = name.partition(":")
+        script = Path(os.environ[VARIABLE], "postgres.sh" if engine == "postgres" else f"{engine}-{tag}.sh")
+        inputs = (images.archive("postgres:15").name, script.read_bytes(), Path(__file__).read_bytes())
+        archive = packages.cached(
+            f"official-{engine}-{tag}.tar",
+            inputs,
+            lambda path, name=name, script=script: _make(path, name, script),
+        )
+        cluster.cli("image", "load", "--input", str(archive))
+
+
+def _make(path: Path, name: str, script: Path) -> None:
+    plain, _, variant = name.partition("-")
+    major = plain.partition(":")[2]
+    layers = [path.with_name(f"{part}.tar") for part in ("base", "server", "official")]
+    with tarfile.open(images.archive(plain if plain in images.IMAGES else "postgres:15")) as archive:
+        archive.extractall(path.parent)
+    settings = json.loads(path.with_name("config.json").read_text())["config"]
+    if plain not in images.IMAGES:
+        with tarfile.open(layers[1], "w") as file:
+            settings = servers.add_postgres(major, Layer(file))
+
+    with tarfile.open(layers[2], "w") as file:
+        layer = Layer(file)
+        layer.text("/usr/local/bin/docker-entrypoint.sh", script.read_text(), 0o755)
+        if name.startswith("postgres"):
+            (wrapper,) = packages.from_debian("libnss-wrapper", "bookworm").glob(
+                "usr/lib/*/libnss_wrapper.so"
+            )
+            layer.copy(wrapper, "/usr/lib/libnss_wrapper.so")
+        else:
+            settings["Env"].append("MARIADB_INITDB_SKIP_TZINFO=1")
+        if variant == "alpine":  # a locale that sorts by bytes stands in for musl
+            layer.copy(Path("/usr/lib/locale/C.utf8/LC_COLLATE"), "/usr/lib/locale/en_US.utf8/LC_COLLATE")
+            settings["Env"] = [entry.partition("-1.pgdg")[0] for entry in settings["Env"]]
+        if variant == "pgaudit":
+            _add_pgaudit(layer, major)
+            layer.text("/usr/local/bin/start.sh", _WRITES_SETTINGS, 0o755)
+            settings |= {
+                "Entrypoint": ["start.sh"],
+                "Cmd": ["postgres", "-c", "config_file=/etc/generated.conf"],
+            }
+    write_archive(path, name, layers, settings)
+
+
+def _add_pgaudit(layer: Layer, major: str) -> None:
+    """This extension loads only through shared_preload_libraries. Debian has it for its own PostgreSQL."""
+    root = packages.from_debian(f"postgresql-{major}-pgaudit", {"15": "bookworm", "17": "trixie"}[major])
+    for file in (root / f"usr/lib/postgresql/{major}/lib").glob("pgaudit.so"):
+        layer.copy(file, f"/{file.relative_to(root)}")
+    share = f"/usr/share/postgresql/{major}" if major == "15" else f"/usr/lib/postgresql/{major}/share"
+    for file in (root / f"usr/share/postgresql/{major}/extension").glob("pgaudit*"):
+        layer.copy(file, f"{share}/extension/{file.name}")
