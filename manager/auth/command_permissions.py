@@ -120,6 +120,17 @@ def _seed(access: Access, view: View, arguments: Arguments) -> bool:
     )
 
 
+def _fetch_log(access: Access, view: View, arguments: Arguments) -> bool:
+    """Allow a log into a scratch volume if the user is an operator of both that and the log's volume."""
+    scratch = view.by_name(Volume, str(arguments.get("scratch") or ""))
+    if scratch is None or not access.may("operator", stack_of(scratch)):
+        return False
+    source = view.by_name(Volume, str(arguments.get("name") or ""))
+    return source is None or access.may(
+        "operator", stack_of(source)
+    )  # a removed one is in the scratch's stack
+
+
 def _routes(access: Access, view: View, arguments: Arguments) -> bool:
     """Allow users who can view the services of all the named routes."""
     routes = arguments.get("routes", [])
@@ -155,6 +166,7 @@ RULES: Mapping[str, Rule] = {
     **dict.fromkeys(("volume.backups", "volume.verify", "volume.extract", "volume.progress"), _volume),
     "volume.rm": _volume,
     "volume.seed": _seed,
+    "log.fetch": _fetch_log,
     "volume.prune": _role_in_cluster("operator"),
     "trash.ls": _role_in_cluster("viewer"),
     **dict.fromkeys(("trash.restore", "trash.rm"), _role_in_cluster("operator")),

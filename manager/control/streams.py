@@ -23,6 +23,7 @@ from manager.images.distribution import ImageRelay
 from manager.images.lookup import RESOLVE_TIMEOUT, Images
 from manager.logs.masking import MaskedLog, mask_health_log
 from manager.logs.query import LogQuery
+from manager.recovery.log_ranges import with_log_source
 from manager.releases import reading
 from manager.releases.git import builds as git_builds
 from manager.secrets.stack_maskers import StackMaskers
@@ -43,6 +44,7 @@ from pyswarm.api import (
 from pyswarm.api.node_commands import (
     BuildImage,
     DumpDatabase,
+    FetchLog,
     Health,
     ImageHistory,
     InspectImage,
@@ -145,6 +147,10 @@ class AgentStreams:
             access = await self.controller.read(partial(self.permissions.access, peer=peer))
             first = await self.controller.read(
                 partial(with_repository, command=first, unseal=self.factory.unseal, admin=access.everything)
+            )
+        if first.verb == FetchLog.verb:
+            first = await self.controller.read(
+                partial(with_log_source, command=first, unseal=self.factory.unseal)
             )
         if first.verb == PruneImages.verb:
             first = await self.controller.read(partial(reading.keeping_images, command=first))

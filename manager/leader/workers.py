@@ -21,6 +21,7 @@ from manager.nodes.reboot_sender import RebootSender
 from manager.notifications.delivery import Delivery
 from manager.notifications.watcher import Watcher
 from manager.raft.liveness import responding_hosts
+from manager.recovery.log_worker import LogWorker
 from manager.releases.auto_update import ImageUpdater
 from manager.releases.preview_cleanup import PreviewCleanup
 from manager.volumes.backup_scheduler import BackupScheduler
@@ -81,6 +82,9 @@ def workers(
         ),
         "volume backups": after_reconnects(
             BackupScheduler(controller, broker, clock, parts.ids, locks, factory.unseal, waiting).run
+        ),
+        "database logs": after_reconnects(
+            LogWorker(controller, broker, clock, parts.ids, factory.unseal).run
         ),
         "backup verification": BackupVerifier(
             controller, broker, clock, parts.ids, locks, factory.unseal

@@ -24,7 +24,7 @@ from pyswarm.objects import (
 )
 from pyswarm.objects.volumes import writes_to
 from pyswarm.rules.tasks.states import holds_resources
-from pyswarm.rules.volumes.backup_rules import backup_settings
+from pyswarm.rules.volumes.backup_rules import backup_settings, log_retention
 from pyswarm.rules.volumes.generations import generation_of, has_data, outdated_replicas
 from pyswarm.rules.volumes.volume_groups import (
     failover_obstacle,
@@ -37,6 +37,8 @@ RETRY_COPY = 60.0
 """The longest wait, in seconds, before a failed volume replication is retried."""
 STARTUP_POLL = 3.0
 """Seconds between checks of whether a service that uses the volume has started."""
+BASE_COPY_EVERY = 86_400.0
+"""Seconds between the backups of a database whose log is saved, if it has no schedule."""
 RETRY_BACKUP = 900.0
 """Maximum seconds before a failed backup is retried."""
 
@@ -171,6 +173,10 @@ def _backup_time(view: View, volume: Volume, now: float) -> float:
     backup, done = backup_settings(volume, view.settings), volume.backups
     if done.asked > done.tried:
         return now
+    if backup is not None and log_retention(volume, view.settings):
+        if done.tried < volume.log.since:
+            return now  # a new history of the log needs a base copy
+        backup = replace(backup, every=backup.every or BASE_COPY_EVERY)
     if backup is None or not backup.every:
         return math.inf
     if (not done.tried or is_untried(volume)) and _still_starting(view, volume):

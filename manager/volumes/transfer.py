@@ -42,6 +42,7 @@ from pyswarm.objects import Generation, Secret, Task, Volume
 from pyswarm.plumbing.concurrency import run_concurrently, until_first
 from pyswarm.restic.repository import Repository
 from pyswarm.rules.backups import secret_file
+from pyswarm.rules.backups.retention import LogMark
 from pyswarm.rules.volumes.backup_rules import (
     OPTED_OUT,
     backup_settings,
@@ -49,6 +50,7 @@ from pyswarm.rules.volumes.backup_rules import (
     data_secret,
     exclusion,
     in_data_repository,
+    is_current_log,
 )
 from pyswarm.rules.volumes.generations import generation_of, to_json
 from pyswarm.specs import BackupSpec, VolumeSpec
@@ -86,6 +88,7 @@ def backup_of(view: View, volume: Volume, unseal: Callable[[bytes], bytes]) -> B
         cause = OPTED_OUT if exclusion(volume) == "opted-out" else "it has no `backup` setting"
         raise Invalid(f"cannot use the backups of volume {volume.spec.name}: {cause}")
     shared = in_data_repository(backup, view.settings)
+    mark = LogMark(volume.log.history, volume.log.position)
     return BackUpVolume(
         name=volume.spec.name,
         to=backup.to,
@@ -96,6 +99,8 @@ def backup_of(view: View, volume: Volume, unseal: Callable[[bytes], bytes]) -> B
         shared=shared,
         generation=generation_of(volume).id,
         stack=stack_of(volume) if shared else "",
+        log_mark=str(mark) if is_current_log(volume, view.settings) else "",
+        log_retention=backup.point_in_time,
     )
 
 

@@ -6,6 +6,7 @@ from node_agent.archive.container_rootfs import ContainerFiles
 from node_agent.archive.files import Files
 from node_agent.commands.after_cleanup import after_cleanup
 from node_agent.commands.containers import ContainerCommands
+from node_agent.commands.database_logs import DatabaseLogCommands
 from node_agent.commands.databases import DatabaseCommands
 from node_agent.commands.dockerd import DockerCommands
 from node_agent.commands.images.handlers import image_handlers
@@ -75,6 +76,7 @@ def node_commands(
         ).handlers(),
         VolumeCommands(storage, moves, worker.removal, worker.tasks, databases).handlers(),
         databases.handlers(),
+        DatabaseLogCommands(paths.state / "volumes", moves, runtime, worker.tasks, clock).handlers(),
         PreviewCommands(
             worker, storage, library, images.collection.directories, paths.state / "sandboxes"
         ).handlers(),

@@ -238,6 +238,8 @@ class VolumeCommands:
                 generation=volume.generation,
                 group=volume.group,
                 requested=volume.requested,
+                log_mark=volume.log_mark,
+                log_retention=volume.log_retention,
                 write_dumps=partial(dumps.write, volume.dumps) if volume.dumps else None,
             )
             for volume in volumes

@@ -36,7 +36,14 @@ from pyswarm.restic.repository import (
     run_restic,
     stream_restic,
 )
-from pyswarm.rules.backups.retention import GENERATION_TAG, REQUESTED_TAG, Snapshot, select_kept_times
+from pyswarm.rules.backups.retention import (
+    GENERATION_TAG,
+    LOG_TAG,
+    REQUESTED_TAG,
+    Snapshot,
+    select_kept_times,
+    select_log_bases,
+)
 from pyswarm.rules.backups.series import descends_from, own_ids, same_writer
 from pyswarm.rules.volumes.backup_rules import choose_backup
 
@@ -93,6 +100,8 @@ class BackupJob:
     requested: bool = False
     write_dumps: Callable[[Path, Meter], Awaitable[None]] | None = None
     """Fills a directory with the backup's database dumps."""
+    log_mark: str = ""
+    log_retention: float = 0.0
 
 
 class VolumeBackups:
@@ -164,6 +173,8 @@ class VolumeBackups:
             tags += ["--tag", _STACK + repository.stack]
         if job.generation:
             tags += ["--tag", GENERATION_TAG + job.generation]
+        if job.log_mark:
+            tags += ["--tag", LOG_TAG + job.log_mark]
         for member in job.group:
             tags += ["--tag", _MEMBER + member]
         if job.requested:
@@ -194,6 +205,8 @@ class VolumeBackups:
         now = datetime.now(UTC).timestamp()
         listed = [(job, await self._list_own(job.repository)) for job in jobs]
         kept = {time for job, snapshots in listed for time in select_kept_times(snapshots, job.keep, now)}
+        for job, snapshots in listed:
+            kept |= select_log_bases(snapshots, job.log_retention, now)
         errors: list[Invalid] = []
         for job, snapshots in listed:
             if expired := [snapshot.id for snapshot in snapshots if snapshot.time not in kept]:
@@ -409,6 +422,7 @@ def _backup(snapshot: Mapping[str, Any]) -> Backup:
         "time": parse_rfc3339(snapshot["time"]),
         "series": tag(_SERIES),
         "checksum": tag(_CHECKSUM),
+        "log_mark": tag(LOG_TAG),
         "provisional": _PROVISIONAL in snapshot["tags"],
         "group": [text.removeprefix(_MEMBER) for text in snapshot["tags"] if text.startswith(_MEMBER)],
     }

@@ -15,7 +15,15 @@ from pyswarm.images.access import without_password
 from pyswarm.objects import Cluster, Reason, Service, Volume
 from pyswarm.rules.backups.image_rules import pending_images, verification_of
 from pyswarm.rules.data.mounts import written_sources
-from pyswarm.rules.volumes.backup_rules import Exclusion, as_used_by, data_settings, exclusion
+from pyswarm.rules.volumes.backup_rules import (
+    Exclusion,
+    as_used_by,
+    data_settings,
+    exclusion,
+    has_log_base,
+    is_current_log,
+    log_retention,
+)
 from pyswarm.rules.volumes.changed_files import holds_unchanged_file
 from pyswarm.rules.volumes.generations import has_current_backup
 from pyswarm.rules.volumes.volume_groups import users_by_volume
@@ -46,7 +54,7 @@ class Status(StrEnum):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Protection:
-    kind: Literal["state", "volume", "bind", "image"]
+    kind: Literal["state", "volume", "log", "bind", "image"]
     name: str
     status: Status
     destination: str = ""
@@ -132,7 +140,33 @@ def _of_volumes(
         per_slot = bool(users) and all(spec.volumes_per_slot for spec in users)
         # The template of per-slot volumes holds no data.
         if volume.node_id or volume.scattered or not per_slot:
-            yield _of_volume(with_settings(volume, cluster), now)
+            result = _of_volume(with_settings(volume, cluster), now)
+            yield result
+            if log_retention(volume, cluster.spec):
+                yield _of_log(volume, cluster, result)
+
+
+def _of_log(volume: Volume, cluster: Cluster, files: Protection) -> Protection:
+    log = volume.log
+    result = Protection(
+        kind="log",
+        name=files.name,
+        alias=files.alias,
+        status=Status.PROTECTED,
+        destination=files.destination,
+        backed_up_at=0.0 if log.is_flowing else log.at,
+    )
+    if log.reason is not None:
+        return replace(result, status=Status.FAILED, detail=log.reason.text)
+    if not is_current_log(volume, cluster.spec):
+        return replace(result, status=Status.PENDING)
+    if not has_log_base(volume):
+        return replace(
+            result, status=Status.PENDING, detail="it needs the volume's next backup as its base copy"
+        )
+    if log.is_flowing:
+        return replace(result, detail="the destination lacks at most its last 60 seconds")
+    return replace(result, detail="no primary server is running")
 
 
 def _of_binds(services: Sequence[ServiceSpec]) -> Iterator[Protection]:

@@ -826,6 +826,8 @@ _FAILURE_INTRO: Mapping[str, str] = dict.fromkeys(
         Code.FAILOVER_BLOCKED,
         Code.VOLUME_UNPROTECTED,
         Code.PRUNE_FAILED,
+        Code.LOG_FAILED,
+        Code.LOG_GAP,
         Code.BACKUP_UNREADABLE,
         Code.BACKUP_UNVERIFIED,
     ),
@@ -863,6 +865,7 @@ def volume(found: Volume, cluster: Snapshot) -> Answer:
     retry = {
         "backup": f"To try again, run `pyswarm volume backup {name}`.",
         "verification": f"Fix the cause, then run `pyswarm volume backup {name}` and `pyswarm volume verify {name}`.",
+        "log": "The log resumes by itself. `pyswarm stack backups` shows the times that it reaches.",
         "copy": "The copy is retried automatically. Check the nodes with `pyswarm doctor --all`.",
     }
     retried = [

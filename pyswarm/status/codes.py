@@ -196,6 +196,8 @@ class Code(StrEnum):
     FAILOVER_BLOCKED = auto()
     BACKUP_FAILED = auto()
     PRUNE_FAILED = auto()
+    LOG_FAILED = auto()
+    LOG_GAP = auto()
     BACKUP_UNREADABLE = auto()
     BACKUP_UNVERIFIED = auto()
     PROTECTION_LATE = auto()

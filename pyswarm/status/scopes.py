@@ -138,6 +138,7 @@ SHARED_ARGUMENTS: Mapping[str, str] = {
     Code.GUARD_BYPASSED: "address service",
     Code.GUARD_EDITED: "address",
     Code.GUARD_LOWERED: "address",
+    Code.LOG_FAILED: "detail",
     Code.MOVE_FAILED: "detail volume",
     Code.PORT_IN_USE: "detail",
     Code.PROXY_FAILED: "detail",

@@ -447,6 +447,8 @@ TEXT: dict[str, Template] = {
     Code.COPY_FAILED: "{detail}",
     Code.FAILOVER_BLOCKED: "failover cannot take effect: {detail}",
     Code.BACKUP_FAILED: "{detail}",
+    Code.LOG_FAILED: "PostgreSQL's log is not being saved: {detail}",
+    Code.LOG_GAP: "PostgreSQL's log has a gap, so no time between {time} and the next backup can be restored",
     Code.PRUNE_FAILED: "the backup was made, but old backups were not removed: {detail}",
     Code.BACKUP_UNREADABLE: "its backup cannot be restored: {detail}",
     Code.BACKUP_UNVERIFIED: "its backup could not be verified: {detail}",

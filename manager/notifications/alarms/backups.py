@@ -53,6 +53,9 @@ def _volume_title(name: str, kind: str, failure: Reason | None) -> str:
         return f"The {kind} of volume {name} is late"
     if failure.code == Code.BACKUP_UNREADABLE:
         return f"The backup of volume {name} is unreadable"
+    if kind == "log":
+        problem = "has a gap" if failure.code == Code.LOG_GAP else "is not being saved"
+        return f"The database log of volume {name} {problem}"
     if failure.code == Code.PRUNE_FAILED:
         return f"Old backups of volume {name} were not removed"
     return f"The {kind} of volume {name} has failed"

@@ -25,6 +25,8 @@ REQUESTED_TAG = "pyswarm:requested"
 """The restic tag of a backup that a user has requested."""
 GENERATION_TAG = "pyswarm:generation="
 """Prefix of the tag that holds the id of the data's generation."""
+LOG_TAG = "pyswarm:log="
+"""Prefix of the tag that holds a base copy's `LogMark`."""
 _PERIOD_FORMATS = {
     "last": "%F %T.%f",
     "hourly": "%F %H",
@@ -36,22 +38,42 @@ _PERIOD_FORMATS = {
 """Two times are in the same period if they look the same in its format."""
 
 
+@dataclass(frozen=True, slots=True)
+class LogMark:
+    """Says that a backup was made while a history of PostgreSQL's log was being saved, so that it is a base copy."""
+
+    history: str
+    position: int
+    """The backup needs no log from before this position."""
+
+    def __str__(self) -> str:
+        return f"{self.history}:{self.position}"
+
+    @classmethod
+    def parse(cls, text: str) -> LogMark | None:
+        history, _, position = text.partition(":")
+        return cls(history, int(position)) if position.isdecimal() else None
+
+
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Snapshot:
     id: str
     time: float
     requested: bool = False
     generation: str | None = None
+    log_mark: LogMark | None = None
 
     @classmethod
     def parse(cls, entry: Mapping[str, Any]) -> Snapshot:  # Any: restic's JSON
         tags: Sequence[str] = entry["tags"]
         generations = (tag.removeprefix(GENERATION_TAG) for tag in tags if tag.startswith(GENERATION_TAG))
+        marks = (tag.removeprefix(LOG_TAG) for tag in tags if tag.startswith(LOG_TAG))
         return cls(
             id=entry["id"],
             time=parse_rfc3339(entry["time"]),
             requested=REQUESTED_TAG in tags,
             generation=next(generations, None),
+            log_mark=LogMark.parse(next(marks, "")),
         )
 
 
@@ -73,6 +95,16 @@ def select_kept_times(snapshots: Iterable[Snapshot], keep: Keep, now: float) -> 
     scheduled = _apply_counts(sorted(times - requested), keep)
     requested_earlier = requested & _apply_counts(sorted(times - recently_requested), keep)
     return scheduled | requested_earlier | recently_requested | recently_replaced
+
+
+def select_log_bases(snapshots: Iterable[Snapshot], retention: float, now: float) -> set[float]:
+    """Return the times of the base copies with which the log reaches back for `retention` seconds.
+
+    Each history keeps its first one of each day, so that no replay is long, and old log can be deleted."""
+    bases = sorted((s.time, s.log_mark.history) for s in snapshots if s.log_mark and retention)
+    cutoff = now - retention
+    first_of_day = {(history, time // 86_400): time for time, history in reversed(bases) if time > cutoff}
+    return {*first_of_day.values(), *[time for time, _ in bases if time <= cutoff][-1:]}
 
 
 def _apply_counts(times: Sequence[float], keep: Keep) -> set[float]:

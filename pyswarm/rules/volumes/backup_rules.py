@@ -18,6 +18,7 @@ from pyswarm.rules.backups.secret_file import variables_in
 from pyswarm.rules.backups.series import is_copy, latest_series, same_writer, series_at, times_by_series
 from pyswarm.rules.data.engines import POSTGRESQL
 from pyswarm.rules.volumes.changed_files import holds_changed_file
+from pyswarm.rules.volumes.generations import generation_of
 from pyswarm.specs import BackupSpec, ClusterSpec, ServiceSpec
 
 Exclusion = Literal["opted-out", "per-node", "external", "kept"]
@@ -75,6 +76,19 @@ def log_retention(volume: Volume, cluster: ClusterSpec) -> float:
     """Return the seconds for which the log of the volume's PostgreSQL is kept, or 0 if none is saved."""
     settings = backup_settings(volume, cluster)
     return settings.point_in_time if settings is not None and holds_postgresql(volume) else 0.0
+
+
+def is_current_log(volume: Volume, cluster: ClusterSpec) -> bool:
+    """Return whether the recorded history is that of the volume's present data, home node and destination."""
+    log, generation, settings = volume.log, generation_of(volume), backup_settings(volume, cluster)
+    if not log.history or settings is None or not settings.point_in_time:
+        return False
+    return (log.generation, log.epoch, log.destination) == (generation.id, generation.epoch, settings.to)
+
+
+def has_log_base(volume: Volume) -> bool:
+    """Return whether the recorded history has a base copy."""
+    return bool(volume.log.history) and volume.backups.at >= volume.log.since
 
 
 def holds_postgresql(volume: Volume) -> bool:

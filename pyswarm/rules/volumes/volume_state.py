@@ -33,11 +33,13 @@ def with_settings(volume: Volume, cluster: Cluster | None) -> Volume:
 
 def failures(volume: Volume) -> Mapping[str, Reason]:
     """Return why the volume's last backup, verification and replication failed, under the keys `backup`,
-    `verification` and `copy`. A key is present only if the volume's spec enables that operation and it has failed."""
+    `verification` and `copy`, and under `log` the problem of its database's log. A key is present only if the volume's
+    spec enables that operation and it has failed."""
     found = {
         "backup": backup_failure(volume.backups) if volume.spec.backup is not None else None,
         "verification": volume.verification.reason if volume.spec.backup is not None else None,
         "copy": copy_failure(volume) if volume.spec.copies > 1 else None,
+        "log": volume.log.reason if volume.spec.backup is not None else None,
     }
     if volume.scattered and not volume.node_id:
         wanted = {"backup": volume.spec.backup is not None, "copy": volume.spec.copies > 1}

@@ -285,6 +285,7 @@ VERBS = (
     Verb("- + - + + - -", "volume.extract", VOLUME | {"path": "f"}, fails="no `backup` setting"),
     Verb("- + - + + - -", "volume.extract", VOLUME | {"path": "db", "dump": True}, fails="no `backup` setting"),
     Verb("- + - + + - -", "volume.progress", VOLUME),
+    Verb("- + - + + - -", "log.fetch", VOLUME | {"scratch": "shop_spare", "snapshot": "a"}, fails="not the scratch"),
     Verb("- + - + + - -", "volume.rm", VOLUME),
     Verb("- - - + + - -", "volume.prune"),
     Verb("+ - - + + - -", "trash.ls"),

@@ -1,0 +1,1 @@
+"""Returns a stack to an earlier time."""
