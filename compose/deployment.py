@@ -176,6 +176,8 @@ async def planned(
     if not refused:
         plan = without_needed_secrets(plan, {each.name for each in answer.actions if each.action == "remove"})
     retried = {name for name, each in services.items() if each.retry}
+    migrating = {name for name, each in services.items() if each.migrates}
+    plan = with_retries(plan, migrating, "its pre_deploy command runs on the replaced data")
     plan = replace(with_retries(plan, retried), dns_records=answer.dns_records)
     at_risk = tuple(risk.text for risk in select_questions(answer.all_risks))
     return Planned(plan, warnings, refused, at_risk, name_refusing(answer.all_risks))

@@ -189,13 +189,15 @@ def plan_stack(
     )
 
 
-def with_retries(plan: StackPlan, services: Collection[str]) -> StackPlan:
+def with_retries(
+    plan: StackPlan, services: Collection[str], reason: str = "its failed tasks are retried"
+) -> StackPlan:
     """Return the plan with `services` marked as updated, because a deploy would retry their failed tasks even though
     their specs are unchanged."""
 
     def marked(change: Change) -> Change:
         retried = change.kind == "service" and change.name in services
-        return replace(change, action="update", reason="its failed tasks are retried") if retried else change
+        return replace(change, action="update", reason=reason) if retried else change
 
     waves = tuple(tuple(map(marked, wave)) for wave in plan.waves)
     return replace(plan, waves=waves, changes=tuple(map(marked, plan.changes)))

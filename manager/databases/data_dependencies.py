@@ -189,8 +189,8 @@ def restore_warnings(
         if then and _is_same_migration(then.migrations.get(key), spec):
             continue
         text = (
-            f"{subject} may lack the `pre_deploy` migration of {spec.name}, which an unchanged deploy does not repeat. "
-            f"Once the data is in place, run that command with `pyswarm stack run {now.stack} {key} -- COMMAND`"
+            f"{subject} may lack the `pre_deploy` migration of {spec.name}. Once the data is in place, the next deploy "
+            f"runs it, even without a change. So does `pyswarm stack run {now.stack} {key} -- COMMAND`"
         )
         yield new_risk(RiskCode.DATA_LACKS_MIGRATION, text, service=spec.name, volumes=names)
 

@@ -146,7 +146,8 @@ def _stage(tx: Transaction, factory: ObjectFactory, request: DeployRequest, befo
         response = _stage_keeping_later_scaling(tx, factory, request)
     response = _stage_previews(tx, factory, request, response)
     content, response = _deployed(tx.view, factory, request, response)
-    commands = pre_deploy.due(tx.changes[mark:], content.services)
+    commands = pre_deploy.due(tx.changes[mark:], content.services, tx.view, request.services)
+    response = pre_deploy.with_due_actions(tx.view, response)
     response = _with_warnings(response, _check_leftovers(request, before, commands))
     unreachable = list(filter(may_be_cut_off, tx.view.nodes()))
     tasks = (task for node in unreachable for task in tx.view.tasks_of_node(node.id))
@@ -306,7 +307,7 @@ def _repeated(
 ) -> StackRevision | None:
     """If the deploy is no new release, return the current revision with the deploy's commit and files noted."""
     live = before.revision
-    if live is None or not _changes_nothing(before, staged.response, staged.content):
+    if live is None or staged.commands or not _changes_nothing(before, staged.response, staged.content):
         return None
     if scope.same_versions(before.recorded, before.running) != set(before.running):
         return None

@@ -7,22 +7,26 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
 
 from manager.core.planner import Transaction
-from manager.core.state import Changed
+from manager.core.state import Changed, View
 from manager.mounts import one_offs
 from manager.releases.views import RevisionProgress, updated
 from manager.services.desired import new_service
 from manager.stacks import leftovers
+from pyswarm.api import DeployAction, DeployResponse
 from pyswarm.identity.one_off import ONE_OFF_LABEL, one_off
 from pyswarm.identity.workloads import recorded_stack
 from pyswarm.objects import Service, StackRevision
 from pyswarm.specs import Dependency, ServiceSpec
 
 
-def due(changes: Iterable[Changed], specs: Sequence[ServiceSpec]) -> tuple[str, ...]:
+def due(
+    changes: Iterable[Changed], specs: Sequence[ServiceSpec], view: View, deployed: Iterable[ServiceSpec]
+) -> tuple[str, ...]:
     """Return the names of the services whose `pre_deploy` command must run before these changes are applied, with
     dependencies before their dependents. A command runs when its service is new, or when the service's container
-    settings or the command itself have changed."""
-    names: set[str] = set()
+    settings or the command itself have changed. That of a `deployed` service also runs if data was replaced."""
+    services = filter(None, (view.service_named(spec.name) for spec in deployed))
+    names = {service.spec.name for service in services if service.is_pre_deploy_due}
     for before, after in (change.of(Service) for change in changes):
         if after is None or not after.spec.pre_deploy or not recorded_stack(after.spec):
             continue
@@ -30,6 +34,25 @@ def due(changes: Iterable[Changed], specs: Sequence[ServiceSpec]) -> tuple[str, 
             names.add(after.spec.name)
     by_name = {spec.name: spec for spec in specs}
     return tuple(sorted(names, key=lambda name: (len(_dependencies(by_name, name)), name)))
+
+
+def with_due_actions(view: View, response: DeployResponse) -> DeployResponse:
+    """Mark the deployed services whose command must run again, because data was replaced."""
+
+    def marked(action: DeployAction) -> DeployAction:
+        service = view.get(Service, action.id)
+        if service is None or not service.is_pre_deploy_due or action.action != "unchanged":
+            return action
+        return replace(action, action="update", migrates=True)
+
+    return replace(response, actions=tuple(map(marked, response.actions)))
+
+
+def note_success(tx: Transaction, revision: StackRevision) -> None:
+    """Record that the revision's present command has run on the data that was there when the revision began."""
+    service = tx.view.service_named(RevisionProgress.of(revision).commands[0])
+    if service is not None and 0 < service.data_replaced_at <= revision.meta.created_at:
+        tx.put(replace(service, data_replaced_at=0.0))
 
 
 def _release(spec: ServiceSpec) -> object:

@@ -98,6 +98,7 @@ def _ended(revision: StackRevision, failure: Reason | None, now: float) -> Stack
 
 def _continue(tx: Transaction, factory: ObjectFactory, revision: StackRevision) -> None:
     """Start the revision's next `pre_deploy` command or, after the last one, update its services."""
+    pre_deploy.note_success(tx, revision)
     content = unpack(factory, revision.content)
     scope, progress = RevisionScope.of(revision), RevisionProgress.of(revision).command_succeeded()
     if progress.commands:

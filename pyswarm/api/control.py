@@ -325,6 +325,8 @@ class DeployAction(Message):
     recreates: bool = False
     """For a service, with `DeployRequest.without_start`: its containers are replaced. A new label or replica count
     does not do that."""
+    migrates: bool = False
+    """For a service: its spec is unchanged, and the deploy runs its `pre_deploy` command because data was replaced."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

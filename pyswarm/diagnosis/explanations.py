@@ -74,6 +74,7 @@ from pyswarm.rules.volumes.volume_owners import display_name
 from pyswarm.rules.volumes.volume_state import (
     SLOW_FREEZE,
     copied_at,
+    describe_stuck_swap,
     failures,
     lacks_reflinks,
     last_freeze,
@@ -874,6 +875,7 @@ def volume(found: Volume, cluster: Snapshot) -> Answer:
         if why.code not in (Code.FAILOVER_BLOCKED, Code.VOLUME_UNPROTECTED)
     ]
     remedies = (
+        describe_stuck_swap(found, cluster.known.nodes),
         held_back_failover(found, cluster),
         *(retry[kind] for kind in retried),
         _restore_advice(found, cluster),

@@ -71,6 +71,7 @@ class State(StrEnum):
     NOT_LISTENING = "not listening"
     OUT_OF_MEMORY = "out of memory"
     OUT_OF_SPACE = "out of space"
+    MIGRATION_DUE = "migration due"
     UNHEALTHY = "unhealthy"
     FAILED = "failed"
     JOB_FAILED = "job failed"
@@ -86,6 +87,7 @@ _STACK_WARNINGS = (
     State.NOT_LISTENING,
     State.OUT_OF_MEMORY,
     State.OUT_OF_SPACE,
+    State.MIGRATION_DUE,
 )
 """The states of a service that its stack takes on, the most important first."""
 _LAPSE_STATES = {
@@ -96,6 +98,7 @@ _LAPSE_STATES = {
     "check fails": State.FAILING,
     "memory": State.OUT_OF_MEMORY,
     "disk": State.OUT_OF_SPACE,
+    "migration": State.MIGRATION_DUE,
 }
 
 

@@ -181,6 +181,10 @@ class Service(Message):
     """Set while its `pre_deploy` command is due, because data of its stack was replaced at this time."""
 
     @property
+    def is_pre_deploy_due(self) -> bool:
+        return bool(self.data_replaced_at and self.spec.pre_deploy) and not self.pending_delete
+
+    @property
     def schedule_paused(self) -> bool:
         return self.job_status is not None and bool(self.job_status.paused_since)
 

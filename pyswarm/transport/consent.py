@@ -40,6 +40,8 @@ class Consent:
     """The names of the risks that were accepted in advance, or `ALL_RISKS`."""
     checks_first: bool = False
     """Whether to learn the risks before the first write, so that the user can also decline one that only warns."""
+    last_risks: Sequence[Reason] = field(default=(), init=False)
+    """The risks of the last write that was made."""
     _told: set[str] = field(default_factory=set[str], init=False)
     """The ids of the risks that the user has seen, and has accepted unless they only warn."""
     _expected: Sequence[Write] = field(default=(), init=False)
@@ -82,7 +84,8 @@ class Consent:
                 if not await self._review_refused(write, find):
                     raise
         if not isinstance(answer, User | Empty):  # the answers about users have no field for risks
-            self._warn(answer.all_risks if isinstance(answer, DeployResponse) else answer.risks)
+            self.last_risks = answer.all_risks if isinstance(answer, DeployResponse) else answer.risks
+            self._warn(self.last_risks)
         return answer
 
     async def _review_refused(self, write: Write, find: FindRisks) -> bool:

@@ -36,6 +36,7 @@ _LAPSE_TITLES = {
     "not listening": "does not listen on its published port",
     "check fails": "fails the check of its domain",
     "memory": "keeps running out of memory",
+    "migration": "lacks its migration",
 }
 
 
@@ -179,7 +180,7 @@ def _is_minor_lapse(verdict: ServiceVerdict) -> bool:
     lapse = verdict.answer.lapse
     if lapse is not None and lapse.kind == "not listening":
         return not any(task.status.listening_since for task in verdict.tasks)
-    return lapse is not None and lapse.kind == "check fails"
+    return lapse is not None and lapse.kind in ("check fails", "migration")
 
 
 def _specific_title(verdict: ServiceVerdict, cluster: Snapshot) -> str | None:

@@ -21,6 +21,7 @@ from pyswarm.rules.databases.database_versions import explain_failure
 from pyswarm.rules.services.convergence.progress import Progress
 from pyswarm.rules.tasks.states import PAUSED_UPDATE, is_job, live
 from pyswarm.rules.volumes.volume_owners import display_name
+from pyswarm.status.risks import RiskCode
 from pyswarm.status.wording import advice
 
 if TYPE_CHECKING:
@@ -59,6 +60,7 @@ async def wait_until_serving(
     # An earlier rollback is no failure of this operation.
     wait = Wait(services=awaited, rolling_back=True)
     try:
+        _fail_as_foreseen(client)
         async with run_concurrently(
             converged(client, wait, clock, _Starts(on_event, clock)),
             _fail_on_unreadable_data(client, awaited),
@@ -71,6 +73,13 @@ async def wait_until_serving(
     except NotConverged as error:
         outcome = f"the data of volume {display_name(volume)} is in place, but its services do not serve"
         raise NotConverged("\n".join((outcome, str(error), *map(_describe_return, replaced)))) from error
+
+
+def _fail_as_foreseen(client: Client) -> None:
+    """Raise NotConverged if the leader has answered the request with the risk that a database cannot open the data."""
+    for risk in client.consent.last_risks if client.consent else ():
+        if risk.code == RiskCode.DATABASE_VERSION_MISMATCH:
+            raise NotConverged(risk.text)
 
 
 async def _fail_on_unreadable_data(client: Client, service_ids: Sequence[str]) -> None:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Container, Iterable, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from graphlib import TopologicalSorter
@@ -17,7 +17,6 @@ from pyswarm.plumbing.clock import RandomIds, SystemClock
 from pyswarm.remote.wait import NotConverged, Wait, converged
 from pyswarm.rules.data.mounts import database_sources
 from pyswarm.rules.services.convergence.progress import Progress
-from pyswarm.rules.stacks.due_commands import is_due
 from pyswarm.rules.tasks.states import is_job
 
 if TYPE_CHECKING:
@@ -46,21 +45,21 @@ async def start_on_new_data(
     An app may be unhealthy until its migration has run, so the commands wait only for the databases."""
     on_event(StepBegun(Step.STARTING))
     members = {each.spec.name: each for each in await client.services([stack_filter(stack)])} if stack else {}
-    if any(map(is_due, members.values())):
+    if any(member.is_pre_deploy_due for member in members.values()):
         await wait_until_serving(client, filter(database_sources, services))
         needs = {name: [dep.service for dep in each.spec.depends_on] for name, each in members.items()}
         for name in TopologicalSorter(needs).static_order():
-            if name in members and is_due(members[name]):
+            if name in members and members[name].is_pre_deploy_due:
                 on_event(StepBegun(Step.MIGRATING, subject=name))
-                await _run_command(client, members[name])
+                await _run_command(client, members[name], members)
         on_event(StepBegun(Step.STARTING))
     await wait_until_serving(client, services)
 
 
-async def _run_command(client: Client, service: Service) -> None:
+async def _run_command(client: Client, service: Service, deployed: Container[str]) -> None:
     """If this is cancelled, the command goes on: half a migration may be worse than none."""
     spec = one_off(service.spec, f"pre-deploy-{RandomIds().new_id()[:6]}", service.spec.pre_deploy)
-    awaited = tuple(replace(dependency, restart=False) for dependency in service.spec.depends_on)
+    awaited = tuple(replace(dep, restart=False) for dep in service.spec.depends_on if dep.service in deployed)
     job = await client.create(replace(spec, depends_on=awaited), resolve_image="never")
     failure = None
     try:

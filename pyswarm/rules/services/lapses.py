@@ -27,7 +27,9 @@ CRASH_WINDOW = 3600.0
 
 @dataclass(frozen=True, slots=True)
 class Lapse:
-    kind: Literal["crashes", "no node", "exited", "not listening", "check fails", "memory", "disk"]
+    kind: Literal[
+        "crashes", "no node", "exited", "not listening", "check fails", "memory", "disk", "migration"
+    ]
     cause: str
     remedy: str
     log_of: str = ""
@@ -51,7 +53,14 @@ def find_lapse(service: Service, tasks: Sequence[Task], progress: Progress, now:
         cause = "it exited with code 0 and is not restarted, so nothing answers on its published ports"
         remedy = "To keep it running, set `restart: unless-stopped`."
         return Lapse("exited", cause, remedy, max(tasks, key=ended_at).id)
-    return _find_serving_lapse(serving.list_serving(tasks), spec, now)
+    return _find_serving_lapse(serving.list_serving(tasks), spec, now) or _find_due_command(service)
+
+
+def _find_due_command(service: Service) -> Lapse | None:
+    if not service.is_pre_deploy_due:
+        return None
+    cause = "its `pre_deploy` command has not run since its stack's data was replaced, so the schema may be too old"
+    return Lapse("migration", cause, "To run it, deploy the stack again, even without a change.")
 
 
 def _find_serving_lapse(tasks: Sequence[Task], spec: ServiceSpec, now: float) -> Lapse | None:

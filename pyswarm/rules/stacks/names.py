@@ -20,6 +20,8 @@ def action_line(action: DeployAction, *, with_id: bool = True) -> str:
     changed."""
     if action.action == "unchanged":
         return ""
+    if action.migrates:
+        return f"Migrated the replaced data of {action.kind} {action.name}"
     if action.retry:
         return f"Retrying the failed tasks of {action.kind} {action.name}"
     suffix = f" (id: {action.id})" if with_id and action.action == "update" else ""

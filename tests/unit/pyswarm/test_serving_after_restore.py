@@ -25,12 +25,14 @@ from pyswarm.plumbing.concurrency import run_concurrently
 from pyswarm.remote.wait import NotConverged
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
+from pyswarm.status.risks import RiskCode, new_risk
+from pyswarm.transport.consent import Consent
 from tests.golden.stage import Stage
 from tests.unit.cli_manager import CliManager
 
 
 @asynccontextmanager
-async def after_restore(tmp_path, db="image=a:1 restart.condition=none", **service_fields):
+async def after_restore(tmp_path, db="image=a:1 restart.condition=none", risks=(), **service_fields):
     """Provide the manager, the task of `db`, a queue of the events, and the wait. `other` never starts."""
     stage = Stage(
         "node n1",
@@ -46,6 +48,8 @@ async def after_restore(tmp_path, db="image=a:1 restart.condition=none", **servi
     events, replaced = asyncio.Queue(), [ReplacedData(volume, kept_in="data.kept-1")]
     with CliManager(tmp_path, objects=objects) as manager:
         async with Client.local(tmp_path / "pyswarm.sock") as client:
+            client.consent = Consent(warn=print)
+            client.consent.last_risks = risks
             wait = serving.wait_until_serving(
                 client, restoring, [], replaced, events.put_nowait, SystemClock()
             )
@@ -109,3 +113,12 @@ async def test_a_database_that_cannot_open_the_restored_files_is_not_awaited(tmp
             NotConverged, match=r"(?s)data is in place.*service db: .*11\.8.*brings the database back"
         ):
             await waiting
+
+
+async def test_a_failure_that_the_leader_has_foreseen_is_not_awaited(tmp_path):
+    risk = new_risk(
+        RiskCode.DATABASE_VERSION_MISMATCH, "db would be down. Upgrade it", service="db", files="15"
+    )
+    async with after_restore(tmp_path, risks=[risk]) as (_, _, _, waiting):
+        with pytest.raises(NotConverged, match=r"(?s)data is in place.*Upgrade it.*volume copy"):
+            await asyncio.wait_for(waiting, 10)

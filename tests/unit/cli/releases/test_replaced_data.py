@@ -1,0 +1,114 @@
+"""Whichever command replaces a stack's data, the old data becomes a moment, and `pre_deploy` becomes due."""
+
+from __future__ import annotations
+
+import asyncio
+from dataclasses import replace
+
+import pytest
+
+from manager.mounts.volume_generations import kept_volume
+from pyswarm.client import Client
+from pyswarm.identity.one_off import ONE_OFF_LABEL
+from pyswarm.objects import Service, Volume
+from pyswarm.operations.volumes.refilling import Replacement, replace_data
+from pyswarm.remote.wait import NotConverged
+from tests.unit.stack_releases import hooked, specs, write
+
+
+@pytest.fixture
+def shop(swarm, project):
+    write(project, {"web": hooked(1, volumes=["data:/data"])}, volumes={"data": {}})
+    swarm("stack", "deploy", "shop")
+    return swarm
+
+
+def swap(tx):
+    """Play the node that swaps the data and keeps the old. Returns whether it was its turn."""
+    volume = tx.view.by_name(Volume, "shop_data")
+    if volume.move is None or volume.move.phase != "finishing":
+        return False
+    kept = kept_volume("kept", volume, "shop_data.kept-1", volume.node_id)
+    tx.put(replace(kept, kept_moment=volume.move.since))
+    tx.put(replace(volume, move=replace(volume.move, phase="finished")))
+    return True
+
+
+async def play_swap(shop):
+    while not await asyncio.to_thread(shop._call, swap):  # noqa: ASYNC110 - the manager runs in another thread
+        await asyncio.sleep(0.02)
+
+
+def copy(shop):
+    home = shop.objects(lambda view: view.by_name(Volume, "shop_data").node_id)
+    shop("volume", "create", "other")
+    shop("volume", "update", "--node", home, "other")
+    shop("volume", "copy", "-d", "other", "shop_data")
+    asyncio.run(asyncio.wait_for(play_swap(shop), 30))
+
+
+def refill(shop, **fields):
+    async def run():
+        async with Client.local(shop.run_dir / "pyswarm.sock") as client:
+            replacement = Replacement(
+                subject=await client.get(Service, "shop_web"),
+                volumes=["shop_data"],
+                paused=[],
+                cause="database load",
+                way_back=lambda _: "undo",
+                **fields,
+            )
+            await asyncio.gather(
+                replace_data(client, replacement, lambda _: asyncio.sleep(0)), play_swap(shop)
+            )
+
+    asyncio.run(asyncio.wait_for(run(), 60))
+
+
+def count_migrations(shop):
+    return sum(ONE_OFF_LABEL in task.service_labels for task in shop.started)
+
+
+def is_due(shop):
+    return shop.objects(lambda view: view.service_named("shop_web").is_pre_deploy_due)
+
+
+@pytest.mark.parametrize(("command", "cause"), [(copy, "volume copy"), (refill, "database load")])
+def test_the_old_data_becomes_a_moment_with_the_old_code(shop, command, cause):
+    command(shop)
+    [moment] = shop.objects(lambda view: [m for m in view.stack("shop").moments if m.kind == "replaced"])
+    assert (moment.cause, moment.revision, moment.is_pending) == (cause, 1, False)
+    assert [(volume.name, volume.kept) for volume in moment.volumes] == [("shop_data", "shop_data.kept-1")]
+
+
+def test_a_refill_runs_the_migration_itself(shop):
+    refill(shop)
+    assert (count_migrations(shop), is_due(shop)) == (2, False)
+    assert "up to date" in shop("stack", "deploy", "shop").stdout
+
+
+def test_a_migration_that_fails_on_the_new_data_stays_due(shop):
+    with pytest.raises(
+        NotConverged, match=r"(?s)pre_deploy command of shop_web failed.*was replaced.*`undo`"
+    ):
+        refill(shop, change_spec=lambda spec: replace(spec, pre_deploy=("CRASH",)))
+    assert is_due(shop) and list(specs(shop)) == ["shop_web"]
+
+
+def test_after_a_copy_an_unchanged_deploy_runs_the_migration_once(shop):
+    copy(shop)
+    assert count_migrations(shop) == 1
+    assert "runs on the replaced data" in shop("stack", "deploy", "--dry-run", "shop").stdout
+    assert "`pre_deploy` command has not run" in " ".join(shop("why", "shop_web").stdout.split())
+
+    assert "up to date" not in shop("stack", "deploy", "shop").stdout
+
+    assert (count_migrations(shop), is_due(shop)) == (2, False)
+    assert "up to date" in shop("stack", "deploy", "shop").stdout
+
+
+def test_a_deploy_with_another_command_settles_it_too(shop, project):
+    copy(shop)
+    write(project, {"web": hooked(2, "other", volumes=["data:/data"])}, volumes={"data": {}})
+    shop("stack", "deploy", "shop")
+    assert not is_due(shop)
