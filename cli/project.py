@@ -219,6 +219,8 @@ class _NameParameter(ResolvedParameter):
 
     async def resolve(self, client: Client, value: str) -> str:
         name, separator, rest = value.partition(self.separator) if self.separator else (value, "", "")
+        if self.meanings == VOLUME and value.startswith(("./", "../")):
+            return await _find_bind(client, value, deletes=self.deletes)
         if not name or "/" in name or name.startswith(".") or separator != self.separator:
             return value  # a path, a URL or a mistake
         return await full_name(client, name, self.meanings, deletes=self.deletes) + separator + rest
@@ -282,6 +284,29 @@ async def full_name(client: Client, name: str, meanings: Sequence[Meaning], *, d
     if project:
         current_app().hints[name] = await _hint(client, project, name, members, meanings, deletes)
     return name
+
+
+async def _find_bind(client: Client, path: str, *, deletes: bool) -> str:
+    """Return the name of the volume that holds a relative bind: the project's, or outside a project any stack's.
+
+    A command that `deletes` takes the project only from `-p`, so that no working directory chooses between stacks."""
+    from pyswarm.identity.stack_names import stack_of
+    from pyswarm.rules.bundles.names import PATH_LABEL
+    from pyswarm.rules.volumes.volume_titles import bound_path
+
+    binds = [
+        volume
+        for volume in await client.volumes([("label", PATH_LABEL)])
+        if os.path.normpath(bound_path(volume) or "/") == os.path.normpath(path)
+    ]
+    project = current_project()
+    own = [volume for volume in binds if project in ("", stack_of(volume))]
+    if not own:
+        raise NoSuchObject("volume", path, f" (stack {project} has no such bind)" if project else "")
+    names = sorted(volume.spec.name for volume in (binds if deletes and not given_project() else own))
+    if len(names) > 1:
+        raise Conflict(f"volume {path} is ambiguous: use one of the names {', '.join(names)}")
+    return names[0]
 
 
 async def _find_by_container_name(client: Client, name: str) -> str | None:

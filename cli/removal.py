@@ -13,6 +13,7 @@ from pyswarm.objects.anonymous_volumes import ANONYMOUS
 from pyswarm.plumbing.concurrency import run_concurrently
 from pyswarm.rules.tasks.states import ended_at
 from pyswarm.rules.tasks.stopping import describe_kill, kill_warning
+from pyswarm.rules.volumes.kept_data import is_kept
 from pyswarm.rules.volumes.volume_owners import display_name
 
 if TYPE_CHECKING:
@@ -40,16 +41,23 @@ async def reporting_kills(client: Client, stacks: Collection[str]) -> AsyncGener
         yield
 
 
-async def show_kept_volumes(client: Client, stack: str) -> None:
+async def show_kept_volumes(client: Client, stack: str, *, purged: bool) -> None:
     """Name the volumes that outlast a removed stack."""
-    volumes = await client.volumes([stack_filter(stack)])
+    remaining = await client.volumes([stack_filter(stack)])
+    volumes = [volume for volume in remaining if not is_kept(volume)]
     named = sorted(display_name(volume) for volume in volumes if ANONYMOUS not in volume.spec.labels)
     for name in named:
         warn(f"Kept volume {name}")
     if anonymous := len(volumes) - len(named):
         warn(f"Kept {anonymous} anonymous volume{'s' * (anonymous != 1)}")
-    if volumes:
-        warn("The next deploy uses the data again. `pyswarm volume rm` deletes it.")
+    if count := len(remaining) - len(volumes):
+        warn(f"Kept {count} volume{'s' * (count != 1)} with checkpoints or replaced data")
+    if remaining and purged:
+        warn(
+            "`--volumes` leaves what other services mount. `pyswarm volume rm` deletes it once it is unused."
+        )
+    elif remaining:
+        warn(f"The next deploy uses the data again. `pyswarm stack rm --volumes {stack}` deletes it.")
 
 
 async def show_kept_inputs(client: Client, stack: str) -> None:

@@ -12,7 +12,7 @@ from pyswarm.api import DeployRequest, DeployResponse
 from pyswarm.errors import Invalid, PyswarmError
 from pyswarm.identity.stack_names import stack_filter
 from pyswarm.images.references import tagged
-from pyswarm.objects import Config, Network, Secret, Service, Volume
+from pyswarm.objects import Checkpoint, Config, Network, Secret, Service, Volume
 from pyswarm.specs import ServiceSpec, with_container
 from pyswarm.status.risks import name_refusing, select_questions
 
@@ -119,6 +119,7 @@ class Planned:
     """Those of the warnings that a terminal asks about, such as data that would stay behind."""
     refusing_risks: tuple[str, ...] = ()
     """The names of the risks that the deploy would have to accept."""
+    checkpoint: Checkpoint | None = None
 
 
 Planner = Callable[[StackSpecs, "StackState", bool, "Versions"], Awaitable["StackPlan"]]
@@ -180,7 +181,7 @@ async def planned(
     plan = with_retries(plan, migrating, "its pre_deploy command runs on the replaced data")
     plan = replace(with_retries(plan, retried), dns_records=answer.dns_records)
     at_risk = tuple(risk.text for risk in select_questions(answer.all_risks))
-    return Planned(plan, warnings, refused, at_risk, name_refusing(answer.all_risks))
+    return Planned(plan, warnings, refused, at_risk, name_refusing(answer.all_risks), answer.checkpoint)
 
 
 def _with_kept_protection(specs: StackSpecs, answer: DeployResponse) -> StackSpecs:

@@ -82,6 +82,11 @@ class Accepted:
 
 
 @dataclass(frozen=True, slots=True)
+class CheckpointStarted:
+    pass
+
+
+@dataclass(frozen=True, slots=True)
 class PreDeployStarted:
     service: str
 
@@ -138,6 +143,7 @@ Event = (
     | Uploading
     | BuildFinished
     | Accepted
+    | CheckpointStarted
     | PreDeployStarted
     | PreDeployOutput
     | Applied

@@ -8,6 +8,7 @@ from deployer.deployment import Deployment
 from pyswarm.api import PlanReport
 from pyswarm.errors import accept_flags
 from pyswarm.rules.domains import domain_choices
+from pyswarm.rules.stacks.checkpoints import describe_plan
 from pyswarm.rules.stacks.generated_values import hide_values
 
 
@@ -23,6 +24,8 @@ async def plan_report(
         if deployment.options.release.trigger != "git":
             notes[-1] += "; `pyswarm stack plan --build` includes changes to the sources"
     notes += [f"warning: {warning}" for warning in planned.warnings]
+    if planned.checkpoint and (text := describe_plan(planned.checkpoint)) not in planned.warnings:
+        notes.append(f"note: {text}")
     if planned.refusing_risks:
         notes.append(f"note: without a terminal, a deploy needs `{accept_flags(planned.refusing_risks)}`")
     if any(spec.domains for spec in deployment.stack.specs.services):

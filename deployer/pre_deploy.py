@@ -1,16 +1,18 @@
-"""Waits for a revision's `pre_deploy` commands, and reports their output while they run."""
+"""Waits for a revision's checkpoint and `pre_deploy` commands, and reports their output."""
 
 from __future__ import annotations
 
 from contextlib import suppress
 from typing import TYPE_CHECKING
 
-from deployer.events import Listener, PreDeployOutput, PreDeployStarted
+from deployer.events import CheckpointStarted, Listener, Notice, PreDeployOutput, PreDeployStarted
 from pyswarm.api import LogsRequest
 from pyswarm.errors import PyswarmError
 from pyswarm.objects import StackRevision
 from pyswarm.plumbing.concurrency import run_concurrently
 from pyswarm.remote import releases, resuming
+from pyswarm.rules.stacks import checkpoints
+from pyswarm.rules.stacks.revisions import in_progress
 
 if TYPE_CHECKING:
     from pyswarm.client import Client
@@ -18,11 +20,30 @@ if TYPE_CHECKING:
 
 async def follow_commands(client: Client, revision: StackRevision, on_event: Listener) -> StackRevision:
     """Return the revision once its commands have ended, whether or not they succeeded."""
-    for service in revision.pre_deploy:
+    commands = [step for step in revision.pre_deploy if step != checkpoints.STEP]
+    if in_progress(revision):
+        revision = await _follow_checkpoint(client, revision, on_event)
+    if checkpoints.STEP in revision.pre_deploy:  # it has ended at that step
+        return revision
+    for service in commands:
         on_event(PreDeployStarted(service))
         revision = await _follow_command(client, revision, service, on_event)
         if service in revision.pre_deploy:
             break
+    return revision
+
+
+async def _follow_checkpoint(client: Client, revision: StackRevision, on_event: Listener) -> StackRevision:
+    if checkpoints.is_at_checkpoint(revision):
+        on_event(CheckpointStarted())
+        revision = await releases.until(
+            client, revision.stack, revision.number, lambda latest: not checkpoints.is_at_checkpoint(latest)
+        )
+    if checkpoint := revision.checkpoint:
+        outcome, *omissions = checkpoints.describe(revision.stack, checkpoint)
+        on_event(Notice(outcome, "warning" if checkpoint.obstacle else "note"))
+        for text in omissions:
+            on_event(Notice(text))
     return revision
 
 

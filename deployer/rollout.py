@@ -29,6 +29,7 @@ from pyswarm.remote.wait import (
 )
 from pyswarm.rules.services.convergence.causes import Cause, recorded_cause, reported_as
 from pyswarm.rules.services.convergence.progress import Progress, assess
+from pyswarm.rules.stacks.checkpoints import data_hint
 from pyswarm.rules.stacks.failed_releases import advice_for, rollback_hint, skip_hint, summarize_failure
 from pyswarm.rules.stacks.revisions import in_progress
 from pyswarm.rules.tasks.up_to_date import Known
@@ -175,7 +176,9 @@ class Rollout:
             return error
         unseen = replace(revision, output="") if cause.log else revision
         brief = releases.explained(unseen, summary=summarize_failure(revision, cause))
-        return error.abridged("\n".join(filter(None, (brief, skip_hint(revision), ending))))
+        return error.abridged(
+            "\n".join(filter(None, (brief, skip_hint(revision), data_hint(revision), ending)))
+        )
 
     async def _rollback(self, failed: StackRevision) -> str:
         """Wait for a failed revision's rollback, and return the line that gives its outcome."""

@@ -17,7 +17,7 @@ from manager.images import risks as image_risks
 from manager.nodes import drain_risks, reboot_risks, removal_risks
 from manager.secrets import left_variables, production_values
 from manager.users import risks as user_risks
-from manager.volumes import data_risks, mount_risks, operation_risks, protection_risks
+from manager.volumes import data_risks, deletion_risks, mount_risks, operation_risks, protection_risks
 from pyswarm.api import DeployResponse
 from pyswarm.objects import Reason
 from pyswarm.status.risks import (
@@ -32,6 +32,7 @@ ROWS: Sequence[Callable[[Staged], Iterable[Reason]]] = (
     arrival_risks.find_unreadable_arrivals,
     version_risks.find_changed_c_libraries,
     data_risks.find_discarded_data,
+    deletion_risks.find_purged_data,
     data_risks.find_foreign_volumes,
     mount_risks.find_left_data,
     project_risks.find_left_databases,

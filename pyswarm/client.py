@@ -568,8 +568,10 @@ class Client:
             )
         return await self._send_write(methods.DEPLOY, request, timeout=300)
 
-    async def remove_stack(self, stack: str, *, only_preview: bool = False) -> api.DeployResponse:
-        request = api.RemoveStackRequest(stack=stack, only_preview=only_preview)
+    async def remove_stack(
+        self, stack: str, *, only_preview: bool = False, volumes: bool = False
+    ) -> api.DeployResponse:
+        request = api.RemoveStackRequest(stack=stack, only_preview=only_preview, volumes=volumes)
         return await self._send_write(methods.REMOVE_STACK, request)
 
     async def previews(self) -> tuple[StackPreviews, ...]:

@@ -31,9 +31,17 @@ def needs_ui_key(node: Node) -> bool:
     """Return whether the web UI's domain would fail through this node if workers passed its TLS on to the managers.
 
     A worker that is down does not count, because it may never return."""
+    return _is_old(node) and (node.role == "manager" or node.status.state != NodeState.DOWN)
+
+
+def lacks_checkpoints(node: Node) -> bool:
+    """Return whether the node can neither copy volumes for a checkpoint nor, as the leader, continue that step."""
+    return _is_old(node)
+
+
+def _is_old(node: Node) -> bool:
     version = node.description.engine_version
-    is_old = bool(protocol.release_numbers(version)) and protocol.number_of(version) < protocol.PROTOCOL
-    return is_old and (node.role == "manager" or node.status.state != NodeState.DOWN)
+    return bool(protocol.release_numbers(version)) and protocol.number_of(version) < protocol.PROTOCOL
 
 
 def require_upgraded_managers(nodes: Iterable[Node], work: str) -> None:

@@ -165,23 +165,31 @@ async def ps(
     shell_complete=complete_stacks(),
 )
 @click.option("-d", "--detach/--no-detach", default=False, help="Do not wait for stack removal.")
+@click.option(
+    "-v",
+    "--volumes",
+    is_flag=True,
+    help="Also delete its volumes, kept data, variables and images. Backups stay.",
+)
 @click.option("--timeout", type=DURATION, help="Give up waiting after this time, with exit code 1.")
 @risk_options
 @frees_space
 @connected
-async def remove(client: Client, names: tuple[str, ...], detach: bool, timeout: float | None) -> None:
+async def remove(
+    client: Client, names: tuple[str, ...], detach: bool, volumes: bool, timeout: float | None
+) -> None:
     """Remove one or more stacks, and wait until their tasks have stopped."""
     from cli.removal import reporting_kills, show_kept_inputs, show_kept_volumes
     from pyswarm.operations.removal import wait_until_gone
 
     for name in names:
         check_name(name)
-    await client.expect(RemoveStackRequest(stack=name) for name in names)
+    await client.expect(RemoveStackRequest(stack=name, volumes=volumes) for name in names)
     removed: list[str] = []
     previews = {each.stack: each for record in await client.previews() for each in record.previews}
     for name in names:
         try:
-            response = await client.remove_stack(name)
+            response = await client.remove_stack(name, volumes=volumes)
         except NotFound:
             warn(f"Nothing found in stack: {name}{await suggestion(client, name)}")
             continue
@@ -192,7 +200,7 @@ async def remove(client: Client, names: tuple[str, ...], detach: bool, timeout: 
         if name in previews:
             warn("It is a preview, so its volumes and variables are deleted too")
             continue
-        await show_kept_volumes(client, name)
+        await show_kept_volumes(client, name, purged=volumes)
         await show_kept_inputs(client, name)
     if not detach:
         async with reporting_kills(client, removed):

@@ -88,6 +88,8 @@ class _Display:
                 pass  # `BuildProgress` has the same lines
             case events.Accepted(stack, actions):
                 self._show_accepted(stack, actions)
+            case events.CheckpointStarted():
+                self._progress("Taking a checkpoint of the data")
             case events.PreDeployStarted(service):
                 self._progress(f"Running the pre_deploy command of {service}")
             case events.PreDeployOutput(line):

@@ -26,6 +26,7 @@ from cli.releases import project
 from cli.releases.earlier_choice import EarlierChoice
 from pyswarm.api import DeployResponse, PlanReport, Release
 from pyswarm.identity.stack_names import stack_filter
+from pyswarm.rules.stacks.checkpoints import is_at_checkpoint
 
 if TYPE_CHECKING:
     from deployer.deployment import Deployment, Options
@@ -356,7 +357,8 @@ async def _show_accepted(client: Client, stack: Stack, response: DeployResponse,
     """Print the closing lines for `--detach` and `--quiet`."""
     revision = response.stack_revision
     if not waited and revision is not None and revision.state == "pre_deploy":
-        click.echo(f"Revision {revision.number} of {stack.name} starts with its pre_deploy commands")
+        first = "a checkpoint" if is_at_checkpoint(revision) else "its pre_deploy commands"
+        click.echo(f"Revision {revision.number} of {stack.name} starts with {first}")
     elif not changes_anything(response.actions):
         click.echo(f"Stack {stack.name} is up to date")
     specs = stack.specs.services

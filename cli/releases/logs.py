@@ -17,6 +17,7 @@ from pyswarm.errors import NotFound
 from pyswarm.identity.stack_names import member_key, member_name
 from pyswarm.plumbing.printable import plain_lines
 from pyswarm.remote.log_lines import has_logs
+from pyswarm.rules.stacks.checkpoints import STEP
 from pyswarm.rules.stacks.names import check_name
 
 if TYPE_CHECKING:
@@ -71,7 +72,10 @@ async def deploy_log(client: Client, name: str, number: int | None, commit: str)
         raise click.UsageError("give either a revision or --commit")
     log = await client.release_log(name, number or 0, commit=commit.lower())
     for section in log.sections:
-        click.secho(f"==> {_HEADINGS[section.phase].format(section.service)}", bold=True)
+        heading = (
+            "Checkpoint" if section.service == STEP else _HEADINGS[section.phase].format(section.service)
+        )
+        click.secho(f"==> {heading}", bold=True)
         click.echo("\n".join(plain_lines(section.text)))
     release = f"Revision {log.number}" if log.number else f"Commit {log.commit[:7]}"
     sources = () if log.number else await client.git_sources()

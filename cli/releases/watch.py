@@ -72,6 +72,8 @@ class _Round:
                 self._show(f"building {image}")
             case events.Uploading(amount):
                 self.status.show("sending files:", amount)
+            case events.CheckpointStarted():
+                self._show("taking a checkpoint")
             case events.PreDeployStarted(service):
                 self._show(f"running the pre_deploy command of {service}")
             case events.Accepted():

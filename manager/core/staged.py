@@ -43,6 +43,8 @@ class Staged:
     """The images that a deploy will build after this dry run."""
     request: DeployRequest | None = None
     """The deploy that the transaction stages, if a client has sent one. It says where the specs' values came from."""
+    purged: str = ""
+    """The stack that the transaction removes with its data, if any."""
 
     def awaits_build(self, spec: ServiceSpec) -> bool:
         """Return whether an earlier build stands in for the spec's image, which is then judged once it is built."""

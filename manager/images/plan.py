@@ -9,7 +9,7 @@ from pyswarm.api.node_commands import CollectImages
 from pyswarm.errors import Invalid
 from pyswarm.identity.stack_kinds import KEEPS_IMAGE_COPIES
 from pyswarm.identity.workloads import recorded_stack
-from pyswarm.objects import Node, Service, StackRevision, alive
+from pyswarm.objects import Node, Service, StackOrder, StackRevision, alive
 from pyswarm.rules.backups.image_rules import images_of, service_images
 from pyswarm.rules.stacks.revisions import current, in_progress, last_good, rollback_target
 from pyswarm.specs import ServiceSpec
@@ -52,7 +52,10 @@ def collect_request(view: View) -> CollectImages:
     """Return the request that tells a node which images to keep."""
     needed = needed_images(view)
     expendable = needed.difference(protected_images(view), *map(_service_images, view.services()))
-    return CollectImages(keep=tuple(sorted(needed)), expendable=tuple(sorted(expendable)))
+    purged = {image for order in view.all(StackOrder) for image in order.purged_images} - needed
+    return CollectImages(
+        keep=tuple(sorted(needed)), expendable=tuple(sorted(expendable)), purged=tuple(sorted(purged))
+    )
 
 
 def _service_images(service: Service | None) -> set[str]:

@@ -68,6 +68,7 @@ def control_handlers(parts: LeaderParts) -> Handlers:
         dispatcher.broker,
         parts.info.node_id,
         follower.preparations,
+        parts.checkpoints,
     )
     revisions = RevisionService(
         controller, clock, permissions, factory, supervisor, follower, parts.inventory

@@ -32,6 +32,7 @@ from manager.releases.history import trim_histories
 from manager.releases.supervisor import RevisionSupervisor
 from manager.scheduler.scheduler import Scheduler
 from manager.secrets.stack_maskers import StackMaskers
+from manager.volumes.checkpoints import Checkpoints
 from pyswarm.host import clones
 from pyswarm.host.spans import timed
 from pyswarm.objects import ProxyReport
@@ -109,6 +110,7 @@ class LeaderParts:
         self.images = Images(controller, self.streams.command)
         self.inventory = Inventory(controller, self.images)
         self.image_keeper = ImageKeeper(controller, self.inventory, dispatcher.image_relay)
+        self.checkpoints = Checkpoints(controller, clock, self.images.ask_node)
         self.supervisor = RevisionSupervisor(controller, factory, clock, self.streams.logs, self.inventory)
         workspace = Workspace(
             Path(info.state_dir, "manager", "git"), Path(info.run_dir, "manager", "git"), info.inner_socket

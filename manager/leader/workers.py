@@ -6,6 +6,7 @@ contacts outside services by itself must respect `pyswarm.rules.backups.rehearsa
 from __future__ import annotations
 
 from collections.abc import Callable, Coroutine, Mapping
+from functools import partial
 
 from manager.backups.cluster_verifier import ClusterVerifier
 from manager.backups.image_uploader import ImageBackups
@@ -23,10 +24,12 @@ from manager.notifications.watcher import Watcher
 from manager.raft.liveness import responding_hosts
 from manager.recovery.log_worker import LogWorker
 from manager.releases.auto_update import ImageUpdater
+from manager.releases.checkpoint_step import CheckpointSteps
 from manager.releases.preview_cleanup import PreviewCleanup
 from manager.volumes.backup_scheduler import BackupScheduler
 from manager.volumes.backup_verifier import BackupVerifier
 from manager.volumes.disk_check import DiskCheck
+from manager.volumes.expiry import KeptDataExpiry
 from manager.volumes.locks import Locks
 from manager.volumes.mover import VolumeMover
 from manager.volumes.remover import VolumeRemover
@@ -74,6 +77,7 @@ def workers(
         "encryption switch": parts.data_path.run,
         "volume moves": VolumeMover(controller, broker, clock, parts.ids, locks, factory.unseal, waiting).run,
         "volume removals": VolumeRemover(controller, broker, clock).run,
+        "kept data": after_reconnects(KeptDataExpiry(controller, clock).run),
         "scratch volumes": ScratchRemover(controller, broker).run,
         "logs of removed services": LogRemover(controller, broker).run,
         "disk check": DiskCheck(controller, broker, clock, parts.ids, locks, factory.unseal).run,
@@ -94,6 +98,10 @@ def workers(
         "DNS records": DnsWorker(controller, clock, factory.unseal).run,
         "address probes": unless_rehearsal(AddressProber(controller, proxies, parts.reports.addresses).run),
         "releases": parts.supervisor.run,
+        "checkpoints": partial(
+            CheckpointSteps(controller, parts.checkpoints, parts.supervisor.advance).run,
+            partial(wait_for_reconnects, controller, broker),
+        ),
         "git": parts.follower.run,
         "previews": PreviewCleanup(controller, clock, parts.images, parts.image_keeper.recheck).run,
         "image updates": unless_rehearsal(ImageUpdater(controller, factory, clock, parts.images).run),

@@ -22,6 +22,7 @@ from manager.migrations import (
     authors,
     encodings,
     incidents,
+    kept_volumes,
     mounts,
     reasons,
     revisions,
@@ -67,6 +68,7 @@ MIGRATIONS: Sequence[Migration] = (
     revisions.mask_outputs,  # 20
     reasons.withhold_refusals,  # 21
     variables.mark_left,  # 22
+    kept_volumes.add_expiries,  # 23
 )
 """A migration's number is its position. Never reorder or remove a released entry."""
 

@@ -11,9 +11,11 @@ from pyswarm.objects.nodes import RemovedVolume
 from pyswarm.rules.volumes.generations import generation_of
 
 
-def record_removal(tx: Transaction, volume: Volume) -> None:
+def record_removal(tx: Transaction, volume: Volume, *, skips_trash: bool = False) -> None:
     """Oblige the nodes to give up the volume's data. Call it in the transaction that deletes the volume."""
-    removal = RemovedVolume(name=volume.spec.name, volume_id=generation_of(volume).volume_id, at=tx.now)
+    removal = RemovedVolume(
+        name=volume.spec.name, volume_id=generation_of(volume).volume_id, at=tx.now, skips_trash=skips_trash
+    )
     for node in list(tx.view.nodes()):
         if _may_have_data(node, volume):
             tx.put(replace(node, removed_volumes=(*node.removed_volumes, removal)))

@@ -201,6 +201,24 @@ def moment_of_data(volume: Volume, node_id: str) -> float:
     return volume.move.since if volume.move and node_id == volume.node_id else 0.0
 
 
+def is_superseded(volume: Volume, node_id: str) -> bool:
+    """Return whether a user has asked to replace the data that this node is giving up.
+
+    What a former home node was left with, or a replica that has outlived its home, may have writes that nobody chose
+    to lose."""
+    if node_id == volume.node_id:
+        return volume.move is not None and bool(volume.move.snapshot or volume.move.source)
+    was_replaced_at_home = generation_of(volume).origin in ("restore", "copy") and not any(
+        copy.was_home for copy in volume.replaced_copies
+    )
+    replica = replaced_copy_on(volume, node_id)
+    # A replica of an earlier generation may be from before a failover.
+    is_of_replaced_data = (
+        replica is not None and (replica.generation or volume.id) == generation_of(volume).parent
+    )
+    return was_replaced_at_home and is_of_replaced_data
+
+
 def kept_volume(id: str, volume: Volume, name: str, node_id: str) -> Volume:
     """Return the record of the volume `name`, in which a node has kept data of `volume` instead of overwriting it."""
     stack = stack_labels(stack_of(volume)) if stack_of(volume) else {}

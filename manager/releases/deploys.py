@@ -17,6 +17,7 @@ from manager.core.staged import Staged
 from manager.core.state import View
 from manager.domains.dns_records import status as dns_status
 from manager.releases import (
+    checkpoint_need,
     contents,
     declared,
     history,
@@ -33,6 +34,7 @@ from manager.secrets.collector import versions
 from manager.stacks import changes as stack_changes
 from manager.stacks import leftovers
 from manager.stacks import notes as lasting_notes
+from manager.volumes.checkpoint_plan import NO_DATABASE, list_database_services
 from pyswarm.api import KEPT_SECRET, DeployRequest, DeployResponse, Release, RevisionContent
 from pyswarm.errors import Conflict, Invalid
 from pyswarm.identity.stack_names import stack_of
@@ -40,7 +42,7 @@ from pyswarm.identity.workloads import recorded_stack
 from pyswarm.objects import Config, Network, PreviewSettings, Reason, Secret, StackRevision, Volume
 from pyswarm.plumbing.printable import plain
 from pyswarm.rules.services.jobs import overlap_warnings
-from pyswarm.rules.stacks import outside_changes
+from pyswarm.rules.stacks import checkpoints, outside_changes
 from pyswarm.rules.stacks.revisions import current, dns_names, in_progress, live_commit, warnings
 from pyswarm.rules.tasks.states import may_be_cut_off
 from pyswarm.specs import SecretSpec, ServiceSpec
@@ -62,6 +64,12 @@ class _Staged:
     commands: tuple[str, ...]
     """The services whose `pre_deploy` command is due, in order."""
 
+    @property
+    def steps(self) -> tuple[str, ...]:
+        """Return what has to end before the services change."""
+        checkpoint = self.response.checkpoint
+        return (checkpoints.STEP, *self.commands) if checkpoint and not checkpoint.obstacle else self.commands
+
 
 def deploy(
     tx: Transaction,
@@ -73,8 +81,8 @@ def deploy(
 ) -> DeployResponse:
     """Deploy a stack, and record the deploy as a revision by `author`, or else by the caller.
 
-    Some services may have `pre_deploy` commands that must run first. In that case the whole deploy is validated and
-    authorized now, but the services change only after the commands have succeeded."""
+    A checkpoint or `pre_deploy` commands may have to come first. In that case the whole deploy is validated and
+    authorized now, but the services change only after those steps."""
     stack, release = request.stack, request.release
     names = tuple(spec.name for spec in request.services if recorded_stack(spec) == stack)
     request = replace(request, secrets=tuple(_with_kept_value(tx.view, factory, s) for s in request.secrets))
@@ -87,7 +95,7 @@ def deploy(
     if release.sources is not None:
         contents.check_names(release.sources)
     before = history.baseline(tx, factory, stack)
-    staged = _stage_against_files(tx, factory, request, before)
+    staged = _stage_with_checkpoint(tx, factory, request, before)
     if request.dry_run:
         return staged.response
     revision = _new_revision(tx.view, factory, request, access, staged.content)
@@ -95,7 +103,7 @@ def deploy(
     revision = replace(revision, author=author, accepted_risks=name_refusing(staged.response.all_risks))
     if (live := _repeated(factory, before, release, staged)) is not None:
         revision = _note_repetition(tx, live, revision, before)
-    elif staged.commands:
+    elif staged.steps:
         _refuse_unjudged_atomic(before)
         access.authorize(tx.view, tx.changes[staged.mark :])
         revision = _start_pre_deploy(tx, factory, revision, before, staged)
@@ -106,6 +114,28 @@ def deploy(
         lasting_notes.remember(tx, stack, staged.response.notes, release.notes)
     response = replace(staged.response, stack_revision=history.summary(revision))
     return _with_warnings(response, warnings(revision))
+
+
+def _stage_with_checkpoint(
+    tx: Transaction, factory: ObjectFactory, request: DeployRequest, before: Baseline
+) -> _Staged:
+    """Stage the deploy. If it may migrate, its response has the plan for a checkpoint, or why there is none."""
+    checkpoint = checkpoint_need.plan(tx.view, request.stack, before)
+    databases = {service.spec.name for service in list_database_services(tx.view, request.stack)}
+    staged = _stage_against_files(tx, factory, request, before)
+    unbuilt = request.pending_builds if request.dry_run else ()
+    may_migrate = staged.commands or checkpoint_need.updates_database_user(
+        before, staged.content.services, databases, unbuilt
+    )
+    if checkpoint is None or not may_migrate:
+        return staged
+    response = replace(staged.response, checkpoint=checkpoint)
+    if checkpoint.obstacle not in (
+        "",
+        NO_DATABASE,
+    ):  # a database elsewhere is no news, so only a plan mentions it
+        response = _with_warnings(response, [checkpoints.describe_obstacle(checkpoint)])
+    return replace(staged, response=response)
 
 
 def _stage_against_files(
@@ -222,13 +252,14 @@ def _note_repetition(
 def _start_pre_deploy(
     tx: Transaction, factory: ObjectFactory, revision: StackRevision, before: Baseline, staged: _Staged
 ) -> StackRevision:
-    """Take back the staged changes to services, record the revision, and start its first command. After the last
-    command, `steps` applies the changes from the revision's content."""
+    """Take back the staged changes to services, record the revision, and start its first step. After the last
+    one, `steps` applies the changes from the revision's content."""
     _keep_only_new_resources(tx, staged.mark)
-    revision = updated(revision, RevisionProgress.of(revision).waiting_for(staged.commands))
+    revision = updated(revision, RevisionProgress.of(revision).waiting_for(staged.steps))
     revision = history.record(tx, factory, revision, before, staged.content)
-    revision = pre_deploy.start(tx, revision, staged.content.services)
-    tx.put(revision)
+    if not checkpoints.is_at_checkpoint(revision):
+        revision = pre_deploy.start(tx, revision, staged.content.services)
+        tx.put(revision)
     return revision
 
 

@@ -5,6 +5,7 @@ dies blocks nobody."""
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from dataclasses import replace
 
 from manager.core.planner import Transaction
@@ -14,6 +15,7 @@ from manager.stacks import notes
 from pyswarm.api import DeployRequest, Release
 from pyswarm.errors import Conflict, Invalid
 from pyswarm.objects import DeployStart, Service, ServiceCount, StackOrder, StackRevision
+from pyswarm.rules.stacks.checkpoints import is_at_checkpoint
 
 MAX_REMOVED = 1000
 """The number of removed stacks that are remembered."""
@@ -49,6 +51,10 @@ def check(order: StackOrder, release: Release) -> None:
 
 def refuse_during_pre_deploy(view: View, stack: str) -> None:
     for revision in view.revisions(stack):
+        if is_at_checkpoint(revision):
+            raise Conflict(
+                f"stack {stack}: revision {revision.number} is taking its checkpoint: try again in a minute"
+            )
         if revision.state == "pre_deploy" and view.get(Service, revision.job) is not None:
             raise Conflict(
                 f"stack {stack}: the pre_deploy command of revision {revision.number} is still running: wait for it, "
@@ -76,6 +82,7 @@ def note_change(tx: Transaction, revision: StackRevision) -> None:
             trigger=revision.trigger,
             scaled=tuple(scaling for scaling in order.scaled if scaling.count > started.changes),
             abandoned=False,
+            purged_images=(),
         )
     )
 
@@ -107,6 +114,10 @@ def note_removal(tx: Transaction, stack: str) -> None:
     notes.remember(tx, stack, cluster_notes=(), project_notes=())
     tx.put(replace(of_stack(tx.view, stack), removed_services=()))
     _forget_old_removals(tx)
+
+
+def note_purge(tx: Transaction, stack: str, images: Iterable[str]) -> None:
+    tx.put(replace(of_stack(tx.view, stack), purged_images=tuple(sorted(set(images)))))
 
 
 def note_abandoned(tx: Transaction, stack: str) -> None:

@@ -17,6 +17,7 @@ from manager.releases.views import RevisionOutcome, RevisionProgress, RevisionSc
 from pyswarm.api import DeployResponse
 from pyswarm.errors import NotFound, PyswarmError
 from pyswarm.objects import Reason, Service, StackRevision
+from pyswarm.rules.stacks.checkpoints import is_at_checkpoint
 from pyswarm.rules.stacks.revisions import (
     in_progress,
 )
@@ -49,13 +50,16 @@ def conclude(
 ) -> None:
     """Record the outcome of the current step of a stack deploy (`revision`), and start the next step.
 
-    A deploy runs each `pre_deploy` command and then the rollout. A failed rollout may be followed by an automatic
-    rollback, which is refused if it needs one of the `lost_images`, or would stop a task that is starting with data.
+    A deploy takes its checkpoint, runs each `pre_deploy` command and then rolls out. A failed rollout may get an
+    automatic rollback, which is refused if it needs one of the `lost_images`, or would stop a task that is starting
+    with data.
 
     The next step runs with the current permissions of the user who started the deploy. The callback `author` returns
     those permissions. Raises RemovalPending if the step would create an object while an old one of the same name is
     still being removed."""
     revision = retries.count_missed_attempt(tx.view, factory, revision, outcome.failure)
+    if is_at_checkpoint(revision):
+        revision = replace(revision, output="")  # its outcome explains no failure
     if revision.state == "pre_deploy":
         progress = RevisionProgress.of(revision)
         pre_deploy.remove(tx, [progress.job])

@@ -33,6 +33,7 @@ from pyswarm.logs.bounded import BoundedLog
 from pyswarm.objects import StackRevision, Task
 from pyswarm.plumbing.clock import Clock
 from pyswarm.rules.services.convergence.deadline import ProgressDeadline
+from pyswarm.rules.stacks.checkpoints import STEP, describe, is_at_checkpoint
 from pyswarm.rules.stacks.revisions import in_progress
 from pyswarm.transport.rpc import Peer, author_peer
 
@@ -218,7 +219,10 @@ class RevisionSupervisor:
         return keep
 
     async def command_log(self, revision: StackRevision) -> LogSection:
-        """Return what the revision's current `pre_deploy` command has printed, masked."""
+        """Return what the revision's current `pre_deploy` command has printed, masked, or its checkpoint's outcome."""
+        if is_at_checkpoint(revision):
+            lines = describe(revision.stack, revision.checkpoint) if revision.checkpoint else ()
+            return LogSection(phase="pre_deploy", service=STEP, text="".join(f"{line}\n" for line in lines))
         output = BoundedLog()
         try:
             async with asyncio.timeout(LOG_TIMEOUT):

@@ -9,11 +9,10 @@ from manager import query
 from manager.core.built_in import DEFAULT_NETWORK
 from manager.core.planner import Transaction
 from manager.core.state import View
-from manager.mounts.removed_volumes import record_removal
 from manager.networks.allocator import needs_ingress
 from manager.nodes.changes import remove_node
 from manager.secrets import changes as secret_changes
-from manager.volumes.changes import forget_copies
+from manager.volumes.changes import delete_volume
 from pyswarm.errors import Conflict, InUse, Invalid
 from pyswarm.identity.mentions import mention
 from pyswarm.objects import (
@@ -88,9 +87,7 @@ def _remove_volume(tx: Transaction, volume: Volume) -> None:
     _refuse_in_use(tx.view, volume)
     if operation := query.operation_on(tx.view, volume):
         raise InUse(f"volume {volume.spec.name} is in use: {operation}. Wait for that to finish")
-    tx.delete(volume)
-    record_removal(tx, volume)
-    forget_copies(tx, volume.spec.name)
+    delete_volume(tx, volume)
 
 
 def _remove_network(tx: Transaction, network: Network) -> None:

@@ -9,6 +9,7 @@ from manager import query
 from manager.core.planner import Transaction
 from manager.core.state import View
 from manager.mounts.backup_series import destination_of, take_over_volume
+from manager.mounts.removed_volumes import record_removal
 from manager.mounts.volume_affinity import (
     in_final_sync,
 )
@@ -326,6 +327,13 @@ def _no_backup(volume: Volume) -> Conflict:
         "kept": "it holds data that was replaced",
     }[excluded]
     return Conflict(f"volume {volume.spec.name} has no backups: {fix}")
+
+
+def delete_volume(tx: Transaction, volume: Volume, *, skips_trash: bool = False) -> None:
+    """Delete a volume's record, and oblige the nodes to give up its data."""
+    tx.delete(volume)
+    record_removal(tx, volume, skips_trash=skips_trash)
+    forget_copies(tx, volume.spec.name)
 
 
 def forget_copies(tx: Transaction, name: str) -> None:

@@ -60,7 +60,11 @@ class VolumeRemover:
     async def _trash(self, node: Node, removal: RemovedVolume) -> bool:
         """Ask the node to give up the data, and return whether the removal is settled."""
         request = TrashRemovedVolume(
-            name=removal.name, volume_id=removal.volume_id, removed_at=removal.at, sent_at=self._clock.now()
+            name=removal.name,
+            volume_id=removal.volume_id,
+            removed_at=removal.at,
+            sent_at=self._clock.now(),
+            skips_trash=removal.skips_trash,
         )
         try:
             async with asyncio.timeout(ANSWER_TIMEOUT):
@@ -79,7 +83,7 @@ def _due(view: View, node: Node, now: float) -> list[RemovedVolume]:
     return [
         removal
         for removal in node.removed_volumes
-        if now >= removal.at + CLIENT_TIME or _is_needed(view, removal.name)
+        if removal.skips_trash or now >= removal.at + CLIENT_TIME or _is_needed(view, removal.name)
     ]
 
 

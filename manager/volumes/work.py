@@ -13,7 +13,7 @@ from manager.core.controller import Controller
 from manager.core.heartbeats import registration_time
 from manager.core.planner import Transaction
 from manager.core.state import Changed, View
-from manager.mounts.volume_generations import kept_volume, moment_of_data, with_kept_data
+from manager.mounts.volume_generations import is_superseded, kept_volume, moment_of_data, with_kept_data
 from manager.volumes.locks import Holder, Locks, Waiting
 from manager.volumes.users import about_work
 from pyswarm.docker.labels import KEPT_OF
@@ -21,6 +21,7 @@ from pyswarm.errors import Conflict, PyswarmError, Unavailable
 from pyswarm.objects import Cluster, Node, NodeState, Reason, Volume
 from pyswarm.plumbing.clock import Clock, IdSource
 from pyswarm.plumbing.concurrency import within
+from pyswarm.rules.volumes.kept_data import REPLACED_LIFETIME
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
 
@@ -185,7 +186,8 @@ def record_kept(tx: Transaction, volume: Volume, name: str, node_id: str) -> Non
         kept.spec.labels.get(KEPT_OF) == volume.spec.name
     )  # a user's volume may have that name
     if is_kept_of_volume and not kept.kept_moment:
-        tx.put(replace(kept, kept_moment=moment_of_data(volume, node_id)))
+        expires_at = tx.now + REPLACED_LIFETIME if is_superseded(volume, node_id) else 0.0
+        tx.put(replace(kept, kept_moment=moment_of_data(volume, node_id), expires_at=expires_at))
     if (current := tx.view.get(Volume, volume.id)) and current.other_data:
         tx.put(with_kept_data(current, name, node_id))
 

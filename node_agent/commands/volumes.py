@@ -13,7 +13,7 @@ from node_agent.command_exchange import Exchange, Handlers, on
 from node_agent.commands.databases import BackupDumps, DatabaseCommands
 from node_agent.task_storage.storage import Storage
 from node_agent.threads import in_thread
-from node_agent.volumes import disk
+from node_agent.volumes import checkpoints, disk
 from node_agent.volumes.backup import BackupJob
 from node_agent.volumes.copy import TAR
 from node_agent.volumes.freeze import FreezeHooks
@@ -56,6 +56,7 @@ class VolumeCommands:
             **on(ask.MeasureVolume, self._measure),
             **on(ask.MakeSpace, self._make_space),
             **on(ask.SnapshotVolumes, self._snapshot),
+            **on(ask.CheckpointVolumes, self._checkpoint),
             **on(ask.SettleVolumes, self._settle_group),
             **on(ask.SendVolume, self._send),
             **on(ask.ReceiveVolume, self._receive),
@@ -114,7 +115,8 @@ class VolumeCommands:
     async def _trash_removed(self, request: ask.TrashRemovedVolume, exchange: Exchange) -> ask.Nothing:
         # With a clock that is behind the leader's, a new volume would look older than the removal.
         clock_lag = max(0.0, request.sent_at - SystemClock().now())
-        removed_at, discard = request.removed_at - clock_lag, self._storage.uses.discard_removed
+        removed_at = request.removed_at - clock_lag
+        discard = partial(self._storage.uses.discard_removed, skips_trash=request.skips_trash)
         async with self._moves.receive_lock(request.name):
             await unbroken(asyncio.to_thread(discard, request.name, request.volume_id, removed_at))
         return {}
@@ -153,6 +155,14 @@ class VolumeCommands:
             await exchange.send(str(frozen).encode())
             async for _ in exchange.parts():
                 pass
+        return {}
+
+    async def _checkpoint(self, request: ask.CheckpointVolumes, exchange: Exchange) -> ask.Nothing:
+        root, names = self._moves.root, list(request.copies)
+        await checkpoints.require_room(root, names, max_files=request.max_files, max_bytes=request.max_bytes)
+        if not request.dry_run:
+            hooks = {name: _freeze_hooks(request.hooks.get(name, {})) for name in names}
+            await checkpoints.copy_volumes(root, request.copies, self._moves.hold(hooks))
         return {}
 
     async def _settle_group(self, request: ask.SettleVolumes, exchange: Exchange) -> Mapping[str, str]:

@@ -117,6 +117,10 @@ class VolumeMoves:
         for path in [self._memory, *partial_copies, *chain.from_iterable(map(self._root.glob, scratch))]:
             remove_tree(path)
 
+    @property
+    def root(self) -> Path:
+        return self._root
+
     def data(self, name: str) -> Path:
         """Return the directory with a volume's content. Raises NotFound."""
         return self._store.attach(self._store.get(name))

@@ -121,7 +121,9 @@ class VolumeUses:
         if readers:
             self._volumes.create(volume)
 
-    def discard_removed(self, name: str, volume_id: str, removed_at: float) -> None:
+    def discard_removed(
+        self, name: str, volume_id: str, removed_at: float, *, skips_trash: bool = False
+    ) -> None:
         """Discard the data of a volume that the cluster has removed, unless the name has another volume's data by now.
 
         Raises Conflict while a task uses the removed volume."""
@@ -135,7 +137,10 @@ class VolumeUses:
                 received = directory / RECEIVED
                 loaded_at = received.stat().st_mtime if received.exists() else 0.0
                 is_removed = max(volume.created, loaded_at) <= removed_at
-            if is_removed:
+            if is_removed and skips_trash:
+                self.remove(name)
+                self._trash.delete_moved(name)
+            elif is_removed:
                 self._volumes.create(volume)  # rebuilds a damaged record, which the trash needs
                 self.discard(name, "the volume was removed")
 

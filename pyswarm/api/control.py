@@ -10,6 +10,7 @@ from pyswarm.api.previews import PreviewRequest
 from pyswarm.api.releases import Release, RevisionContent
 from pyswarm.errors import Unavailable
 from pyswarm.objects import (
+    Checkpoint,
     Cluster,
     Config,
     Network,
@@ -365,6 +366,8 @@ class DeployResponse(Message):
     """The `warnings` about changes outside the files that this deploy undoes."""
     completed: RevisionContent | None = None
     """For a dry run of a deploy: the request's volumes, and its services' domains and ports, with `kept_protection`."""
+    checkpoint: Checkpoint | None = None
+    """The plan for the checkpoint of a deploy that may migrate."""
 
     @property
     def risks(self) -> tuple[Reason, ...]:
@@ -389,6 +392,8 @@ class RemoveStackRequest(Message):
     """Refuse unless the stack is a preview."""
     accepted_risks: tuple[str, ...] | None = None
     """As in CreateRequest."""
+    volumes: bool = False
+    """Also delete what otherwise outlasts the stack, except its backups."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

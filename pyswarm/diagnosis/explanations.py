@@ -70,6 +70,7 @@ from pyswarm.rules.tasks.up_to_date import Known
 from pyswarm.rules.volumes import group_messages, left_data
 from pyswarm.rules.volumes.data_loss import removal_warnings, unused_inherited_volume
 from pyswarm.rules.volumes.generations import has_current_backup, outdated_replicas
+from pyswarm.rules.volumes.kept_data import find_expiries, is_kept, is_unfinished, without_spare_checkpoints
 from pyswarm.rules.volumes.volume_owners import display_name
 from pyswarm.rules.volumes.volume_state import (
     SLOW_FREEZE,
@@ -648,7 +649,10 @@ def node(found: Node, cluster: Snapshot) -> Answer:
         todo.append(f"{remedy}. If it is gone permanently, run `pyswarm node rm --force {ref}`.")
         known = cluster.known
         volume_warnings = removal_warnings(
-            found, list(known.nodes.values()), cluster.volumes, list(known.services.values())
+            found,
+            list(known.nodes.values()),
+            without_spare_checkpoints(cluster.volumes),
+            list(known.services.values()),
         )
         sentences += [f"{each}." for each in volume_warnings]
     sentences += [_sentence(each) for each in state.reasons if each.code == Code.MANAGER_UNREACHABLE]
@@ -902,14 +906,21 @@ def listed_volume(found: Volume, cluster: Snapshot) -> Answer:
 
 def _kept_data(volume: Volume, cluster: Snapshot) -> Iterable[str]:
     """Yield a sentence for each kept volume that has replaced data of this volume, or that is this volume."""
+    if not any(kept.spec.labels.get(KEPT_OF) == volume.spec.name for kept in cluster.volumes) and not is_kept(
+        volume
+    ):
+        return
+    expiries = find_expiries(cluster.volumes, cluster.known.services.values(), cluster.known.nodes.values())
     for kept in cluster.volumes:
         name, original = kept.spec.name, kept.spec.labels.get(KEPT_OF)
         is_noticed = volume.other_data is not None and volume.other_data.kept_in == name
-        if original and volume.spec.name in (name, original) and not is_noticed:
+        if original and volume.spec.name in (name, original) and not (is_noticed or is_unfinished(kept)):
+            what = "A checkpoint" if kept.is_checkpoint else "Replaced data"
             moment = f", as of {left_data.format_moment(kept.kept_moment)}" if kept.kept_moment else ""
+            expiry = f" It expires at {left_data.format_moment(expiries[name])}." if name in expiries else ""
             yield (
-                f"Replaced data is kept in volume {name} on {cluster.host(kept.node_id)}{moment}: `pyswarm volume copy "
-                f"{name} {original}` brings it back, and `pyswarm volume rm {name}` deletes it."
+                f"{what} is kept in volume {name} on {cluster.host(kept.node_id)}{moment}: `pyswarm volume copy "
+                f"{name} {original}` brings it back, and `pyswarm volume rm {name}` deletes it.{expiry}"
             )
 
 

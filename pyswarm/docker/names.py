@@ -44,11 +44,11 @@ def random_name(ids: IdSource) -> str:
 
 
 def similar_names(word: str, names: Iterable[str]) -> list[str]:
-    """Return the names that are `word` with a stack's prefix, or else the closest match, if there is one."""
+    """Return the names that are `word` with a stack's prefix or a bind's, or else the closest match, if any."""
     import difflib
 
     known = list(names)
-    prefixed = sorted({name for name in known if name.endswith(f"_{word}")})
+    prefixed = sorted({name for name in known if name.endswith((f"_{word}", f"_bind-{word}"))})
     return prefixed or difflib.get_close_matches(word, known, n=1)
 
 

@@ -13,7 +13,7 @@ from pyswarm.plumbing.message import Message, dataclass
 MomentKind = Literal["backup", "checkpoint", "replaced"]
 """A `backup` is at a destination. A `checkpoint` is on the nodes, from before a deploy. `replaced` is on the nodes too,
 and has the data that a restore, load, upgrade or copy has replaced."""
-OmissionCause = Literal["failed", "not-backed-up", "other-schedule", "bind"]
+OmissionCause = Literal["failed", "not-backed-up", "other-schedule", "bind", "not-copied"]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

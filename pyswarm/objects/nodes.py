@@ -266,6 +266,7 @@ class RemovedVolume(Message):
     volume_id: str
     """The `Generation.volume_id` of its data."""
     at: float
+    skips_trash: bool = False
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -77,6 +77,8 @@ class StackOrder(Message):
     """The services whose `image` was written with a digest. Their specs look like those with a resolved tag."""
     removed_services: tuple[RemovedService, ...] = ()
     """The services whose logs have stayed with the stack, oldest first. The stack's removal ends that."""
+    purged_images: tuple[str, ...] = ()
+    """After `stack rm --volumes`: the stack's last images, which the nodes need not keep for its next build."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -107,6 +109,20 @@ class ImageChange(Message):
     new: str = ""
     with_settings: bool = False
     """Whether anything else of the service changed too, apart from its scale."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Checkpoint(Message):
+    """The plan or the outcome of copying a stack's data before a deploy. See `manager.volumes.checkpoints`."""
+
+    at: float = 0.0
+    """The time of its moment; 0 if none has been taken."""
+    volumes: tuple[str, ...] = ()
+    """The copied volumes, by the names that users see."""
+    left_out: tuple[str, ...] = ()
+    """The other data that the stack writes, each with the reason."""
+    obstacle: str = ""
+    """Why there is no checkpoint."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -150,7 +166,8 @@ class StackRevision(Message):
     changed: tuple[str, ...] = ()
     """The names of the services that the revision creates, updates or removes."""
     pre_deploy: tuple[str, ...] = ()
-    """The names of the services whose `pre_deploy` command has not succeeded yet, in order."""
+    """The names of the services whose `pre_deploy` command has not succeeded yet, in order. A checkpoint comes before
+    them, as `pyswarm.rules.stacks.checkpoints.STEP`."""
     job: str = ""
     """The id of the job that is running the first pending `pre_deploy` command."""
     started_early: tuple[str, ...] = ()
@@ -231,6 +248,8 @@ class StackRevision(Message):
     """The addresses of the routes that worked before the revision. It fails if one of them stops working."""
     phrases: tuple[StoredPhrase, ...] = ()
     """The references in its messages. See `pyswarm.status.stored_phrases`."""
+    checkpoint: Checkpoint | None = None
+    """The outcome of its checkpoint; None until then, or if it needs none."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -358,6 +358,10 @@ class Volume(Message):
     predates_record: bool = False
     """Whether a node already had the volume when a task's mount made this record. It then joins no stack by itself."""
     log: LogState = field(default_factory=LogState)
+    expires_at: float = 0.0
+    """In a kept volume: when it may be deleted, or 0 for never. See `pyswarm.rules.volumes.kept_data`."""
+    is_checkpoint: bool = False
+    """Whether this kept volume is a copy of data that stayed in use."""
 
     @property
     def refill(self) -> Refill | None:

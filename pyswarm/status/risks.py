@@ -51,6 +51,7 @@ class RiskCode(StrEnum):
     LAST_IMAGE_COPY = "last-image-copy"
     NODE_HAS_IMAGES = "node-has-images"
     NODE_HAS_DATA = "node-has-data"
+    STACK_DATA_DELETED = "stack-data-deleted"
     RUN_MAY_OVERLAP = "run-may-overlap"
     RUN_STOPPED_BY_REBOOT = "run-stopped-by-reboot"
     REBOOT_REPEATED = "reboot-repeated"
@@ -108,6 +109,7 @@ VERDICTS: Mapping[str, Verdict] = {
     RiskCode.GROUP_SPLIT: Verdict.REFUSE,
     # The only copy would go.
     RiskCode.NODE_HAS_DATA: Verdict.REFUSE,
+    RiskCode.STACK_DATA_DELETED: Verdict.REFUSE,
     RiskCode.NODE_HAS_IMAGES: Verdict.REFUSE,
     RiskCode.LAST_IMAGE_COPY: Verdict.REFUSE,
     RiskCode.RETENTION_SHORTENED: Verdict.REFUSE,

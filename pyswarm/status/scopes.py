@@ -153,7 +153,7 @@ _OWN = """
     data-unused database-version-mismatch volume-data-hidden traefik-guard-ignored sort-order-changes
     port-closed volume-starts-empty database-port-published other-files-read old-password-needed
     data-has-other-password data-lacks-migration replica-passed-over live-data-passed-over
-    variables-inherited preview-gets-values
+    variables-inherited preview-gets-values stack-data-deleted
     home-may-still-write replicas-end failover-ends backups-end backup-schedule-ends backup-hook-removed
     protection-lost retention-shortened setting-ignored syntax-outdated project-renamed static-address-shared
     override-file-unused dotenv-overridden variables-unused variables-not-generated build-node-chosen

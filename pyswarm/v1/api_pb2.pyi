@@ -312,7 +312,7 @@ class DeployAction(_message.Message):
     def __init__(self, kind: _Optional[str] = ..., name: _Optional[str] = ..., id: _Optional[str] = ..., action: _Optional[str] = ..., image: _Optional[str] = ..., retry: _Optional[bool] = ..., recreates: _Optional[bool] = ..., migrates: _Optional[bool] = ...) -> None: ...
 
 class DeployResponse(_message.Message):
-    __slots__ = ("actions", "warnings", "revision", "stack_revision", "keeps_revisions", "restored", "dns_records", "left_data", "image_warnings", "added_writers", "openings", "kept_protection", "notes", "known_notes", "other_risks", "plain_warnings", "undone_changes", "completed")
+    __slots__ = ("actions", "warnings", "revision", "stack_revision", "keeps_revisions", "restored", "dns_records", "left_data", "image_warnings", "added_writers", "openings", "kept_protection", "notes", "known_notes", "other_risks", "plain_warnings", "undone_changes", "completed", "checkpoint")
     ACTIONS_FIELD_NUMBER: _ClassVar[int]
     WARNINGS_FIELD_NUMBER: _ClassVar[int]
     REVISION_FIELD_NUMBER: _ClassVar[int]
@@ -331,6 +331,7 @@ class DeployResponse(_message.Message):
     PLAIN_WARNINGS_FIELD_NUMBER: _ClassVar[int]
     UNDONE_CHANGES_FIELD_NUMBER: _ClassVar[int]
     COMPLETED_FIELD_NUMBER: _ClassVar[int]
+    CHECKPOINT_FIELD_NUMBER: _ClassVar[int]
     actions: _containers.RepeatedCompositeFieldContainer[DeployAction]
     warnings: _containers.RepeatedScalarFieldContainer[str]
     revision: int
@@ -349,17 +350,20 @@ class DeployResponse(_message.Message):
     plain_warnings: _objects_pb2.StringList
     undone_changes: _containers.RepeatedScalarFieldContainer[str]
     completed: RevisionContent
-    def __init__(self, actions: _Optional[_Iterable[_Union[DeployAction, _Mapping]]] = ..., warnings: _Optional[_Iterable[str]] = ..., revision: _Optional[int] = ..., stack_revision: _Optional[_Union[_objects_pb2.StackRevision, _Mapping]] = ..., keeps_revisions: _Optional[bool] = ..., restored: _Optional[_Union[RevisionContent, _Mapping]] = ..., dns_records: _Optional[_Iterable[_Union[PlannedRecords, _Mapping]]] = ..., left_data: _Optional[_Iterable[_Union[_objects_pb2.Reason, _Mapping]]] = ..., image_warnings: _Optional[_Iterable[_Union[_objects_pb2.Reason, _Mapping]]] = ..., added_writers: _Optional[_Iterable[_Union[_objects_pb2.Reason, _Mapping]]] = ..., openings: _Optional[_Iterable[_Union[_objects_pb2.Reason, _Mapping]]] = ..., kept_protection: _Optional[_Iterable[_Union[_objects_pb2.Reason, _Mapping]]] = ..., notes: _Optional[_Iterable[_Union[_objects_pb2.Reason, _Mapping]]] = ..., known_notes: _Optional[_Iterable[_Union[_objects_pb2.Reason, _Mapping]]] = ..., other_risks: _Optional[_Iterable[_Union[_objects_pb2.Reason, _Mapping]]] = ..., plain_warnings: _Optional[_Union[_objects_pb2.StringList, _Mapping]] = ..., undone_changes: _Optional[_Iterable[str]] = ..., completed: _Optional[_Union[RevisionContent, _Mapping]] = ...) -> None: ...
+    checkpoint: _objects_pb2.Checkpoint
+    def __init__(self, actions: _Optional[_Iterable[_Union[DeployAction, _Mapping]]] = ..., warnings: _Optional[_Iterable[str]] = ..., revision: _Optional[int] = ..., stack_revision: _Optional[_Union[_objects_pb2.StackRevision, _Mapping]] = ..., keeps_revisions: _Optional[bool] = ..., restored: _Optional[_Union[RevisionContent, _Mapping]] = ..., dns_records: _Optional[_Iterable[_Union[PlannedRecords, _Mapping]]] = ..., left_data: _Optional[_Iterable[_Union[_objects_pb2.Reason, _Mapping]]] = ..., image_warnings: _Optional[_Iterable[_Union[_objects_pb2.Reason, _Mapping]]] = ..., added_writers: _Optional[_Iterable[_Union[_objects_pb2.Reason, _Mapping]]] = ..., openings: _Optional[_Iterable[_Union[_objects_pb2.Reason, _Mapping]]] = ..., kept_protection: _Optional[_Iterable[_Union[_objects_pb2.Reason, _Mapping]]] = ..., notes: _Optional[_Iterable[_Union[_objects_pb2.Reason, _Mapping]]] = ..., known_notes: _Optional[_Iterable[_Union[_objects_pb2.Reason, _Mapping]]] = ..., other_risks: _Optional[_Iterable[_Union[_objects_pb2.Reason, _Mapping]]] = ..., plain_warnings: _Optional[_Union[_objects_pb2.StringList, _Mapping]] = ..., undone_changes: _Optional[_Iterable[str]] = ..., completed: _Optional[_Union[RevisionContent, _Mapping]] = ..., checkpoint: _Optional[_Union[_objects_pb2.Checkpoint, _Mapping]] = ...) -> None: ...
 
 class RemoveStackRequest(_message.Message):
-    __slots__ = ("stack", "only_preview", "accepted_risks")
+    __slots__ = ("stack", "only_preview", "accepted_risks", "volumes")
     STACK_FIELD_NUMBER: _ClassVar[int]
     ONLY_PREVIEW_FIELD_NUMBER: _ClassVar[int]
     ACCEPTED_RISKS_FIELD_NUMBER: _ClassVar[int]
+    VOLUMES_FIELD_NUMBER: _ClassVar[int]
     stack: str
     only_preview: bool
     accepted_risks: _objects_pb2.StringList
-    def __init__(self, stack: _Optional[str] = ..., only_preview: _Optional[bool] = ..., accepted_risks: _Optional[_Union[_objects_pb2.StringList, _Mapping]] = ...) -> None: ...
+    volumes: bool
+    def __init__(self, stack: _Optional[str] = ..., only_preview: _Optional[bool] = ..., accepted_risks: _Optional[_Union[_objects_pb2.StringList, _Mapping]] = ..., volumes: _Optional[bool] = ...) -> None: ...
 
 class EventsRequest(_message.Message):
     __slots__ = ("filters", "after", "snapshot", "brief", "marked", "since", "until", "records")

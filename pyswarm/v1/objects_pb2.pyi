@@ -1474,14 +1474,16 @@ class NodeDrain(_message.Message):
     def __init__(self, since: _Optional[float] = ..., replicas: _Optional[_Iterable[_Union[DrainedReplica, _Mapping]]] = ..., has_replacements: _Optional[bool] = ...) -> None: ...
 
 class RemovedVolume(_message.Message):
-    __slots__ = ("name", "volume_id", "at")
+    __slots__ = ("name", "volume_id", "at", "skips_trash")
     NAME_FIELD_NUMBER: _ClassVar[int]
     VOLUME_ID_FIELD_NUMBER: _ClassVar[int]
     AT_FIELD_NUMBER: _ClassVar[int]
+    SKIPS_TRASH_FIELD_NUMBER: _ClassVar[int]
     name: str
     volume_id: str
     at: float
-    def __init__(self, name: _Optional[str] = ..., volume_id: _Optional[str] = ..., at: _Optional[float] = ...) -> None: ...
+    skips_trash: bool
+    def __init__(self, name: _Optional[str] = ..., volume_id: _Optional[str] = ..., at: _Optional[float] = ..., skips_trash: _Optional[bool] = ...) -> None: ...
 
 class Node(_message.Message):
     __slots__ = ("id", "meta", "spec", "description", "status", "manager_status", "role", "data_path_addr", "certificate_serial", "certificates", "certificate_wanted", "number", "addresses", "external_addrs", "learned_addrs", "reboot", "removed_volumes", "drain")
@@ -2507,7 +2509,7 @@ class GroupMembership(_message.Message):
     def __init__(self, stack: _Optional[str] = ..., service: _Optional[str] = ..., replica: _Optional[str] = ..., writes: _Optional[bool] = ...) -> None: ...
 
 class Volume(_message.Message):
-    __slots__ = ("id", "meta", "spec", "node_id", "scattered", "anywhere", "move", "trouble", "copies", "copy_trouble", "started_from", "backups", "stranded", "move_reason", "copy_reason", "removed_home", "verification", "owner", "uses", "failed_over_from", "generation", "stored_on", "replaced_copies", "unchecked_nodes", "other_data", "replaced_at", "unchecked_epoch", "failed_targets", "moved_at", "database_subpaths", "settings_from", "memberships", "kept_moment", "contents", "is_scratch", "past_contents", "awaits_replica", "predates_record", "log")
+    __slots__ = ("id", "meta", "spec", "node_id", "scattered", "anywhere", "move", "trouble", "copies", "copy_trouble", "started_from", "backups", "stranded", "move_reason", "copy_reason", "removed_home", "verification", "owner", "uses", "failed_over_from", "generation", "stored_on", "replaced_copies", "unchecked_nodes", "other_data", "replaced_at", "unchecked_epoch", "failed_targets", "moved_at", "database_subpaths", "settings_from", "memberships", "kept_moment", "contents", "is_scratch", "past_contents", "awaits_replica", "predates_record", "log", "expires_at", "is_checkpoint")
     ID_FIELD_NUMBER: _ClassVar[int]
     META_FIELD_NUMBER: _ClassVar[int]
     SPEC_FIELD_NUMBER: _ClassVar[int]
@@ -2547,6 +2549,8 @@ class Volume(_message.Message):
     AWAITS_REPLICA_FIELD_NUMBER: _ClassVar[int]
     PREDATES_RECORD_FIELD_NUMBER: _ClassVar[int]
     LOG_FIELD_NUMBER: _ClassVar[int]
+    EXPIRES_AT_FIELD_NUMBER: _ClassVar[int]
+    IS_CHECKPOINT_FIELD_NUMBER: _ClassVar[int]
     id: str
     meta: Meta
     spec: VolumeSpec
@@ -2586,7 +2590,9 @@ class Volume(_message.Message):
     awaits_replica: bool
     predates_record: bool
     log: LogState
-    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., spec: _Optional[_Union[VolumeSpec, _Mapping]] = ..., node_id: _Optional[str] = ..., scattered: _Optional[bool] = ..., anywhere: _Optional[bool] = ..., move: _Optional[_Union[VolumeMove, _Mapping]] = ..., trouble: _Optional[str] = ..., copies: _Optional[_Iterable[_Union[VolumeCopy, _Mapping]]] = ..., copy_trouble: _Optional[str] = ..., started_from: _Optional[float] = ..., backups: _Optional[_Union[VolumeBackups, _Mapping]] = ..., stranded: _Optional[bool] = ..., move_reason: _Optional[_Union[Reason, _Mapping]] = ..., copy_reason: _Optional[_Union[Reason, _Mapping]] = ..., removed_home: _Optional[_Union[RemovedNode, _Mapping]] = ..., verification: _Optional[_Union[Verification, _Mapping]] = ..., owner: _Optional[_Union[VolumeOwner, _Mapping]] = ..., uses: _Optional[_Iterable[_Union[VolumeUse, _Mapping]]] = ..., failed_over_from: _Optional[str] = ..., generation: _Optional[_Union[Generation, _Mapping]] = ..., stored_on: _Optional[str] = ..., replaced_copies: _Optional[_Iterable[_Union[VolumeCopy, _Mapping]]] = ..., unchecked_nodes: _Optional[_Iterable[str]] = ..., other_data: _Optional[_Union[OtherData, _Mapping]] = ..., replaced_at: _Optional[_Iterable[float]] = ..., unchecked_epoch: _Optional[int] = ..., failed_targets: _Optional[_Iterable[str]] = ..., moved_at: _Optional[float] = ..., database_subpaths: _Optional[_Iterable[str]] = ..., settings_from: _Optional[str] = ..., memberships: _Optional[_Iterable[_Union[GroupMembership, _Mapping]]] = ..., kept_moment: _Optional[float] = ..., contents: _Optional[_Iterable[_Union[MountContent, _Mapping]]] = ..., is_scratch: _Optional[bool] = ..., past_contents: _Optional[_Iterable[_Union[PastContent, _Mapping]]] = ..., awaits_replica: _Optional[bool] = ..., predates_record: _Optional[bool] = ..., log: _Optional[_Union[LogState, _Mapping]] = ...) -> None: ...
+    expires_at: float
+    is_checkpoint: bool
+    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., spec: _Optional[_Union[VolumeSpec, _Mapping]] = ..., node_id: _Optional[str] = ..., scattered: _Optional[bool] = ..., anywhere: _Optional[bool] = ..., move: _Optional[_Union[VolumeMove, _Mapping]] = ..., trouble: _Optional[str] = ..., copies: _Optional[_Iterable[_Union[VolumeCopy, _Mapping]]] = ..., copy_trouble: _Optional[str] = ..., started_from: _Optional[float] = ..., backups: _Optional[_Union[VolumeBackups, _Mapping]] = ..., stranded: _Optional[bool] = ..., move_reason: _Optional[_Union[Reason, _Mapping]] = ..., copy_reason: _Optional[_Union[Reason, _Mapping]] = ..., removed_home: _Optional[_Union[RemovedNode, _Mapping]] = ..., verification: _Optional[_Union[Verification, _Mapping]] = ..., owner: _Optional[_Union[VolumeOwner, _Mapping]] = ..., uses: _Optional[_Iterable[_Union[VolumeUse, _Mapping]]] = ..., failed_over_from: _Optional[str] = ..., generation: _Optional[_Union[Generation, _Mapping]] = ..., stored_on: _Optional[str] = ..., replaced_copies: _Optional[_Iterable[_Union[VolumeCopy, _Mapping]]] = ..., unchecked_nodes: _Optional[_Iterable[str]] = ..., other_data: _Optional[_Union[OtherData, _Mapping]] = ..., replaced_at: _Optional[_Iterable[float]] = ..., unchecked_epoch: _Optional[int] = ..., failed_targets: _Optional[_Iterable[str]] = ..., moved_at: _Optional[float] = ..., database_subpaths: _Optional[_Iterable[str]] = ..., settings_from: _Optional[str] = ..., memberships: _Optional[_Iterable[_Union[GroupMembership, _Mapping]]] = ..., kept_moment: _Optional[float] = ..., contents: _Optional[_Iterable[_Union[MountContent, _Mapping]]] = ..., is_scratch: _Optional[bool] = ..., past_contents: _Optional[_Iterable[_Union[PastContent, _Mapping]]] = ..., awaits_replica: _Optional[bool] = ..., predates_record: _Optional[bool] = ..., log: _Optional[_Union[LogState, _Mapping]] = ..., expires_at: _Optional[float] = ..., is_checkpoint: _Optional[bool] = ...) -> None: ...
 
 class Secret(_message.Message):
     __slots__ = ("id", "meta", "spec", "operator", "reserved_for")
@@ -2643,7 +2649,7 @@ class RemovedService(_message.Message):
     def __init__(self, id: _Optional[str] = ..., name: _Optional[str] = ..., removed_at: _Optional[float] = ..., log_nodes: _Optional[_Iterable[str]] = ..., logs_lost_at: _Optional[float] = ...) -> None: ...
 
 class StackOrder(_message.Message):
-    __slots__ = ("id", "meta", "changes", "latest", "revision", "author", "trigger", "scaled", "abandoned", "project_notes", "cluster_notes", "pinned_in_files", "removed_services")
+    __slots__ = ("id", "meta", "changes", "latest", "revision", "author", "trigger", "scaled", "abandoned", "project_notes", "cluster_notes", "pinned_in_files", "removed_services", "purged_images")
     ID_FIELD_NUMBER: _ClassVar[int]
     META_FIELD_NUMBER: _ClassVar[int]
     CHANGES_FIELD_NUMBER: _ClassVar[int]
@@ -2657,6 +2663,7 @@ class StackOrder(_message.Message):
     CLUSTER_NOTES_FIELD_NUMBER: _ClassVar[int]
     PINNED_IN_FILES_FIELD_NUMBER: _ClassVar[int]
     REMOVED_SERVICES_FIELD_NUMBER: _ClassVar[int]
+    PURGED_IMAGES_FIELD_NUMBER: _ClassVar[int]
     id: str
     meta: Meta
     changes: int
@@ -2670,7 +2677,8 @@ class StackOrder(_message.Message):
     cluster_notes: _containers.RepeatedCompositeFieldContainer[Reason]
     pinned_in_files: _containers.RepeatedScalarFieldContainer[str]
     removed_services: _containers.RepeatedCompositeFieldContainer[RemovedService]
-    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., changes: _Optional[int] = ..., latest: _Optional[_Union[DeployStart, _Mapping]] = ..., revision: _Optional[int] = ..., author: _Optional[str] = ..., trigger: _Optional[str] = ..., scaled: _Optional[_Iterable[_Union[ServiceCount, _Mapping]]] = ..., abandoned: _Optional[bool] = ..., project_notes: _Optional[_Iterable[_Union[Reason, _Mapping]]] = ..., cluster_notes: _Optional[_Iterable[_Union[Reason, _Mapping]]] = ..., pinned_in_files: _Optional[_Iterable[str]] = ..., removed_services: _Optional[_Iterable[_Union[RemovedService, _Mapping]]] = ...) -> None: ...
+    purged_images: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., changes: _Optional[int] = ..., latest: _Optional[_Union[DeployStart, _Mapping]] = ..., revision: _Optional[int] = ..., author: _Optional[str] = ..., trigger: _Optional[str] = ..., scaled: _Optional[_Iterable[_Union[ServiceCount, _Mapping]]] = ..., abandoned: _Optional[bool] = ..., project_notes: _Optional[_Iterable[_Union[Reason, _Mapping]]] = ..., cluster_notes: _Optional[_Iterable[_Union[Reason, _Mapping]]] = ..., pinned_in_files: _Optional[_Iterable[str]] = ..., removed_services: _Optional[_Iterable[_Union[RemovedService, _Mapping]]] = ..., purged_images: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class InheritedChanges(_message.Message):
     __slots__ = ("since", "services", "author", "author_id")
@@ -2706,8 +2714,20 @@ class ImageChange(_message.Message):
     with_settings: bool
     def __init__(self, service: _Optional[str] = ..., old: _Optional[str] = ..., new: _Optional[str] = ..., with_settings: _Optional[bool] = ...) -> None: ...
 
+class Checkpoint(_message.Message):
+    __slots__ = ("at", "volumes", "left_out", "obstacle")
+    AT_FIELD_NUMBER: _ClassVar[int]
+    VOLUMES_FIELD_NUMBER: _ClassVar[int]
+    LEFT_OUT_FIELD_NUMBER: _ClassVar[int]
+    OBSTACLE_FIELD_NUMBER: _ClassVar[int]
+    at: float
+    volumes: _containers.RepeatedScalarFieldContainer[str]
+    left_out: _containers.RepeatedScalarFieldContainer[str]
+    obstacle: str
+    def __init__(self, at: _Optional[float] = ..., volumes: _Optional[_Iterable[str]] = ..., left_out: _Optional[_Iterable[str]] = ..., obstacle: _Optional[str] = ...) -> None: ...
+
 class StackRevision(_message.Message):
-    __slots__ = ("id", "meta", "stack", "number", "author", "author_id", "trigger", "commit", "message", "restores", "atomic", "timeout", "state", "reason", "output", "rolled_back_by", "rollback_refusal", "started_at", "applied_at", "finished_at", "services", "changed", "pre_deploy", "job", "started_early", "images", "files", "bundles", "reported", "has_sources", "content", "log", "commit_author", "min_wait", "start", "digest", "live_commit", "excused", "worked", "created", "rescaled", "declared_replicas", "guard", "automatic", "not_started", "build_node", "from_watch", "headlines", "missed_attempts", "image_changes", "update_warnings", "new_warnings", "settings_hashes", "update_obstacles", "protection_digest", "steps", "keeps_secrets", "skipped_steps", "accepted_risks", "declared_names", "working_routes", "phrases")
+    __slots__ = ("id", "meta", "stack", "number", "author", "author_id", "trigger", "commit", "message", "restores", "atomic", "timeout", "state", "reason", "output", "rolled_back_by", "rollback_refusal", "started_at", "applied_at", "finished_at", "services", "changed", "pre_deploy", "job", "started_early", "images", "files", "bundles", "reported", "has_sources", "content", "log", "commit_author", "min_wait", "start", "digest", "live_commit", "excused", "worked", "created", "rescaled", "declared_replicas", "guard", "automatic", "not_started", "build_node", "from_watch", "headlines", "missed_attempts", "image_changes", "update_warnings", "new_warnings", "settings_hashes", "update_obstacles", "protection_digest", "steps", "keeps_secrets", "skipped_steps", "accepted_risks", "declared_names", "working_routes", "phrases", "checkpoint")
     class SettingsHashesEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -2777,6 +2797,7 @@ class StackRevision(_message.Message):
     DECLARED_NAMES_FIELD_NUMBER: _ClassVar[int]
     WORKING_ROUTES_FIELD_NUMBER: _ClassVar[int]
     PHRASES_FIELD_NUMBER: _ClassVar[int]
+    CHECKPOINT_FIELD_NUMBER: _ClassVar[int]
     id: str
     meta: Meta
     stack: str
@@ -2839,7 +2860,8 @@ class StackRevision(_message.Message):
     declared_names: _containers.RepeatedScalarFieldContainer[str]
     working_routes: _containers.RepeatedScalarFieldContainer[str]
     phrases: _containers.RepeatedCompositeFieldContainer[StoredPhrase]
-    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., stack: _Optional[str] = ..., number: _Optional[int] = ..., author: _Optional[str] = ..., author_id: _Optional[str] = ..., trigger: _Optional[str] = ..., commit: _Optional[str] = ..., message: _Optional[str] = ..., restores: _Optional[int] = ..., atomic: _Optional[bool] = ..., timeout: _Optional[float] = ..., state: _Optional[str] = ..., reason: _Optional[_Union[Reason, _Mapping]] = ..., output: _Optional[str] = ..., rolled_back_by: _Optional[int] = ..., rollback_refusal: _Optional[_Union[Reason, _Mapping]] = ..., started_at: _Optional[float] = ..., applied_at: _Optional[float] = ..., finished_at: _Optional[float] = ..., services: _Optional[_Iterable[str]] = ..., changed: _Optional[_Iterable[str]] = ..., pre_deploy: _Optional[_Iterable[str]] = ..., job: _Optional[str] = ..., started_early: _Optional[_Iterable[str]] = ..., images: _Optional[_Iterable[str]] = ..., files: _Optional[_Iterable[str]] = ..., bundles: _Optional[_Iterable[str]] = ..., reported: _Optional[bool] = ..., has_sources: _Optional[bool] = ..., content: _Optional[bytes] = ..., log: _Optional[bytes] = ..., commit_author: _Optional[str] = ..., min_wait: _Optional[float] = ..., start: _Optional[_Union[DeployStart, _Mapping]] = ..., digest: _Optional[str] = ..., live_commit: _Optional[str] = ..., excused: _Optional[_Iterable[str]] = ..., worked: _Optional[_Iterable[str]] = ..., created: _Optional[_Iterable[str]] = ..., rescaled: _Optional[_Iterable[_Union[Rescaling, _Mapping]]] = ..., declared_replicas: _Optional[_Iterable[_Union[ServiceCount, _Mapping]]] = ..., guard: _Optional[_Union[InheritedChanges, _Mapping]] = ..., automatic: _Optional[bool] = ..., not_started: _Optional[_Iterable[str]] = ..., build_node: _Optional[str] = ..., from_watch: _Optional[bool] = ..., headlines: _Optional[_Iterable[str]] = ..., missed_attempts: _Optional[int] = ..., image_changes: _Optional[_Iterable[_Union[ImageChange, _Mapping]]] = ..., update_warnings: _Optional[_Iterable[str]] = ..., new_warnings: _Optional[_Iterable[str]] = ..., settings_hashes: _Optional[_Mapping[str, str]] = ..., update_obstacles: _Optional[_Iterable[str]] = ..., protection_digest: _Optional[str] = ..., steps: _Optional[_Iterable[str]] = ..., keeps_secrets: _Optional[bool] = ..., skipped_steps: _Optional[_Iterable[str]] = ..., accepted_risks: _Optional[_Iterable[str]] = ..., declared_names: _Optional[_Iterable[str]] = ..., working_routes: _Optional[_Iterable[str]] = ..., phrases: _Optional[_Iterable[_Union[StoredPhrase, _Mapping]]] = ...) -> None: ...
+    checkpoint: Checkpoint
+    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., stack: _Optional[str] = ..., number: _Optional[int] = ..., author: _Optional[str] = ..., author_id: _Optional[str] = ..., trigger: _Optional[str] = ..., commit: _Optional[str] = ..., message: _Optional[str] = ..., restores: _Optional[int] = ..., atomic: _Optional[bool] = ..., timeout: _Optional[float] = ..., state: _Optional[str] = ..., reason: _Optional[_Union[Reason, _Mapping]] = ..., output: _Optional[str] = ..., rolled_back_by: _Optional[int] = ..., rollback_refusal: _Optional[_Union[Reason, _Mapping]] = ..., started_at: _Optional[float] = ..., applied_at: _Optional[float] = ..., finished_at: _Optional[float] = ..., services: _Optional[_Iterable[str]] = ..., changed: _Optional[_Iterable[str]] = ..., pre_deploy: _Optional[_Iterable[str]] = ..., job: _Optional[str] = ..., started_early: _Optional[_Iterable[str]] = ..., images: _Optional[_Iterable[str]] = ..., files: _Optional[_Iterable[str]] = ..., bundles: _Optional[_Iterable[str]] = ..., reported: _Optional[bool] = ..., has_sources: _Optional[bool] = ..., content: _Optional[bytes] = ..., log: _Optional[bytes] = ..., commit_author: _Optional[str] = ..., min_wait: _Optional[float] = ..., start: _Optional[_Union[DeployStart, _Mapping]] = ..., digest: _Optional[str] = ..., live_commit: _Optional[str] = ..., excused: _Optional[_Iterable[str]] = ..., worked: _Optional[_Iterable[str]] = ..., created: _Optional[_Iterable[str]] = ..., rescaled: _Optional[_Iterable[_Union[Rescaling, _Mapping]]] = ..., declared_replicas: _Optional[_Iterable[_Union[ServiceCount, _Mapping]]] = ..., guard: _Optional[_Union[InheritedChanges, _Mapping]] = ..., automatic: _Optional[bool] = ..., not_started: _Optional[_Iterable[str]] = ..., build_node: _Optional[str] = ..., from_watch: _Optional[bool] = ..., headlines: _Optional[_Iterable[str]] = ..., missed_attempts: _Optional[int] = ..., image_changes: _Optional[_Iterable[_Union[ImageChange, _Mapping]]] = ..., update_warnings: _Optional[_Iterable[str]] = ..., new_warnings: _Optional[_Iterable[str]] = ..., settings_hashes: _Optional[_Mapping[str, str]] = ..., update_obstacles: _Optional[_Iterable[str]] = ..., protection_digest: _Optional[str] = ..., steps: _Optional[_Iterable[str]] = ..., keeps_secrets: _Optional[bool] = ..., skipped_steps: _Optional[_Iterable[str]] = ..., accepted_risks: _Optional[_Iterable[str]] = ..., declared_names: _Optional[_Iterable[str]] = ..., working_routes: _Optional[_Iterable[str]] = ..., phrases: _Optional[_Iterable[_Union[StoredPhrase, _Mapping]]] = ..., checkpoint: _Optional[_Union[Checkpoint, _Mapping]] = ...) -> None: ...
 
 class GitSettings(_message.Message):
     __slots__ = ("url", "ref", "path", "files", "profiles", "secret", "follow", "poll", "prune", "privileged", "compose_defaults", "timeout", "previews")

@@ -31,6 +31,7 @@ from manager.leader.api import control_handlers
 from manager.leader.parts import LeaderParts, all_reconcilers
 from manager.leader.workers import workers
 from manager.networks.allocator import check_network
+from manager.releases.checkpoint_step import CheckpointSteps
 from manager.store import Put
 from pyswarm.api import (
     ExecInputMessage,
@@ -199,14 +200,20 @@ class CliManager:
         await controller.loaded.wait()
         supervisor = asyncio.create_task(self.workers["releases"]() if self._live else asyncio.sleep(0))
         switch = asyncio.create_task(self.workers["encryption switch"]() if self._live else asyncio.sleep(0))
+        # The scripted agents have no sessions to wait for.
+        steps = CheckpointSteps(controller, self.parts.checkpoints, self.parts.supervisor.advance)
+        checkpoints = asyncio.create_task(
+            steps.run(lambda: asyncio.sleep(0)) if self._live else asyncio.sleep(0)
+        )
         await server.start()
         self._ready.set()
         await self._stop.wait()
         await server.stop(0)
         supervisor.cancel()
         switch.cancel()
+        checkpoints.cancel()
         loop.cancel()
-        await asyncio.gather(supervisor, switch, loop, return_exceptions=True)
+        await asyncio.gather(supervisor, switch, checkpoints, loop, return_exceptions=True)
 
     def _call(self, mutation: Callable[[Transaction], Any]) -> Any:
         assert self._controller is not None

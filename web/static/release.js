@@ -94,6 +94,6 @@ async function showLog(stack, release) {
 }
 
 function logSection({ phase, service, text }) {
-  const title = [PHASES[phase] ?? phase, service].filter(Boolean).join(" of ");
+  const title = service === "(checkpoint)" ? "Checkpoint" : [PHASES[phase] ?? phase, service].filter(Boolean).join(" of ");
   return h("section", { class: "release-log" }, h("h3", { class: "break" }, title), h("pre", { tabindex: "0" }, h("span", {}, text.split("\n").map(plain).join("\n"))));
 }

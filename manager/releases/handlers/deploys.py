@@ -19,6 +19,7 @@ from manager.core.factory import ObjectFactory
 from manager.core.planner import Transaction
 from manager.core.sealed import inputs_of
 from manager.core.staged import Staged
+from manager.core.state import View
 from manager.core.writes import acceptances, dry_run, when_free, with_all_warnings
 from manager.notifications import protection
 from manager.releases import deploys, order, unattended
@@ -30,8 +31,9 @@ from manager.releases.handlers.pinning import ImagePinning
 from manager.releases.supervisor import RevisionSupervisor
 from manager.secrets import left_variables
 from manager.stacks import changes as stack_changes
-from manager.stacks import previews, variables
+from manager.stacks import previews, purging, variables
 from manager.volumes.backup_scheduler import notes_on_existing_backups
+from manager.volumes.checkpoints import Checkpoints
 from pyswarm.api import (
     AbandonDeployRequest,
     DeployAction,
@@ -41,11 +43,16 @@ from pyswarm.api import (
     RemoveStackRequest,
 )
 from pyswarm.errors import NotFound, PermissionDenied, PyswarmError
+from pyswarm.objects import Checkpoint
 from pyswarm.plumbing.clock import Clock
+from pyswarm.plumbing.concurrency import within
 from pyswarm.rules.backups import rehearsal
+from pyswarm.rules.stacks.checkpoints import describe_obstacle, is_at_checkpoint
 from pyswarm.transport.rpc import Peer
 
 T = TypeVar("T")
+CHECKPOINT_WAIT = 15.0
+"""Seconds that a deploy waits for the checkpoint of an earlier one, before it is refused."""
 
 
 @dataclass(frozen=True)
@@ -60,6 +67,7 @@ class DeployService:
     node_id: str
     preparations: Mapping[str, Preparation]
     """The running git jobs, by stack."""
+    checkpoints: Checkpoints
 
     async def deploy(self, request: DeployRequest, peer: Peer) -> DeployResponse:
         if not request.release.git_attempt or git_sources.is_plan(request):
@@ -82,6 +90,7 @@ class DeployService:
         as_written = request
         services, warnings = await self.pinning.pinned_for_deploy(peer, request)
         request = replace(request, services=tuple(services))
+        await within(CHECKPOINT_WAIT, self.controller.until(partial(_is_past_checkpoint, request.stack)))
         await self.supervisor.advance(request.stack)
 
         def deploy(tx: Transaction) -> DeployResponse:
@@ -109,6 +118,8 @@ class DeployService:
         response = await when_free(
             self.controller, self.clock, partial(dry_run if request.dry_run else _with_bundles, deploy)
         )
+        if request.dry_run:
+            response = await self._with_survey(request.stack, response)
         created = (each.id for each in response.actions if (each.kind, each.action) == ("volume", "create"))
         existing = await notes_on_existing_backups(
             self.controller,
@@ -124,6 +135,17 @@ class DeployService:
             revision=self.controller.state.revision,
         )
         return with_all_warnings(response)
+
+    async def _with_survey(self, stack: str, response: DeployResponse) -> DeployResponse:
+        """Add to a plan what only the nodes know: that its checkpoint does not fit."""
+        if response.checkpoint is None or response.checkpoint.obstacle:
+            return response
+        if not (obstacle := await self.checkpoints.survey(stack)):
+            return response
+        checkpoint = Checkpoint(obstacle=obstacle)
+        return replace(
+            response, checkpoint=checkpoint, warnings=(*response.warnings, describe_obstacle(checkpoint))
+        )
 
     def stage_deploy(self, tx: Transaction, request: DeployRequest, peer: Peer) -> DeployResponse:
         access = preview_deploys.access_for(tx.view, self.permissions.access(tx.view, peer), request)
@@ -164,7 +186,9 @@ class DeployService:
     async def remove_stack(self, request: RemoveStackRequest, peer: Peer) -> DeployResponse:
         def remove(tx: Transaction) -> DeployResponse:
             response = self.stage_removal(tx, request, peer)
-            return risks.add_to_response(Staged(tx, self.factory), response)
+            return risks.add_to_response(
+                Staged(tx, self.factory, purged=request.stack if request.volumes else ""), response
+            )
 
         mutation = self.permissions.authorized(peer, remove, request.accepted_risks)
         return with_all_warnings(await self.controller.submit(mutation))
@@ -181,12 +205,21 @@ class DeployService:
             return previews.remove(tx, preview)
         variables.detach(tx, self.factory, request.stack)
         removed, response = previews.remove_all(tx, request.stack), DeployResponse()
-        with suppress(*([NotFound] if removed else [])):
+        images = [image for revision in tx.view.revisions(request.stack)[-2:] for image in revision.images]
+        has_more = removed or (request.volumes and purging.has_data(tx.view, request.stack))
+        with suppress(*([NotFound] if has_more else [])):
             response = stack_changes.remove_stack(tx, request.stack)
         variables.leave(tx, self.factory, request.stack)
         order.note_removal(tx, request.stack)
-        actions = (DeployAction(kind="preview", name=each.name, action="remove") for each in removed)
+        actions = [DeployAction(kind="preview", name=each.name, action="remove") for each in removed]
+        if request.volumes:
+            actions += purging.purge(tx, request.stack)
+            order.note_purge(tx, request.stack, images)
         return replace(response, actions=(*response.actions, *actions))
+
+
+def _is_past_checkpoint(stack: str, view: View) -> bool:
+    return not any(map(is_at_checkpoint, view.revisions(stack)))
 
 
 def _with_bundles(mutation: Callable[[Transaction], T], tx: Transaction) -> T:

@@ -129,6 +129,7 @@ class Collector:
             # An image that a task has used was deployed, even if it was replaced before the leader listed it.
             pinned = self._ids([name for name in needs.keep if "sha256:" in name])
             await self._ownership.end_grace(pinned.union(self._holders.released))
+            await self._ownership.end_caching(self._ids(needs.purged))
         kept = self._ids(needs.keep)
         self._unreferenced = self._ownership.obsolete(kept, cache_lifetime=MIN_AGE)
         self._obsolete = (*self._ownership.obsolete(kept), *self._superseded_pulls() - kept)

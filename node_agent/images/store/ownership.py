@@ -121,6 +121,12 @@ class Ownership:
             {id: replace(self._records[id], held_until=0.0) for id in ids if id in self._records}
         )
 
+    async def end_caching(self, ids: Iterable[str]) -> None:
+        """Stop keeping these images for their repositories' next builds."""
+        await self._update(
+            {id: replace(self._records[id], cache_for="") for id in ids if id in self._records}
+        )
+
     async def release(self, prefixes: tuple[str, ...]) -> None:
         """Stop keeping the newest builds of the repositories whose names begin with one of `prefixes`."""
         await self._update(

@@ -142,6 +142,8 @@ class CollectImages(NodeRequest[Collected]):
     """The images in `keep` that only old revisions need. The node may remove them when it runs out of space."""
     defer: bool = False
     """Remove images only once space is needed."""
+    purged: tuple[str, ...] = ()
+    """The images that are not kept as a build cache."""
 
 
 class Resolved(TypedDict):

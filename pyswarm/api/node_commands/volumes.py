@@ -60,6 +60,8 @@ class TrashRemovedVolume(NodeRequest[Nothing]):
     volume_id: str
     removed_at: float
     sent_at: float
+    skips_trash: bool = False
+    """Whether to delete the data for good instead."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -143,6 +145,20 @@ class SnapshotVolumes(NodeRequest[Nothing]):
     hooks: Mapping[str, Still]
     blocks: bool = False
     """Always set. Read only by 0.9.0."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class CheckpointVolumes(NodeRequest[Nothing]):
+    """Copy volumes into new kept volumes, all from one snapshot. Raises NoSpace if that would cost too much."""
+
+    verb = "volume.checkpoint"
+    copies: Mapping[str, str]
+    """The name of each volume's copy, by the volume's name."""
+    hooks: Mapping[str, Still]
+    max_files: int
+    max_bytes: int
+    """Applies only to a disk without reflinks."""
+    dry_run: bool = False
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -7,6 +7,7 @@ from collections.abc import Sequence
 from pyswarm.identity.stack_names import member_key
 from pyswarm.objects import Reason, StackRevision
 from pyswarm.rules.services.convergence.causes import Cause, recorded_cause, summary
+from pyswarm.rules.stacks.checkpoints import data_hint
 from pyswarm.rules.stacks.revisions import current, rollback_target
 from pyswarm.status.codes import Code
 from pyswarm.status.wording import advice, plain_text
@@ -44,14 +45,16 @@ def advice_for(revision: StackRevision) -> str:
         return ""
     service = failure.argument("service")
     if revision.applied_at:
-        return " ".join(filter(None, (advice(failure, name=service), skip_hint(revision))))
+        return " ".join(
+            filter(None, (advice(failure, name=service), skip_hint(revision), data_hint(revision)))
+        )
     text = f"`pyswarm stack deploy-log {revision.stack} {revision.number}` shows the whole output."
     if revision.not_started and failure.find(Code.EXITED):
         text += (
             f" These new services were not started before the command: {', '.join(revision.not_started)}. If it "
             f"needs one, add that to the `depends_on` of {service}."
         )
-    return text
+    return " ".join(filter(None, (text, data_hint(revision))))
 
 
 def skip_hint(revision: StackRevision) -> str:

@@ -22,6 +22,7 @@ from pyswarm.rules.data.contents import place_of
 from pyswarm.rules.data.mounts import is_system_path, written_sources
 from pyswarm.rules.tasks.node_paths import SHARED_LABEL, bound_device, recorded_nodes
 from pyswarm.rules.tasks.states import may_be_cut_off, wanted
+from pyswarm.rules.volumes import kept_data
 from pyswarm.rules.volumes.changed_files import UNTIL_CHANGED_LABEL, holds_changed_file
 from pyswarm.rules.volumes.held_volumes import title
 from pyswarm.rules.volumes.left_data import holds_offered_data
@@ -214,7 +215,9 @@ def drain_notices(
     host, hosts = node.description.hostname, {each.id: each.description.hostname for each in nodes}
     notices: list[str] = []
     mounted = _mounted_volumes(tasks)
-    for volume in (each for each in volumes if each.node_id == node.id):
+    stored = [volume for volume in volumes if volume.node_id == node.id]
+    kept_volumes = kept_data.select_unmounted(stored, services)
+    for volume in (each for each in stored if each not in kept_volumes):
         name, users = volume.spec.name, _users(volume, services)
         if volume.owner and name not in mounted and volume.move is None:
             users = ""  # an anonymous volume that was renewed, or whose replica is gone
@@ -233,6 +236,8 @@ def drain_notices(
             notices.append(
                 f"{title(volume)} stays on {host}: no service uses it. To move it, run `pyswarm volume move`"
             )
+    if summary := kept_data.summarize(kept_volumes, kept_data.find_expiries(volumes, services, nodes)):
+        notices.append(f"kept data stays on {host}: {summary}")
     for service in services:
         service_tasks = [task for task in tasks if task.service_id == service.id and wanted(task)]
         kept = keeps_anonymous_volumes(service.spec)

@@ -47,6 +47,7 @@ def check_asks(swarm, command: str, warning: str) -> None:
     assert warning in run(swarm, command, DECLINED)
     assert specs(swarm) == before
     assert run(swarm, f"{command} --yes").count(warning) == 1
+    swarm.wait_for(lambda view: all(revision.applied_at for revision in view.revisions("shop")) or None)
     assert specs(swarm) != before
 
 

@@ -30,7 +30,7 @@ FIELDS = {
     RevisionScope: ("services", "excused", "changed", "created", "rescaled", "guard", "working_routes"),
     RevisionProgress: (
         *("state", "started_at", "applied_at", "finished_at"),
-        *("pre_deploy", "job", "started_early", "not_started", "log"),
+        *("pre_deploy", "job", "started_early", "not_started", "log", "checkpoint"),
     ),
     RevisionOutcome: (
         *("reason", "output", "rolled_back_by", "rollback_refusal", "worked", "reported"),

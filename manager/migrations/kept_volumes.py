@@ -1,0 +1,30 @@
+"""Migrations of kept volumes."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import replace
+
+from manager.migrations.old_state import OldState
+from pyswarm.docker.labels import KEPT_OF
+from pyswarm.objects import Volume
+
+LIFETIME = 30 * 86400.0
+"""Longer than that of new kept volumes, because these were made with the promise that they stay."""
+_SWAP_TIME = 60.0
+
+
+def add_expiries(old: OldState) -> Iterator[Volume]:
+    """Let those kept volumes expire, counted from now, that provably have what a restore or a copy replaced.
+
+    Such a record was made on the home node just before the replacement ended. A former home node's data has the
+    time of a replacement itself, and a replica cannot be told from the home node's data."""
+    for kept in old.view.volumes():
+        original = old.view.by_name(Volume, kept.spec.labels.get(KEPT_OF, ""))
+        if original is None or kept.expires_at or not kept.kept_moment:
+            continue
+        has_one_copy = original.spec.copies <= 1 and not original.copies and not original.replaced_copies
+        was_swapped = any(0 <= at - kept.meta.created_at <= _SWAP_TIME for at in original.replaced_at)
+        is_from_home = kept.node_id == original.node_id and kept.kept_moment not in original.replaced_at
+        if has_one_copy and was_swapped and is_from_home:
+            yield replace(kept, expires_at=old.now + LIFETIME)

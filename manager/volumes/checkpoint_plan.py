@@ -1,0 +1,147 @@
+"""Decides what a checkpoint of a stack copies, and which older checkpoints it displaces. Does no I/O."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass, field
+
+from manager.core.state import View
+from manager.volumes.copies import writing_services
+from manager.volumes.groups import groups
+from pyswarm import previous_release
+from pyswarm.identity.workloads import ONE_OFF, recorded_stack, workload_of
+from pyswarm.objects import Checkpoint, Service, StackMoment, Volume
+from pyswarm.plumbing.grouping import group_by
+from pyswarm.rules.data.contents import contents_of_service, server_contents
+from pyswarm.rules.data.mounts import written_sources
+from pyswarm.rules.tasks.states import is_global
+from pyswarm.rules.volumes.generations import has_data
+from pyswarm.rules.volumes.volume_owners import display_name
+from pyswarm.rules.volumes.volume_state import on_its_way
+from pyswarm.rules.volumes.volume_titles import bound_path
+
+KEPT_CHECKPOINTS = 3
+NO_DATABASE = "none of its volumes holds a database"
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class CheckpointPlan:
+    """Each batch of volumes is on one node, and is copied from one snapshot."""
+
+    databases: Sequence[Sequence[Volume]] = ()
+    """Either all of these are copied, or there is no checkpoint: its files would be older than a database."""
+    files: Sequence[Sequence[Volume]] = ()
+    left_out: dict[str, str] = field(default_factory=dict[str, str])
+    """Why a volume cannot be copied, by its name."""
+    obstacle: str = ""
+
+    @property
+    def volumes(self) -> list[Volume]:
+        return [volume for batch in (*self.databases, *self.files) for volume in batch]
+
+    def summarize(self) -> Checkpoint:
+        left_out = tuple(f"{name}: {cause}" for name, cause in sorted(self.left_out.items()))
+        return Checkpoint(volumes=tuple(map(title, self.volumes)), left_out=left_out, obstacle=self.obstacle)
+
+
+def title(volume: Volume) -> str:
+    return bound_path(volume) or display_name(volume)
+
+
+def list_database_services(view: View, stack: str) -> list[Service]:
+    """Return the stack's services that write to a database's files. Those of a global service belong to each node."""
+    return [
+        service
+        for service in _list_services(view, stack)
+        if not is_global(service) and any(content.database for content in contents_of_service(service))
+    ]
+
+
+def _list_services(view: View, stack: str) -> list[Service]:
+    members = view.stack(stack).members(Service)
+    return [service for service in members if recorded_stack(service.spec) and not service.pending_delete]
+
+
+def plan_checkpoint(view: View, stack: str) -> CheckpointPlan:
+    """Return the plan for the data that the stack's services write now."""
+    services = _list_services(view, stack)
+    writers = _find_writers(view, stack, services)
+    written = sorted(filter(None, (view.get(Volume, id) for id in writers)), key=title)
+    owners = list_database_services(view, stack)
+    contents = [content for service in owners for content in contents_of_service(service)]
+    if paths := [
+        content.source for content in contents if content.database and content.source.startswith("/")
+    ]:
+        return CheckpointPlan(
+            obstacle=f"its database is in a node's directory, {paths[0]}, and not in a volume"
+        )
+    # A server's other volumes may have its log or its tablespaces.
+    servers = {service.spec.name for service in owners if server_contents(contents_of_service(service))}
+    owner_names = {service.spec.name for service in owners}
+    databases = [
+        volume
+        for volume in written
+        if (writers[volume.id] & owner_names and any(content.database for content in volume.contents))
+        or (writers[volume.id] & servers and volume.node_id)
+    ]
+    own = {service.spec.name for service in services}
+    obstacles = {volume.id: _find_obstacle(view, volume, writers[volume.id] - own) for volume in written}
+    for volume in databases:
+        if obstacles[volume.id]:
+            return CheckpointPlan(obstacle=f"{title(volume)} cannot be copied: {obstacles[volume.id]}")
+    if not databases:
+        return CheckpointPlan(obstacle=NO_DATABASE)
+    others = [volume for volume in written if volume not in databases]
+    files = {volume.id for volume in others if not obstacles[volume.id]}
+    return CheckpointPlan(
+        databases=list(group_by(databases, lambda volume: volume.node_id).values()),
+        files=sorted(groups(view, lambda volume: volume.id in files), key=lambda batch: title(batch[0]))
+        if files
+        else (),
+        left_out={volume.spec.name: obstacles[volume.id] for volume in others if obstacles[volume.id]},
+    )
+
+
+def _find_writers(view: View, stack: str, services: Sequence[Service]) -> dict[str, set[str]]:
+    """Return the names of all services that write to each volume which one of `services` writes, by the volume's id."""
+    names = {name for service in services for name in written_sources(service.spec, "volume", "cluster")}
+    mounted = filter(None, (view.by_name(Volume, name) for name in sorted(names)))
+    writers = {
+        volume.id: set(writing_services(view, volume))
+        for volume in (*view.stack(stack).members(Volume), *mounted)
+        if volume.node_id or volume.scattered or volume.contents  # any other has never been written
+    }
+    own = {service.spec.name for service in services}
+    return {id: names for id, names in writers.items() if names & own}
+
+
+def _find_obstacle(view: View, volume: Volume, strangers: set[str]) -> str:
+    home = view.node(volume.node_id)
+    if strangers and any(not _is_one_off(view, name) for name in strangers):
+        return "a service outside the stack writes to it too"
+    if not volume.node_id or volume.spec.driver.options:
+        return "its data is not on a single node's own disk"
+    if home is None or not view.is_ready(home.id) or not has_data(volume):
+        return "no reachable node has its data"
+    if previous_release.lacks_checkpoints(home):
+        return f"node {home.hostname_or_id} has not been upgraded yet"
+    if volume.move is not None:
+        return f"its data is {on_its_way(volume)}"
+    return ""
+
+
+def _is_one_off(view: View, name: str) -> bool:
+    service = view.service_named(name)
+    return service is not None and workload_of(service.spec) is ONE_OFF
+
+
+def list_displaced(view: View, stack: str) -> list[StackMoment]:
+    """Return the checkpoints beyond `KEPT_CHECKPOINTS`.
+
+    Repeated attempts at a release may each damage the data further, so the checkpoint before the first one stays."""
+    checkpoints = [m for m in view.stack(stack).moments if m.kind == "checkpoint" and not m.removed_at]
+    good = {old.number for old in view.revisions(stack) if old.state == "succeeded" and not old.automatic}
+    last_good = max((moment.revision for moment in checkpoints if moment.revision in good), default=0)
+    protected = [moment for moment in checkpoints if moment.revision == last_good][:1]
+    others = [moment for moment in checkpoints if moment not in protected]
+    return others[: max(0, len(checkpoints) - KEPT_CHECKPOINTS)]

@@ -1,0 +1,87 @@
+"""Copies volumes that are in use into kept volumes on the same disk, unless that would cost too much."""
+
+from __future__ import annotations
+
+import asyncio
+import shutil
+from collections.abc import AsyncGenerator, Mapping
+from contextlib import asynccontextmanager
+from functools import partial
+from pathlib import Path
+
+from node_agent.threads import in_thread
+from node_agent.volumes import disk
+from node_agent.volumes.copy import MIRROR, Freeze, mirror
+from node_agent.volumes.programs import shell
+from node_agent.volumes.store import LocalVolume, VolumeStore, remove_tree
+from pyswarm.docker.human import decimal_size
+from pyswarm.docker.labels import KEPT_OF
+from pyswarm.errors import Invalid, NoSpace
+from pyswarm.host import durable
+from pyswarm.plumbing.clock import RandomIds, SystemClock
+from pyswarm.plumbing.concurrency import unbroken
+
+MAX_PAUSE = 10.0
+"""Seconds for which a checkpoint may freeze containers."""
+FREE_SHARE, MAX_FREE = 0.15, 10 << 30
+"""A checkpoint leaves this share of the disk free, or this many bytes if that is less."""
+_MEASURE = r"""
+limit=$1; shift
+{ find "$@" -ignore_readdir_race -xdev -printf '%b\n' || true; } |
+    awk -v limit="$limit" '{ blocks += $1 } NR > limit { exit } END { printf "%d %.0f", NR, blocks * 512 }'
+"""
+"""A script that prints the number of files and their bytes on disk. It stops counting beyond a limit."""
+
+
+async def require_room(root: Path, names: list[str], *, max_files: int, max_bytes: int) -> None:
+    """Raise NoSpace unless these volumes are within the limits, and their copies would leave the disk enough room.
+
+    `max_bytes` applies only if the files' content has to be copied."""
+    store = VolumeStore(root)
+    directories = [store.data((await in_thread(store.get, name)).name) for name in names]
+    files, size = map(int, (await shell(_MEASURE, str(max_files), *directories)).split())
+    if files > max_files:
+        raise NoSpace(f"more than {max_files:,} files would take too long to copy")
+    if size > max_bytes and not await asyncio.to_thread(disk.has_reflinks, root):
+        raise NoSpace(
+            f"{decimal_size(size)} would take too long to copy: the limit is {decimal_size(max_bytes)}, unless the "
+            "node keeps its volumes on XFS or btrfs"
+        )
+    # A clone takes its full size once a migration has rewritten the original, which needs as much room again for that.
+    usage = await in_thread(shutil.disk_usage, root)
+    need = 2 * size + min(int(usage.total * FREE_SHARE), MAX_FREE)
+    if need > usage.free:
+        raise NoSpace(
+            f"a copy of {decimal_size(size)} needs {decimal_size(need)} of free disk space, and the node has "
+            f"{decimal_size(usage.free)}"
+        )
+
+
+async def copy_volumes(root: Path, copies: Mapping[str, str], freeze: Freeze) -> None:
+    """Create a kept volume for each volume, all from one snapshot. `copies` has their names, by the volumes' names."""
+    store = VolumeStore(root)
+    scratch = root / f".{RandomIds().new_id()}.backup"  # a restarted agent removes such directories
+    try:
+        for name in copies:
+            await in_thread((scratch / name).mkdir, mode=0o700, parents=True)
+        await mirror([(store.data(name), scratch / name) for name in copies], partial(_briefly, freeze))
+        await unbroken(asyncio.to_thread(_keep, store, scratch, copies))
+    finally:
+        await unbroken(asyncio.to_thread(remove_tree, scratch))
+
+
+@asynccontextmanager
+async def _briefly(freeze: Freeze) -> AsyncGenerator[None]:
+    async with freeze():
+        try:
+            async with asyncio.timeout(MAX_PAUSE):
+                yield
+        except TimeoutError:
+            raise Invalid(f"the copy would freeze the services for more than {MAX_PAUSE:g} s") from None
+
+
+def _keep(store: VolumeStore, scratch: Path, copies: Mapping[str, str]) -> None:
+    for name, kept in copies.items():
+        store.data(kept).parent.mkdir()
+        durable.rename(scratch / name / MIRROR, store.data(kept))
+        store.create(LocalVolume(name=kept, labels={KEPT_OF: name}, created=SystemClock().now()))

@@ -1,0 +1,42 @@
+"""A real PostgreSQL server returns to the checkpoint before a migration, and its stack is removed without a trace."""
+
+from __future__ import annotations
+
+import pytest
+
+from tests.databases import images
+from tests.e2e.cluster import until
+from tests.e2e.database_upgrades import Shop
+
+pytestmark = [pytest.mark.root, pytest.mark.e2e, pytest.mark.extended, pytest.mark.timeout(600)]
+
+
+def test_a_checkpoint_has_the_data_from_before_the_migration(shared, tmp_path):
+    images.load(shared, "postgres:15")
+    shop = Shop(shared, tmp_path, "saved", major=15)
+    app = shop.file["services"]["app"]
+    (tmp_path / "Dockerfile").write_text("FROM postgres:15\nRUN touch /built\n")
+    app["build"] = "."
+    del app["image"]
+    shop.succeed("deploy")
+    shop.assert_serves(15)
+    earlier = shop.acknowledged()
+
+    app["x-pyswarm"]["pre_deploy"] = ["-c", 'psql "$$DATABASE_URL" -c "DELETE FROM orders"; exit 3']
+    app["entrypoint"], app["command"] = ["sh"], app["entrypoint"][1:]
+    assert "takes a checkpoint of saved_data, saved_acks" in shop.succeed("stack", "plan")
+    assert "stack rollback --with-data saved" in shop.fail("deploy")
+    assert not set(earlier) & set(shop.sql("SELECT id FROM orders").split())
+
+    volumes = shared.state / "agent/volumes"
+    (files,) = volumes.glob("saved_acks.kept-*/_data/ids")
+    assert files.read_text().split()[: len(earlier)] == earlier
+    (database,) = (name for name in shop.volumes() if name.startswith("saved_data.kept-"))
+    shop.succeed("volume", "copy", "--yes", database, "saved_data")
+    assert set(earlier) <= set(shop.sql("SELECT id FROM orders").split())
+    assert "Kept data: 1 checkpoint and 1 replaced volume" in shop.succeed("status", "saved")
+
+    shop.succeed("stack", "rm", "--volumes", "--yes", "saved")
+    until(lambda: not list(volumes.glob("saved*")), "the node has deleted the data")
+    assert "saved" not in shared.cli("volume", "trash")
+    until(lambda: "saved" not in shared.cli("image", "ls"), "the built image is gone", 90)

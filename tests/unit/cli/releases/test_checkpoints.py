@@ -1,0 +1,255 @@
+"""A deploy that may migrate starts with a checkpoint, which expires, and goes with `stack rm --volumes`."""
+
+from __future__ import annotations
+
+import asyncio
+from dataclasses import replace
+
+import pytest
+
+from manager.volumes import checkpoints
+from manager.volumes.expiry import delete_expired, list_expired
+from pyswarm.errors import Invalid, NoSpace
+from pyswarm.objects import DatabaseFiles, Node, StackVariables, Volume
+from pyswarm.rules.volumes.kept_data import CHECKPOINT_LIFETIME
+from tests.unit.service_data import DATA, POSTGRES_16, postgres, report_content
+from tests.unit.stack_releases import history, hooked, pinned, service, settled, specs, write
+
+WAY_BACK = "`pyswarm stack rollback --with-data shop`"
+VERB = "volume.checkpoint"
+
+
+def run(swarm, command: str, code: int | None = 0) -> str:
+    result = swarm(*command.split(), code=code)
+    return " ".join((result.stdout + result.stderr).split())
+
+
+def write_shop(project, web, db=None, **top):
+    services = {"db": db or postgres(16), "web": {**web, "volumes": ["uploads:/uploads"]}}
+    write(project, services, name="shop", volumes={"data": {}, "uploads": {}}, **top)
+
+
+def mark_stored(swarm):
+    for volume in swarm.objects(lambda view: list(view.volumes())):
+        swarm.note(volume, stored_on=volume.node_id)
+
+
+@pytest.fixture
+def shop(swarm, project):
+    write_shop(project, service(1))
+    run(swarm, "deploy")
+    report_content(swarm, "shop_db", DATA, POSTGRES_16)
+    mark_stored(swarm)
+    swarm.played.answers[VERB] = {}
+    return swarm
+
+
+def copied(swarm) -> list[list[str]]:
+    asked = (arguments for verb, arguments in swarm.played.asked if verb == VERB)
+    return [list(arguments["copies"]) for arguments in asked if not arguments.get("dry_run")]
+
+
+def moments(swarm):
+    return swarm.objects(lambda view: view.stack("shop").moments)
+
+
+def kept(swarm) -> list[Volume]:
+    return swarm.objects(lambda view: [volume for volume in view.volumes() if volume.is_checkpoint])
+
+
+def intercept(shop, monkeypatch, before):
+    """Await `before(arguments)` ahead of each real copy."""
+    play = shop.parts.streams.command
+
+    async def command(messages, peer):
+        first = await anext(messages)
+        if first.verb == VERB and "dry_run" not in first.args:
+            await before(first.args)
+
+        async def again():
+            yield first
+
+        async for reply in play(again(), peer):
+            yield reply
+
+    monkeypatch.setattr(shop.parts.images, "_command", command)
+
+
+@pytest.mark.parametrize("web", [service(2), hooked(1)], ids=["image", "pre_deploy"])
+def test_the_checkpoint_comes_before_anything_starts(shop, project, monkeypatch, web):
+    seen = []
+
+    async def look(_):
+        seen.append({each.spec.name: each.spec for each in shop.parts.controller.state.view.services()})
+
+    intercept(shop, monkeypatch, look)
+    before = specs(shop)
+    write_shop(project, web)
+    assert "takes a checkpoint of shop_data, shop_uploads" in run(shop, "stack plan")
+    assert WAY_BACK in run(shop, "deploy")
+    assert seen == [before, before] and specs(shop) != before
+    assert copied(shop) == [["shop_data"], ["shop_uploads"]]
+    (moment,) = moments(shop)
+    database, files = moment.volumes
+    assert (moment.kind, moment.revision) == ("checkpoint", 1) and database.at <= files.at
+    assert {volume.spec.name for volume in kept(shop)} == {database.kept, files.kept}
+    assert WAY_BACK in run(shop, "stack deploy-log shop")
+    status = run(shop, "status shop")
+    assert "Kept data: 1 checkpoint, expiring by" in status and ".kept-" not in status
+    assert "checkpoint" not in run(shop, "deploy"), "an unchanged deploy takes none"
+
+
+def test_other_deploys_do_not_wait(shop, project):
+    write_shop(project, service(1, environment=["A=1"]))
+    assert "checkpoint" not in run(shop, "deploy -d")
+    assert history(shop)[-1].applied_at and not copied(shop)
+
+
+def test_a_stack_without_a_database_gets_none(swarm, project):
+    write_shop(project, service(1), service(1, volumes=["data:/data"]))
+    run(swarm, "deploy")
+    write_shop(project, hooked(2), service(1, volumes=["data:/data"]))
+    assert "no checkpoint of the stack's data: none of its volumes holds a database" in run(
+        swarm, "stack plan"
+    )
+    assert "checkpoint" not in run(swarm, "deploy")
+    assert VERB not in dict(swarm.played.asked)
+
+
+def test_sqlite_counts_as_a_database(swarm, project):
+    write(project, {"web": service(1, volumes=["data:/data"])}, name="shop", volumes={"data": {}})
+    run(swarm, "deploy")
+    report_content(swarm, "shop_web", "/data", DatabaseFiles(engine="sqlite"))
+    mark_stored(swarm)
+    swarm.played.answers[VERB] = {}
+    write(project, {"web": service(2, volumes=["data:/data"])}, name="shop", volumes={"data": {}})
+    assert "took a checkpoint of shop_data" in run(swarm, "deploy")
+
+
+def test_a_failed_migration_names_the_way_back(shop, project):
+    write_shop(project, hooked(2, "CRASH"))
+    assert f"If it has damaged data, {WAY_BACK}" in run(shop, "deploy", 1)
+    assert WAY_BACK in run(shop, "status shop")
+
+
+def test_the_plan_says_that_the_database_does_not_fit(shop, project):
+    shop.played.answers[VERB] = NoSpace("the disk is too small")
+    write_shop(project, service(2))
+    refusal = (
+        "warning: this deploy gets no checkpoint of the stack's data: shop_data cannot be copied: the disk is"
+    )
+    assert refusal in run(shop, "stack plan")
+    assert refusal in run(shop, "deploy")
+    assert copied(shop) == [["shop_data"]] and not moments(shop) and not kept(shop)
+    assert specs(shop)["shop_web"].task.container.image == pinned(2)
+
+
+def test_the_plan_says_that_a_nodes_directory_gets_none(swarm, project):
+    write_shop(project, service(1), postgres(16, f"/srv/db:{DATA}"))
+    run(swarm, "deploy")
+    report_content(swarm, "shop_db", DATA, POSTGRES_16)
+    write_shop(project, service(2), postgres(16, f"/srv/db:{DATA}"))
+    assert run(swarm, "stack plan").count("its database is in a node's directory, /srv/db") == 1
+
+
+def test_the_previous_release_gets_no_such_step(shop, project):
+    for node in shop.objects(lambda view: list(view.all(Node))):
+        shop.note(node, description=replace(node.description, engine_version="0.9.0"))
+    write_shop(project, service(2))
+    assert "has not been upgraded yet" in run(shop, "deploy -d")
+    assert history(shop)[-1].applied_at
+
+
+def test_files_that_fail_are_left_out(shop, project, monkeypatch):
+    async def refuse_files(arguments):
+        if "uploads" in arguments:
+            raise Invalid("too many files")
+
+    intercept(shop, monkeypatch, refuse_files)
+    write_shop(project, service(2))
+    assert "the checkpoint leaves out shop_uploads: too many files" in run(shop, "deploy")
+    (moment,) = moments(shop)
+    assert [omission.name for omission in moment.omitted] == ["shop_uploads"] and len(kept(shop)) == 1
+
+
+def test_a_silent_node_does_not_hold_the_deploy_up(shop, project, monkeypatch):
+    intercept(shop, monkeypatch, lambda _: asyncio.Event().wait())
+    monkeypatch.setattr(checkpoints, "DATABASES", replace(checkpoints.DATABASES, seconds=0.1))
+    write_shop(project, service(2))
+    assert "the time limit of 0.1 s ran out" in run(shop, "deploy")
+    assert not kept(shop)
+
+
+def test_a_deploy_can_be_cancelled_at_its_checkpoint(shop, project, monkeypatch):
+    intercept(shop, monkeypatch, lambda _: asyncio.Event().wait())
+    before = specs(shop)
+    write_shop(project, hooked(2))
+    assert "starts with a checkpoint" in run(shop, "deploy -d")
+    reserved = shop.wait_for(lambda view: [v for v in view.volumes() if v.is_checkpoint] or None)
+    assert "is taking its checkpoint" in run(shop, "service update -d --env-add A=1 shop_web", 1)
+    run(shop, "stack cancel shop")
+    settled(shop, (1, "succeeded"), (2, "failed"))
+    assert specs(shop) == before and not moments(shop)
+    assert len(shop.objects(lambda view: list_expired(view, reserved[0].expires_at))) == 2
+
+
+def test_retries_of_a_failed_migration_do_not_displace_the_first_checkpoint(shop, project):
+    write_shop(project, hooked(2, "CRASH"))
+    for _ in range(4):
+        run(shop, "deploy", 1)
+    shop._call(delete_expired)
+    times = {volume.kept_moment for volume in kept(shop)}
+    assert [moment.cause[-1] for moment in moments(shop) if moment.at in times] == ["2", "4", "5"]
+    removals = shop.objects(lambda view: [each for node in view.nodes() for each in node.removed_volumes])
+    assert [removal.skips_trash for removal in removals] == [True, True]
+
+
+def test_a_checkpoint_expires_and_holds_up_no_drain(shop, project):
+    write_shop(project, service(2))
+    run(shop, "deploy")
+    at = kept(shop)[0].expires_at
+    assert at == pytest.approx(moments(shop)[0].at + CHECKPOINT_LIFETIME, abs=60)
+    assert [len(shop.objects(lambda view, t=t: list_expired(view, t))) for t in (at - 1, at)] == [0, 2]
+    output = run(shop, f"node update --availability drain --yes {kept(shop)[0].node_id}")
+    assert output.count("kept data stays on") == 1 and ".kept-" not in output
+
+
+def test_a_stack_is_removed_with_all_that_it_owns(shop, project):
+    write_shop(project, service(2))
+    run(shop, "deploy")
+    run(shop, "stack env set shop A=1")
+    run(shop, "volume create elsewhere")
+    run(shop, "service create -d --name reader --mount src=shop_uploads,dst=/u,readonly " + pinned(1))
+    refused = run(shop, "stack rm --volumes shop", 1)
+    assert (
+        "loses for good: the data in shop_data; its checkpoints and kept volumes; its stored variables"
+        in refused
+    )
+    assert "shop_web" in specs(shop)
+    assert "Kept volume shop_uploads" in run(shop, "stack rm --volumes --accept stack-data-deleted shop")
+    assert shop.objects(lambda view: sorted(v.spec.name for v in view.volumes())) == [
+        "elsewhere",
+        "shop_uploads",
+    ]
+    assert not shop.objects(lambda view: list(view.all(StackVariables)))
+
+
+def test_the_data_of_a_removed_stack_can_be_deleted_later(shop):
+    assert "`pyswarm stack rm --volumes shop` deletes it" in run(shop, "stack rm shop")
+    run(shop, "stack rm -v --yes shop")
+    assert not shop.objects(lambda view: list(view.volumes()))
+    assert "Nothing found" in run(shop, "stack rm -v shop")
+
+
+def test_a_bind_is_named_by_its_path(swarm, project):
+    for stack in ("shop", "blog"):
+        labels = f"--label com.docker.stack.namespace={stack} --label pyswarm.bind.path=./db"
+        run(swarm, f"volume create {labels} {stack}_bind-db")
+    write(project, {"web": service()}, name="shop")
+    swarm.played.answers["volume.copies"] = []
+    for path in ("./db", "./db/"):
+        assert run(swarm, f"volume inspect --format {{{{.Name}}}} {path}") == "shop_bind-db"
+    assert run(swarm, "volume inspect -p blog --format {{.Name}} ./db") == "blog_bind-db"
+    assert "use one of the names blog_bind-db, shop_bind-db" in run(swarm, "volume rm ./db", 1)
+    assert "no such bind" in run(swarm, "volume backups ./other", 1)
+    assert "bind-db" in run(swarm, "volume backups db", 1)
