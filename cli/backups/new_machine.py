@@ -12,6 +12,7 @@ from pathlib import Path
 
 from cli.backups import images, recovery, services, survivors, volumes
 from cli.backups.journal import START_AGAIN, Journal, existing_node, read_journal, workspace
+from cli.backups.log_replay import replay_logs
 from cli.backups.recovery import VolumeRecovery
 from cli.backups.restore_events import Loading, LoadingEnded, ManagerReady, OnEvent, Step
 from cli.backups.survivors import Survey
@@ -219,6 +220,7 @@ class _DataRestore:
         (plan, file_error), fetched = await both(
             self._volumes(client, survey), self._images(client, selected)
         )
+        await replay_logs(client, plan, self.journal.at, self.on_event)
 
         if isinstance(source, Path):  # the other services show a missing image when they start
             jobs = [service for service in selected if service.spec.cron is not None]

@@ -14,6 +14,7 @@ class Step(Enum):
     PROBING_NODES = auto()
     STARTING_MANAGER = auto()
     LOADING_DATA = auto()
+    REPLAYING_LOGS = auto()
     STARTING_SERVICES = auto()
 
 

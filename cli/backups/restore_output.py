@@ -31,6 +31,7 @@ _STEPS = {
     Step.PROBING_NODES: "Looking for surviving nodes",
     Step.STARTING_MANAGER: "Starting the manager",
     Step.LOADING_DATA: "Loading images and volumes",
+    Step.REPLAYING_LOGS: "Replaying PostgreSQL's log",
     Step.STARTING_SERVICES: "Waiting for the services",
 }
 

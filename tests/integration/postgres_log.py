@@ -122,7 +122,10 @@ class Node:
     async def ship(self, **fields) -> ask.Shipped:
         shipped = await self.ask(
             ask.ShipLog,
-            task="task", path=str(self.server.data), directory="/sub dir", generation="first",
+            task="task",
+            path=str(self.server.data),
+            directory="/sub dir",
+            generation="first",
             **{"history": self.history, "new_history": f"history{next(self._ids)}", **fields},
         )
         self.history, self.position = shipped["history"], shipped["position"]

@@ -85,6 +85,7 @@ function backUpButton(volume) {
 
 function titleOf({ kind, name }) {
   if (kind === "state") return "The cluster's state";
+  if (kind === "log") return `PostgreSQL's log in ${name}`;
   return kind === "bind" ? `Bind mount ${name}` : `Image ${name.replace(/@sha256:(.{12}).*/, "@$1")}`;
 }
 

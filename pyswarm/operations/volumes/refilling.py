@@ -55,6 +55,8 @@ class Replacement:
     """Whether the new data is made while the services still run. Its jobs cannot mount `volumes` then."""
     was_serving: bool = True
     """Whether to wait, after a failure, until the services serve on their old data."""
+    awaits_start: bool = True
+    """False for services that cannot start yet, as in a cluster that is being restored."""
     rollback: RollbackStackRequest | None = None
     """The code and settings that a stack gets with the new data."""
     change_spec: Callable[[ServiceSpec], ServiceSpec] = lambda spec: spec
@@ -113,6 +115,8 @@ async def replace_data(
     except BaseException:
         on_event(Notice(refill.describe_interruption()))
         raise
+    if not replacement.awaits_start:
+        return replaced
     subject = replacement.subject
     stack = subject if isinstance(subject, str) else stack_of(subject)
     try:

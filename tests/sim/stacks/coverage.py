@@ -49,6 +49,7 @@ KEYS_LEFT_OUT = {
     "dump": "the agent runs a real server's tools",
     "schedule.schedule": "it is another name for `schedule.cron`",
     "backup.keep": "the agent applies it to restic's snapshots",
+    "backup.point_in_time": "the agent runs a real server's tools, and restic",
     "per_node": "each node then has its own data, which nothing moves, copies or backs up",
     "cloud_metadata": "it changes only packet filters, and the simulated nodes have none",
     "shared_binds": "the simulated nodes have no directories",
@@ -147,7 +148,7 @@ FLAGS_LEFT_OUT = {
         "node update": "role *-addr *registry-* *-proxy* generic-resource-* engine-label-* log-format",
     },
     "it needs real restic, etcd or archive files": {
-        "backup": "keep now encrypt passphrase-file images volumes take-over new-repository",
+        "backup": "keep point-in-time now encrypt passphrase-file images volumes take-over new-repository",
         "volume backup": "new-repository",
     },
     "no step has been written for it": {

@@ -30,6 +30,7 @@ NEEDS_NO_RULE = {
         "restic counts only the periods that have a backup, so each count applies at any interval",
     ),
     "backup.every": "validation refuses less than 1m, except for 0s, which turns the schedule off",
+    "backup.point_in_time": "it needs a unit, and validation refuses less than 1h",
     "copies": "it depends on the cluster, and the leader warns if there are too few nodes",
     "domains.port": "a container may listen on any port",
 }

@@ -76,6 +76,21 @@ def test_the_parts_of_a_backup_setting_stay(swarm, project):
     assert read_volume(swarm).backup is None
 
 
+def test_point_in_time_recovery_ends_only_by_name_and_with_consent(swarm, project):
+    def deploy(*flags, code=0, **backup):
+        write_shop(project, volume={"backup": BACKUP | backup}, secrets=["restic"])
+        said = swarm("stack", "deploy", "-d", *flags, code=code).stderr
+        return read_volume(swarm).backup.point_in_time / 86_400, said
+
+    assert deploy(point_in_time=True)[0] == 7
+    assert deploy(point_in_time="14d")[0] == 14
+    days, said = deploy()
+    assert days == 14 and "`point_in_time: false`" in said
+    days, said = deploy(point_in_time=False, code=1)
+    assert days == 14 and "no longer be restored to the second" in said
+    assert deploy("--accept", "retention-shortened", point_in_time=False)[0] == 0
+
+
 @pytest.mark.parametrize("deploy", ["stack deploy -d", "compose up -d"])
 @pytest.mark.parametrize("in_file", [{}, {"allow": []}, {"allow": "192.0.2.0/24"}])
 def test_unchanged_files_keep_what_an_update_has_added(swarm, project, deploy, in_file):
