@@ -78,7 +78,7 @@ def _as_duration(text: str) -> str:
 def _time_of_day(parts: re.Match[str]) -> TimeOfDay:
     hour, minute, second = (int(parts[name] or 0) for name in ("hour", "minute", "second"))
     if half := parts["half"]:
-        hour = datetime.strptime(f"{hour}{half}", "%I%p").hour
+        hour = time.strptime(f"{hour}{half}", "%I%p").tm_hour
     return TimeOfDay(hour, minute, second, int((parts["fraction"] or "")[:6].ljust(6, "0")))
 
 
