@@ -17,7 +17,14 @@ from manager.images import risks as image_risks
 from manager.nodes import drain_risks, reboot_risks, removal_risks
 from manager.secrets import left_variables, production_values
 from manager.users import risks as user_risks
-from manager.volumes import data_risks, deletion_risks, mount_risks, operation_risks, protection_risks
+from manager.volumes import (
+    data_risks,
+    deletion_risks,
+    mount_risks,
+    operation_risks,
+    protection_risks,
+    restore_risks,
+)
 from pyswarm.api import DeployResponse
 from pyswarm.objects import Reason
 from pyswarm.status.risks import (
@@ -52,6 +59,7 @@ ROWS: Sequence[Callable[[Staged], Iterable[Reason]]] = (
     operation_risks.find_other_services_data,
     operation_risks.find_unrestored_members,
     operation_risks.find_split_groups,
+    restore_risks.find_restore_risks,
     password_risks.find_replaced_passwords,
     password_risks.find_outdated_data,
     left_variables.find_inherited,

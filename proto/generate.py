@@ -72,6 +72,7 @@ FILES = {
         api.backups,
         api.previews,
         api.moments,
+        api.restores,
         api.risks,
         api.drains,
     ),

@@ -603,6 +603,13 @@ class Client:
         request = api.GetRevisionRequest(stack=stack, number=number, secrets=secrets, reveal=reveal)
         return await self._stub.unary(methods.GET_REVISION, request)
 
+    async def plan_restore(self, request: api.PlanRestoreRequest) -> api.RestorePlan:
+        return await self._stub.unary(methods.PLAN_RESTORE, request, timeout=300)
+
+    def download(self, request: api.DownloadRequest) -> AsyncGenerator[api.DownloadProgress]:
+        """Have a node download a part of a restore. The stream ends when that is complete."""
+        return self._stub.stream(methods.DOWNLOAD, request)
+
     async def moments(self, stack: str, *, only_recorded: bool = False) -> api.MomentsResponse:
         """Return the times to which a stack can return, even if it has been removed. See MomentsRequest."""
         request = api.MomentsRequest(stack=stack, only_recorded=only_recorded)

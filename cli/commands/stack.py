@@ -61,6 +61,7 @@ ENTRIES = {
     "logs": Entry("cli.releases.logs:stack_logs", "Fetch the logs of a stack's services."),
     "plan": Entry("cli.releases.deploy:plan", "Show what a deploy would change, without changing anything."),
     "restart": Entry("cli.releases.restart:restart", "Restart a stack's services with a rolling update."),
+    "restore": Entry("cli.recovery.restore:restore", "Return a stack's code and data to an earlier time."),
     "rollback": Entry("cli.releases.history:rollback", "Return a whole stack to an earlier revision."),
     "run": Entry(
         "cli.releases.run:run",

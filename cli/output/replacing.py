@@ -22,7 +22,7 @@ async def showing_steps(status: StatusLine | None = None) -> AsyncGenerator[OnEv
             line.clear()
             warn(event.text)
         else:
-            line.show(str(event))
+            line.show(str(event), event.amount)
 
     async with line.ticking():
         yield show

@@ -24,7 +24,7 @@ from cli.lazy import GoCommand
 from cli.output.table import Layout, formatted, is_fitted, row
 from cli.parsing.parameters import DURATION
 from cli.project import stack_argument
-from pyswarm.api import DeployResponse, RevisionContent
+from pyswarm.api import DeployResponse, PlanRestoreRequest, RevisionContent
 from pyswarm.docker import human
 from pyswarm.docker.gotemplate import Row
 from pyswarm.errors import NoSuchObject, NotFound
@@ -183,6 +183,9 @@ def _show_changes(
     help="Count this awaited step, such as a migration, as completed without running it.",
 )
 @click.option("--timeout", type=DURATION, help="Give up waiting after this time, with exit code 1.")
+@click.option(
+    "--with-data", is_flag=True, help="Also return the data to its checkpoint from before the deploy."
+)
 @reveal_option
 @risk_options
 @connected
@@ -191,8 +194,11 @@ async def rollback(
 ) -> None:
     """Return a whole stack to an earlier revision, by default the last one that worked.
 
-    Services, configs and secrets are restored in one transaction. Volumes and their data are not touched.
+    Services, configs and secrets are restored in one transaction. Data is touched only with --with-data.
     """
+    if options["with_data"]:
+        await _roll_back_with_data(client, name, number or 0, dry_run, reveal=reveal, **options)
+        return
     from cli.output.deploy import deploy_display
     from cli.output.outcome import show_outcome
     from deployer.rollout import Rollout
@@ -228,6 +234,20 @@ async def rollback(
         if not options["quiet"]:
             headline = f"{name} is rolled back (revision {revision.number})"
             await show_outcome(client, name, headline, brief=True)
+
+
+async def _roll_back_with_data(
+    client: Client, name: str, number: int, dry_run: bool, *, quiet: bool, with_data: bool, **others: Any
+) -> None:
+    from cli.recovery.restore import plan_and_restore
+
+    if any(others.values()):
+        raise click.UsageError(
+            "--with-data cannot be combined with --detach, --keep-secrets, --skip-step, --timeout or --reveal"
+        )
+    check_name(name)
+    request = PlanRestoreRequest(stack=name, goal="checkpoint", revision=number)
+    await plan_and_restore(client, request, dry_run=dry_run, quiet=quiet)
 
 
 def _revision_of(response: DeployResponse) -> StackRevision:

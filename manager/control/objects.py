@@ -28,7 +28,7 @@ from manager.mounts.backup_series import end_restore, request_state_backup
 from manager.nodes import changes as node_changes
 from manager.nodes.disk_survey import DiskSurvey
 from manager.query import cluster_of
-from manager.releases import edits
+from manager.releases import edits, restores
 from manager.releases.handlers.pinning import ImagePinning
 from manager.secrets.changes import update_labels
 from manager.services import desired
@@ -253,7 +253,10 @@ class ObjectService:
                     f"{access.name} may not replace the data of stack {request.stack}: this requires the operator "
                     "role for it"
                 )
-            return Subject(request.stack)
+            if request.code is None:
+                return Subject(request.stack)
+            code = replace(request.code, stack=request.stack)
+            return Subject(request.stack, None, partial(restores.restore, tx, self.factory, code, access))
         service = query.find(tx.view, "service", request.service, access.sees)
         assert isinstance(service, Service), "a lookup of kind service returns a Service"
         _authorize_new_data(tx.view, access, service)

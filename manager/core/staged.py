@@ -10,7 +10,7 @@ from manager.core.factory import ObjectFactory
 from manager.core.planner import Transaction
 from manager.core.state import View
 from pyswarm.api import DeployRequest
-from pyswarm.objects import Node, NodeReboot, Object, Service, Volume
+from pyswarm.objects import Node, NodeReboot, Object, Service, StackRevision, Volume
 from pyswarm.specs import ServiceSpec
 
 ObjectT = TypeVar("ObjectT", bound=Object)
@@ -61,6 +61,11 @@ class Staged:
             if after and after.refill and after.refill.state == "committed"
             if before is None or before.refill != after.refill
         )
+
+    def find_restore(self) -> StackRevision | None:
+        """Return the revision with which this change returns a stack and its data to an earlier time, if it does."""
+        new = (after for before, after in self.changed(StackRevision) if after and before is None)
+        return next((revision for revision in new if revision.restored_to), None)
 
     @property
     def view(self) -> View:

@@ -21,6 +21,7 @@ from manager.nodes.handlers import DrainService, RebootService
 from manager.notifications.handlers import ChannelService
 from manager.raft.role_manager import RoleManager
 from manager.recovery.catalog import MomentCatalog
+from manager.recovery.handlers import RestoreService
 from manager.releases.git.handlers import GitService
 from manager.releases.handlers.deploys import DeployService
 from manager.releases.handlers.pinning import ImagePinning
@@ -82,6 +83,18 @@ def control_handlers(parts: LeaderParts) -> Handlers:
         controller, permissions, objects, deploys, revisions, variables, disk_survey, image_removals, backups
     )
     catalog = MomentCatalog(controller, permissions, factory, dispatcher.broker)
+    restores = RestoreService(
+        controller,
+        clock,
+        permissions,
+        factory,
+        dispatcher.broker,
+        catalog,
+        parts.inventory,
+        supervisor,
+        parts.locks,
+        parts.info.node_id,
+    )
     previews = PreviewService(controller, permissions)
     channels = ChannelService(controller, factory)
     usage = UsageService(controller, permissions, dispatcher.stats, dispatcher.usage_history)
@@ -111,6 +124,8 @@ def control_handlers(parts: LeaderParts) -> Handlers:
         bind(methods.REVISIONS, revisions.revisions),
         bind(methods.GET_REVISION, revisions.get_revision),
         bind(methods.MOMENTS, catalog.moments),
+        bind(methods.PLAN_RESTORE, restores.plan),
+        bind(methods.DOWNLOAD, restores.download),
         bind(methods.ROLLBACK_STACK, revisions.rollback_stack),
         bind(methods.CANCEL_RELEASE, revisions.cancel_release),
         bind(methods.GET_RELEASE_LOG, release_logs.read),

@@ -33,6 +33,7 @@ from manager.releases.supervisor import RevisionSupervisor
 from manager.scheduler.scheduler import Scheduler
 from manager.secrets.stack_maskers import StackMaskers
 from manager.volumes.checkpoints import Checkpoints
+from manager.volumes.locks import Locks
 from pyswarm.host import clones
 from pyswarm.host.spans import timed
 from pyswarm.objects import ProxyReport
@@ -86,6 +87,7 @@ class LeaderParts:
             docker_socket,
         )
         self.reports = reports
+        self.locks = Locks()
         self.permissions = Permissions(controller, clock, factory, risks.find, report_openings)
         self.history = HistoryService(controller, dispatcher.broker, factory, clock, dispatcher.usage_history)
         maskers = StackMaskers(factory)

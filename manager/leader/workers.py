@@ -30,7 +30,6 @@ from manager.volumes.backup_scheduler import BackupScheduler
 from manager.volumes.backup_verifier import BackupVerifier
 from manager.volumes.disk_check import DiskCheck
 from manager.volumes.expiry import KeptDataExpiry
-from manager.volumes.locks import Locks
 from manager.volumes.mover import VolumeMover
 from manager.volumes.remover import VolumeRemover
 from manager.volumes.replicator import VolumeReplicator
@@ -49,7 +48,7 @@ def workers(
     `predecessor_id` is the previous leader's node."""
     controller, dispatcher, factory, clock = parts.controller, parts.dispatcher, parts.factory, parts.clock
     broker, proxies, peers = dispatcher.broker, dispatcher.proxies, dispatcher.peers
-    locks, waiting, info = Locks(), parts.streams.waiting_volumes, parts.info
+    locks, waiting, info = parts.locks, parts.streams.waiting_volumes, parts.info
 
     def unless_rehearsal(worker: Worker) -> Worker:
         """Delay a worker until the takeover. A running cluster never becomes a rehearsal."""

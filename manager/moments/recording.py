@@ -56,6 +56,7 @@ def describe_volume(volume: Volume, at: float, *, snapshot: str = "", kept: str 
         kept=kept,
         node_id=volume.node_id,
         has_database=has_database(volume),
+        owner=volume.owner,
     )
 
 

@@ -23,7 +23,7 @@ from manager.services.desired import with_login
 from manager.stacks import changes as stack_changes
 from manager.stacks import notes as lasting_notes
 from manager.stacks.changes import remove_unused_networks
-from pyswarm.api import DeployAction, DeployRequest, DeployResponse, RevisionContent
+from pyswarm.api import DeployAction, DeployRequest, DeployResponse, RestoredCode, RevisionContent
 from pyswarm.errors import Invalid, NoSuchObject
 from pyswarm.identity.mentions import mention
 from pyswarm.identity.stack_names import has_stack_label
@@ -90,6 +90,22 @@ def rollback(
     return _restore(tx, factory, plan, before, access)
 
 
+def restore(
+    tx: Transaction, factory: ObjectFactory, target: StackRevision, code: RestoredCode, access: Access
+) -> DeployResponse:
+    """Return every service to its version in `target`, which its data had. That may have left the history."""
+    order.refuse_during_pre_deploy(tx.view, target.stack)
+    before = history.baseline(tx, factory, target.stack)
+    recorded = contents.specs_by_name(unpack(factory, target.content))
+    undone = [
+        revision for revision in tx.view.revisions(target.stack) if revision.started_at > target.started_at
+    ]
+    plan = _Plan(
+        target, dict.fromkeys(recorded, target), before.running.keys() - recorded.keys(), undone, code=code
+    )
+    return _restore(tx, factory, plan, before, access)
+
+
 def undo(
     tx: Transaction, factory: ObjectFactory, failed: StackRevision, names: Set[str], access: Access
 ) -> DeployResponse:
@@ -123,6 +139,8 @@ class _Plan:
     automatic: bool = False
     keep_secrets: bool = False
     skip: Sequence[str] = ()
+    code: RestoredCode | None = None
+    """Set if the data goes back too."""
 
 
 def _cannot_open(view: View, factory: ObjectFactory, revision: StackRevision, name: str) -> bool:
@@ -203,6 +221,8 @@ def _restore(
         trigger="rollback",
         commit=_restored_commit(factory, plan, tx.view.revisions(stack), contents.specs_by_name(restored)),
         restores=target.number,
+        restored_to=plan.code.at if plan.code else 0.0,
+        older_files=plan.code.older_files if plan.code else (),
         applied_at=tx.now,
         worked=tuple(
             name
@@ -285,7 +305,7 @@ def _planned_content(
         rotated = rotated_secrets.find(spec, content.secrets, running.get(name), in_use)
         if plan.keep_secrets:
             spec = rotated_secrets.keep(spec, rotated)
-        else:
+        elif plan.code is None:  # restored data needs the secrets of its time
             notes.update(map(rotated_secrets.warning, rotated.values()))
         if origin.number != plan.target.number:
             notes.add(f"service {name} gets its version from revision {origin.number}, in which it worked")

@@ -145,15 +145,54 @@ class VariableService:
         inputs = replace(inputs, generated=(*inputs.generated, *generated))
         recorded = _credited(recorded, access, request)
         adopt(tx, stack, (*request.values, *request.unset))
-        source = tx.view.stack(stack).repository
-        if source is None:
-            _put_record(tx, self.factory, stack, inputs, recorded)
-        else:
-            source = replace(
-                source, inputs=self.factory.seal(to_bytes(inputs)), authors=recorded, has_new_variables=True
-            )
-            attach(tx, self.factory, replace(source, attempt="", preparing=""))
+        _store(tx, self.factory, stack, inputs, recorded)
         access.check_quota(tx.view, tx.changes)
+
+
+def _store(
+    tx: Transaction, factory: ObjectFactory, stack: str, inputs: GitInputs, recorded: authors.Authors
+) -> None:
+    source = tx.view.stack(stack).repository
+    if source is None:
+        _put_record(tx, factory, stack, inputs, recorded)
+    else:
+        source = replace(
+            source, inputs=factory.seal(to_bytes(inputs)), authors=recorded, has_new_variables=True
+        )
+        attach(tx, factory, replace(source, attempt="", preparing=""))
+
+
+def restore(
+    tx: Transaction,
+    factory: ObjectFactory,
+    access: Access,
+    record: StackVariables,
+    earlier: GitInputs,
+    needed: Collection[str],
+) -> None:
+    """Give the stack of an earlier `record` its `earlier` variables. Of those added since, the `needed` and the
+    generated ones stay, because data may depend on them."""
+    stack = record.id
+    inputs = inputs_of(tx.view, factory, stack)
+    values = dict(earlier.variables.items() - inputs.variables.items())
+    unset = inputs.variables.keys() - {*earlier.variables, *inputs.generated, *needed}
+    adopt(tx, stack, earlier.variables.keys() - set(record.left or ()))
+    if not values and not unset:
+        return
+    inputs = _changed(
+        inputs, change := ChangeVariablesRequest(stack=stack, values=values, unset=tuple(unset)), set()
+    )
+    inputs = replace(
+        inputs, generated=(*inputs.generated, *(name for name in earlier.generated if name in values))
+    )
+    # A value answers to its author and to the user who has brought it back, so that neither lends the other a right.
+    names = {f"variable {name}" for name in values}
+    others = {name for author in record.authors for name in author.inputs} - names
+    recorded = (
+        *_credited(authors.recorded(tx.view, stack), access, change),
+        *authors.without(record.authors, others),
+    )
+    _store(tx, factory, stack, inputs, recorded)
 
 
 def with_values(inputs: GitInputs, given: Mapping[str, str], unset: Collection[str] = ()) -> GitInputs:

@@ -88,6 +88,8 @@ def _find_left_by(staged: Staged, stack: str) -> Iterator[Reason]:
         if recorded_stack(before.spec) == stack:
             successors = remaining if after.pending_delete else [after.spec]
             left += outside_volumes(before.spec, successors, view.tasks_of_service(before.id), view.nodes())
+    if staged.find_restore():  # its plan lists the volumes that stay unused
+        left = [notice for notice in left if notice.code != Code.DATA_LEFT_IN_VOLUME]
     for notice in left:
         is_harmless = _is_harmless(staged, stack, notice, remaining)
         yield replace(notice, code=RiskCode.DATA_UNUSED.value) if is_harmless else notice

@@ -27,6 +27,7 @@ from pyswarm.api.previews import *
 from pyswarm.api.reboots import *
 from pyswarm.api.refills import *
 from pyswarm.api.releases import *
+from pyswarm.api.restores import *
 from pyswarm.api.risks import *
 from pyswarm.api.streams import *
 from pyswarm.api.usage import *

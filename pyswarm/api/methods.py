@@ -97,6 +97,7 @@ from pyswarm.api.releases import (
     RevisionsResponse,
     RollbackStackRequest,
 )
+from pyswarm.api.restores import DownloadProgress, DownloadRequest, PlanRestoreRequest, RestorePlan
 from pyswarm.api.risks import CheckRisksRequest, RisksResponse
 from pyswarm.api.streams import (
     ExecInputMessage,
@@ -327,6 +328,10 @@ ROLLBACK_STACK = _once(
 REVISIONS = _repeatable("Revisions", RevisionsRequest, RevisionsResponse, "viewer")
 GET_RELEASE_LOG = _repeatable("GetReleaseLog", ReleaseLogRequest, ReleaseLog, "operator")
 MOMENTS = _repeatable("Moments", MomentsRequest, MomentsResponse, "viewer")
+PLAN_RESTORE = _repeatable("PlanRestore", PlanRestoreRequest, RestorePlan, "operator")
+DOWNLOAD = ServerStream(
+    "Control", "Download", DownloadRequest, DownloadProgress, _CONTROL, user_role="operator"
+)
 GET_REVISION = _repeatable("GetRevision", GetRevisionRequest, GetRevisionResponse, "viewer")
 """The revision's files need the operator role."""
 BUILDS = _repeatable("Builds", Empty, BuildsResponse, "viewer")

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Literal
 
-from pyswarm.api.releases import RollbackStackRequest
+from pyswarm.api.restores import RestoredCode
 from pyswarm.objects import Reason, Volume
 from pyswarm.plumbing.message import Message, dataclass
 from pyswarm.specs import ServiceSpec
@@ -35,7 +35,7 @@ class RefillRequest(Message):
     stack: str = ""
     fills_first: bool = False
     """For `begin`: see `Refill.fills_first`."""
-    rollback: RollbackStackRequest | None = None
+    code: RestoredCode | None = None
     """The code and settings that the stack gets with the commit. `begin` tries them out."""
     cause: str = ""
     """For `commit`: the command that replaces the data, for `StackMoment.cause`."""

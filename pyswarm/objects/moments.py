@@ -8,6 +8,7 @@ from typing import Literal
 from pyswarm.objects.meta import Meta
 from pyswarm.objects.releases import StackRevision, StackVariables
 from pyswarm.objects.secrets import Config, Secret
+from pyswarm.objects.volumes import VolumeOwner
 from pyswarm.plumbing.message import Message, dataclass
 
 MomentKind = Literal["backup", "checkpoint", "replaced"]
@@ -32,6 +33,8 @@ class MomentVolume(Message):
     node_id: str = ""
     """The volume's home node at that time, if known."""
     has_database: bool = False
+    owner: VolumeOwner | None = None
+    """As in `Volume`."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

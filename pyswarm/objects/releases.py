@@ -250,6 +250,10 @@ class StackRevision(Message):
     """The references in its messages. See `pyswarm.status.stored_phrases`."""
     checkpoint: Checkpoint | None = None
     """The outcome of its checkpoint; None until then, or if it needs none."""
+    restored_to: float = 0.0
+    """For a rollback that returns the data too: the time to which it does."""
+    older_files: tuple[str, ...] = ()
+    """With `restored_to`: the volumes whose restored files may be older than the database that refers to them."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -43,6 +43,8 @@ class RiskCode(StrEnum):
     OTHER_DATA_RESTORED = "other-data-restored"
     MEMBER_NOT_RESTORED = "member-not-restored"
     GROUP_SPLIT = "group-split"
+    WRITES_LOST = "writes-lost"
+    FILES_OLDER_THAN_DATABASE = "files-older-than-database"
     LAST_NODE_DRAINED = "last-node-drained"
     DEPENDENCY_STRANDED = "dependency-stranded"
     SERVICE_STRANDED = "service-stranded"
@@ -95,6 +97,7 @@ VERDICTS: Mapping[str, Verdict] = {
     RiskCode.REPLICA_PASSED_OVER: Verdict.REFUSE,
     RiskCode.LIVE_DATA_PASSED_OVER: Verdict.REFUSE,
     RiskCode.VOLUME_STARTS_EMPTY: Verdict.REFUSE,
+    RiskCode.WRITES_LOST: Verdict.REFUSE,
     # Data would get two writers.
     Code.SECOND_DATABASE_SERVER: Verdict.REFUSE,
     RiskCode.FOREIGN_VOLUME_WRITTEN: Verdict.REFUSE,
@@ -107,6 +110,7 @@ VERDICTS: Mapping[str, Verdict] = {
     RiskCode.OTHER_DATA_RESTORED: Verdict.REFUSE,
     RiskCode.MEMBER_NOT_RESTORED: Verdict.REFUSE,
     RiskCode.GROUP_SPLIT: Verdict.REFUSE,
+    RiskCode.FILES_OLDER_THAN_DATABASE: Verdict.REFUSE,
     # The only copy would go.
     RiskCode.NODE_HAS_DATA: Verdict.REFUSE,
     RiskCode.STACK_DATA_DELETED: Verdict.REFUSE,

@@ -1595,7 +1595,7 @@ class RebootNodesRequest(_message.Message):
     def __init__(self, node_ids: _Optional[_Iterable[str]] = ..., cancel: _Optional[bool] = ..., accepted_risks: _Optional[_Union[_objects_pb2.StringList, _Mapping]] = ...) -> None: ...
 
 class RefillRequest(_message.Message):
-    __slots__ = ("action", "id", "service", "volumes", "paused", "spec", "upgraded_from", "is_revert", "accepted_risks", "stack", "fills_first", "rollback", "cause", "node", "kept_in")
+    __slots__ = ("action", "id", "service", "volumes", "paused", "spec", "upgraded_from", "is_revert", "accepted_risks", "stack", "fills_first", "code", "cause", "node", "kept_in")
     ACTION_FIELD_NUMBER: _ClassVar[int]
     ID_FIELD_NUMBER: _ClassVar[int]
     SERVICE_FIELD_NUMBER: _ClassVar[int]
@@ -1607,7 +1607,7 @@ class RefillRequest(_message.Message):
     ACCEPTED_RISKS_FIELD_NUMBER: _ClassVar[int]
     STACK_FIELD_NUMBER: _ClassVar[int]
     FILLS_FIRST_FIELD_NUMBER: _ClassVar[int]
-    ROLLBACK_FIELD_NUMBER: _ClassVar[int]
+    CODE_FIELD_NUMBER: _ClassVar[int]
     CAUSE_FIELD_NUMBER: _ClassVar[int]
     NODE_FIELD_NUMBER: _ClassVar[int]
     KEPT_IN_FIELD_NUMBER: _ClassVar[int]
@@ -1622,11 +1622,11 @@ class RefillRequest(_message.Message):
     accepted_risks: _containers.RepeatedScalarFieldContainer[str]
     stack: str
     fills_first: bool
-    rollback: RollbackStackRequest
+    code: RestoredCode
     cause: str
     node: str
     kept_in: str
-    def __init__(self, action: _Optional[str] = ..., id: _Optional[str] = ..., service: _Optional[str] = ..., volumes: _Optional[_Iterable[str]] = ..., paused: _Optional[_Iterable[str]] = ..., spec: _Optional[_Union[_objects_pb2.ServiceSpec, _Mapping]] = ..., upgraded_from: _Optional[_Union[_objects_pb2.ServiceSpec, _Mapping]] = ..., is_revert: _Optional[bool] = ..., accepted_risks: _Optional[_Iterable[str]] = ..., stack: _Optional[str] = ..., fills_first: _Optional[bool] = ..., rollback: _Optional[_Union[RollbackStackRequest, _Mapping]] = ..., cause: _Optional[str] = ..., node: _Optional[str] = ..., kept_in: _Optional[str] = ...) -> None: ...
+    def __init__(self, action: _Optional[str] = ..., id: _Optional[str] = ..., service: _Optional[str] = ..., volumes: _Optional[_Iterable[str]] = ..., paused: _Optional[_Iterable[str]] = ..., spec: _Optional[_Union[_objects_pb2.ServiceSpec, _Mapping]] = ..., upgraded_from: _Optional[_Union[_objects_pb2.ServiceSpec, _Mapping]] = ..., is_revert: _Optional[bool] = ..., accepted_risks: _Optional[_Iterable[str]] = ..., stack: _Optional[str] = ..., fills_first: _Optional[bool] = ..., code: _Optional[_Union[RestoredCode, _Mapping]] = ..., cause: _Optional[str] = ..., node: _Optional[str] = ..., kept_in: _Optional[str] = ...) -> None: ...
 
 class RefillResponse(_message.Message):
     __slots__ = ("volumes", "risks")
@@ -2103,6 +2103,110 @@ class MomentsResponse(_message.Message):
     uncovered: _containers.RepeatedCompositeFieldContainer[_objects_pb2.Omission]
     warnings: _containers.RepeatedScalarFieldContainer[str]
     def __init__(self, moments: _Optional[_Iterable[_Union[_objects_pb2.StackMoment, _Mapping]]] = ..., ranges: _Optional[_Iterable[_Union[LogRange, _Mapping]]] = ..., uncovered: _Optional[_Iterable[_Union[_objects_pb2.Omission, _Mapping]]] = ..., warnings: _Optional[_Iterable[str]] = ...) -> None: ...
+
+class PlanRestoreRequest(_message.Message):
+    __slots__ = ("stack", "goal", "at", "moment", "revision")
+    STACK_FIELD_NUMBER: _ClassVar[int]
+    GOAL_FIELD_NUMBER: _ClassVar[int]
+    AT_FIELD_NUMBER: _ClassVar[int]
+    MOMENT_FIELD_NUMBER: _ClassVar[int]
+    REVISION_FIELD_NUMBER: _ClassVar[int]
+    stack: str
+    goal: str
+    at: float
+    moment: str
+    revision: int
+    def __init__(self, stack: _Optional[str] = ..., goal: _Optional[str] = ..., at: _Optional[float] = ..., moment: _Optional[str] = ..., revision: _Optional[int] = ...) -> None: ...
+
+class RestoredCode(_message.Message):
+    __slots__ = ("stack", "at", "revision", "definition", "older_files")
+    STACK_FIELD_NUMBER: _ClassVar[int]
+    AT_FIELD_NUMBER: _ClassVar[int]
+    REVISION_FIELD_NUMBER: _ClassVar[int]
+    DEFINITION_FIELD_NUMBER: _ClassVar[int]
+    OLDER_FILES_FIELD_NUMBER: _ClassVar[int]
+    stack: str
+    at: float
+    revision: int
+    definition: str
+    older_files: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, stack: _Optional[str] = ..., at: _Optional[float] = ..., revision: _Optional[int] = ..., definition: _Optional[str] = ..., older_files: _Optional[_Iterable[str]] = ...) -> None: ...
+
+class RestoredVolume(_message.Message):
+    __slots__ = ("name", "at", "kind", "snapshot", "kept", "has_database", "log_of", "is_too_old", "title", "new_node", "database")
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    AT_FIELD_NUMBER: _ClassVar[int]
+    KIND_FIELD_NUMBER: _ClassVar[int]
+    SNAPSHOT_FIELD_NUMBER: _ClassVar[int]
+    KEPT_FIELD_NUMBER: _ClassVar[int]
+    HAS_DATABASE_FIELD_NUMBER: _ClassVar[int]
+    LOG_OF_FIELD_NUMBER: _ClassVar[int]
+    IS_TOO_OLD_FIELD_NUMBER: _ClassVar[int]
+    TITLE_FIELD_NUMBER: _ClassVar[int]
+    NEW_NODE_FIELD_NUMBER: _ClassVar[int]
+    DATABASE_FIELD_NUMBER: _ClassVar[int]
+    name: str
+    at: float
+    kind: str
+    snapshot: str
+    kept: str
+    has_database: bool
+    log_of: str
+    is_too_old: bool
+    title: str
+    new_node: str
+    database: _objects_pb2.ServiceSpec
+    def __init__(self, name: _Optional[str] = ..., at: _Optional[float] = ..., kind: _Optional[str] = ..., snapshot: _Optional[str] = ..., kept: _Optional[str] = ..., has_database: _Optional[bool] = ..., log_of: _Optional[str] = ..., is_too_old: _Optional[bool] = ..., title: _Optional[str] = ..., new_node: _Optional[str] = ..., database: _Optional[_Union[_objects_pb2.ServiceSpec, _Mapping]] = ...) -> None: ...
+
+class StayingData(_message.Message):
+    __slots__ = ("title", "cause")
+    TITLE_FIELD_NUMBER: _ClassVar[int]
+    CAUSE_FIELD_NUMBER: _ClassVar[int]
+    title: str
+    cause: str
+    def __init__(self, title: _Optional[str] = ..., cause: _Optional[str] = ...) -> None: ...
+
+class RestorePlan(_message.Message):
+    __slots__ = ("code", "kind", "cause", "changes", "volumes", "staying", "paused", "images", "warnings")
+    CODE_FIELD_NUMBER: _ClassVar[int]
+    KIND_FIELD_NUMBER: _ClassVar[int]
+    CAUSE_FIELD_NUMBER: _ClassVar[int]
+    CHANGES_FIELD_NUMBER: _ClassVar[int]
+    VOLUMES_FIELD_NUMBER: _ClassVar[int]
+    STAYING_FIELD_NUMBER: _ClassVar[int]
+    PAUSED_FIELD_NUMBER: _ClassVar[int]
+    IMAGES_FIELD_NUMBER: _ClassVar[int]
+    WARNINGS_FIELD_NUMBER: _ClassVar[int]
+    code: RestoredCode
+    kind: str
+    cause: str
+    changes: _containers.RepeatedScalarFieldContainer[str]
+    volumes: _containers.RepeatedCompositeFieldContainer[RestoredVolume]
+    staying: _containers.RepeatedCompositeFieldContainer[StayingData]
+    paused: _containers.RepeatedScalarFieldContainer[str]
+    images: _containers.RepeatedScalarFieldContainer[str]
+    warnings: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, code: _Optional[_Union[RestoredCode, _Mapping]] = ..., kind: _Optional[str] = ..., cause: _Optional[str] = ..., changes: _Optional[_Iterable[str]] = ..., volumes: _Optional[_Iterable[_Union[RestoredVolume, _Mapping]]] = ..., staying: _Optional[_Iterable[_Union[StayingData, _Mapping]]] = ..., paused: _Optional[_Iterable[str]] = ..., images: _Optional[_Iterable[str]] = ..., warnings: _Optional[_Iterable[str]] = ...) -> None: ...
+
+class DownloadRequest(_message.Message):
+    __slots__ = ("code", "volume", "snapshot", "scratch")
+    CODE_FIELD_NUMBER: _ClassVar[int]
+    VOLUME_FIELD_NUMBER: _ClassVar[int]
+    SNAPSHOT_FIELD_NUMBER: _ClassVar[int]
+    SCRATCH_FIELD_NUMBER: _ClassVar[int]
+    code: RestoredCode
+    volume: str
+    snapshot: str
+    scratch: str
+    def __init__(self, code: _Optional[_Union[RestoredCode, _Mapping]] = ..., volume: _Optional[str] = ..., snapshot: _Optional[str] = ..., scratch: _Optional[str] = ...) -> None: ...
+
+class DownloadProgress(_message.Message):
+    __slots__ = ("done", "total")
+    DONE_FIELD_NUMBER: _ClassVar[int]
+    TOTAL_FIELD_NUMBER: _ClassVar[int]
+    done: int
+    total: int
+    def __init__(self, done: _Optional[int] = ..., total: _Optional[int] = ...) -> None: ...
 
 class WriteBox(_message.Message):
     __slots__ = ("create", "update", "remove", "deploy", "remove_stack", "rollback_stack", "change_variables", "reboot_nodes", "set_up_backups", "save_user", "remove_user", "refill", "node_command")

@@ -35,6 +35,8 @@ class StepBegun:
     """The name of the one of the server's databases that the step works on."""
     subject: str | None = None
     """The name of the volume or the service that it works on."""
+    amount: str = ""
+    """How far the step has come. It may be reported again with another amount."""
 
     def __str__(self) -> str:
         subject = f"database {self.database}" if self.database else self.subject

@@ -12,10 +12,10 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from pyswarm import previous_release
-from pyswarm.api import LEASE, RefillRequest, RollbackStackRequest
+from pyswarm.api import LEASE, RefillRequest, RestoredCode
 from pyswarm.errors import Conflict, PyswarmError, Unavailable, reworded
 from pyswarm.identity.stack_names import stack_filter, stack_of
-from pyswarm.objects import Service, Volume
+from pyswarm.objects import Reason, Service, Volume
 from pyswarm.operations.events import ignore
 from pyswarm.operations.volumes.copies import ReplacedData, replaced_data
 from pyswarm.operations.volumes.events import Notice, OnEvent, Step, StepBegun
@@ -57,7 +57,7 @@ class Replacement:
     """Whether to wait, after a failure, until the services serve on their old data."""
     awaits_start: bool = True
     """False for services that cannot start yet, as in a cluster that is being restored."""
-    rollback: RollbackStackRequest | None = None
+    code: RestoredCode | None = None
     """The code and settings that a stack gets with the new data."""
     change_spec: Callable[[ServiceSpec], ServiceSpec] = lambda spec: spec
     """Returns a service's spec for the new data, from its latest one."""
@@ -128,6 +128,11 @@ async def replace_data(
     return replaced
 
 
+async def list_risks(client: Client, replacement: Replacement) -> Sequence[Reason]:
+    """Return the risks of a replacement without beginning it."""
+    return await client.check_risks(await _Refill(client, replacement, ignore).list_writes())
+
+
 class _Refill:
     def __init__(self, client: Client, replacement: Replacement, on_event: OnEvent) -> None:
         self._client = client
@@ -145,7 +150,7 @@ class _Refill:
             volumes=tuple(replacement.volumes),
             paused=tuple(service.spec.name for service in replacement.paused),
             fills_first=replacement.fills_first,
-            rollback=replacement.rollback,
+            code=replacement.code,
             node=delivery.node_id if delivery else "",
         )
         self._volumes: Sequence[Volume] = ()
@@ -158,7 +163,10 @@ class _Refill:
         if self._begin.stack or self._begin.node:
             work = f"replacing the data of {self._replacement.name}"
             previous_release.require_upgraded_managers(await self._client.nodes(), work)
-        await self._client.expect([self._begin, await self._commit_request()])
+        await self._client.expect(await self.list_writes())
+
+    async def list_writes(self) -> list[RefillRequest]:
+        return [self._begin, await self._commit_request()]
 
     async def commit(self, fill: Fill) -> None:
         """Begin, fill and commit the refill. If this raises before `is_committed` is set, it is abandoned."""
@@ -250,7 +258,7 @@ class _Refill:
             self._request,
             action="commit",
             spec=spec,
-            rollback=replacement.rollback,
+            code=replacement.code,
             cause=replacement.cause,
             upgraded_from=replacement.upgraded_from,
             is_revert=replacement.is_revert,

@@ -7,6 +7,7 @@ from collections.abc import Iterable, Mapping, Sequence
 
 from pyswarm.identity.stack_names import member_key
 from pyswarm.objects import GitSource, StackRevision
+from pyswarm.rules.volumes.left_data import format_moment
 from pyswarm.specs import ServiceSpec
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
@@ -43,9 +44,14 @@ def files_revision(history: Sequence[StackRevision]) -> StackRevision | None:
     while revision is not None and not revision.has_sources:
         if revision.trigger not in ("service", "image", "rollback"):
             return None
-        last = revision.restores or revision.number - 1
+        last = _restored_number(revision) or revision.number - 1
         revision = current([each for each in history if each.number <= last])
     return revision
+
+
+def _restored_number(revision: StackRevision) -> int:
+    """Return `restores`, or 0 if that cannot be in this history, as after the restore of a removed stack."""
+    return revision.restores if revision.restores < revision.number else 0
 
 
 def live_commit(history: Sequence[StackRevision]) -> str:
@@ -93,7 +99,7 @@ def rollback_target(history: Sequence[StackRevision]) -> StackRevision | None:
     by_number = {each.number: each for each in history}
     before = now.number
     if now.state != "failed":
-        while before in by_number and by_number[before].restores:
+        while before in by_number and _restored_number(by_number[before]):
             before = by_number[before].restores
     succeeded = (each for each in reversed(history) if each.state == "succeeded")
     earlier = [revision for revision in succeeded if revision.number < before]
@@ -149,6 +155,8 @@ def description(revision: StackRevision) -> str:
 
 
 def _describe_change(revision: StackRevision) -> str:
+    if revision.restored_to:
+        return f"Restore to {format_moment(revision.restored_to)}"
     if revision.restores:
         return f"Rollback to {revision.restores}"
     if revision.headlines and not revision.message and revision.trigger in ("deploy", "web", "service"):

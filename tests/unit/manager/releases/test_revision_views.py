@@ -12,6 +12,7 @@ IDENTITY = ("id", "meta", "stack", "number", "phrases")  # `phrases` has the ref
 FIELDS = {
     RevisionRequest: (
         *("author", "author_id", "trigger", "restores", "automatic", "from_watch"),
+        *("restored_to", "older_files"),
         *("atomic", "timeout", "min_wait", "start"),
         *("commit", "commit_author", "message", "live_commit", "headlines"),
         *("image_changes", "settings_hashes", "update_warnings", "new_warnings", "update_obstacles"),

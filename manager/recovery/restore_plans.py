@@ -1,0 +1,238 @@
+"""Plans a stack's restore by trying its definition out in a transaction, which the caller undoes. Does no I/O."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import replace
+from datetime import UTC
+
+from manager.auth.rbac import Access
+from manager.core.factory import ObjectFactory
+from manager.core.planner import Transaction
+from manager.core.sealed import inputs_of, unpack
+from manager.core.state import View, named_volumes
+from manager.databases.refill_targets import choose_nodes, is_on_one_node
+from manager.moments.definitions import find_definition_at, find_definition_of
+from manager.moments.recording import has_database, list_binds
+from manager.releases import contents, restores
+from manager.releases.scope import Specs, changed_services
+from manager.volumes.copies import list_writers
+from manager.volumes.users import is_data_missing
+from pyswarm.api import (
+    MomentsResponse,
+    PlanRestoreRequest,
+    RestoredCode,
+    RestoredVolume,
+    RestorePlan,
+    RevisionContent,
+    StayingCause,
+    StayingData,
+)
+from pyswarm.docker.labels import KEPT_OF
+from pyswarm.errors import Invalid, NotFound
+from pyswarm.identity.stack_names import member_key, stack_labels, stack_of
+from pyswarm.objects import SLOT_OF_LABEL, StackDefinition, StackMoment, Volume
+from pyswarm.rules.data.mounts import database_sources
+from pyswarm.rules.data.versions import server_of
+from pyswarm.rules.databases.database_remedies import can_pause
+from pyswarm.rules.recovery.choice import Candidate, Goal, Past, choose_goal, choose_sources
+from pyswarm.rules.recovery.times import format_time
+from pyswarm.rules.services.change_sentences import summarize_service
+from pyswarm.rules.stacks.revisions import current
+from pyswarm.rules.tasks.states import is_job, lost
+from pyswarm.rules.volumes.backup_rules import exclusion
+from pyswarm.rules.volumes.volume_owners import display_name
+from pyswarm.rules.volumes.volume_writers import mounts_volume
+from pyswarm.specs import ContainerSpec, ServiceSpec, TaskSpec
+
+
+def plan_restore(
+    tx: Transaction,
+    factory: ObjectFactory,
+    access: Access,
+    request: PlanRestoreRequest,
+    listing: MomentsResponse,
+) -> RestorePlan:
+    """Return the plan, without its `images`. Raises NotFound if there is nothing to return to."""
+    view, stack = tx.view, request.stack
+    unreachable = {v.spec.name for v in view.stack(stack).members(Volume) if not view.is_ready(v.node_id)}
+    past = Past(
+        stack=stack,
+        moments=listing.moments,
+        ranges=listing.ranges,
+        revisions=view.revisions(stack),
+        unreachable=unreachable,
+    )
+    goal = choose_goal(past, request)
+    definition, warnings = _choose_definition(view, past, goal)
+    past = past.of_one_stack(goal.moment.removed_at if goal.moment else definition.removed_at, goal.at)
+    code = RestoredCode(
+        stack=stack,
+        revision=definition.revision.number,
+        definition=definition.id if view.get(StackDefinition, definition.id) else "",
+        at=goal.at,
+    )
+    running = contents.services_of(view, stack)
+    before, old_values = _read_specs(view, stack), inputs_of(view, factory, stack).variables
+    response = restores.restore(tx, factory, code, access)
+    _record_removed_volumes(tx, past, unpack(factory, definition.revision.content))
+    after, new_values = _read_specs(view, stack), inputs_of(view, factory, stack).variables
+    sources, staying = _choose_data(view, past, goal, list(after.values()))
+    if request.goal == "checkpoint":
+        warnings += _find_earlier_attempts(past, goal)
+    return RestorePlan(
+        code=replace(code, older_files=tuple(source.name for source in sources if source.is_too_old)),
+        kind=goal.moment.kind if goal.moment else "log",
+        cause=goal.moment.cause if goal.moment else "",
+        changes=(*_describe_services(stack, before, after), *_describe_variables(old_values, new_values)),
+        volumes=tuple(sources),
+        staying=tuple(staying),
+        paused=tuple(s.spec.name for s in running if can_pause(s.spec) and not is_job(s)),
+        warnings=(*listing.warnings, *warnings, *response.warnings),
+    )
+
+
+def _choose_definition(view: View, past: Past, goal: Goal) -> tuple[StackDefinition, list[str]]:
+    """Return the definition that was live at the goal or, with a warning, the present one if that is unknown."""
+    stack = past.stack
+
+    def find_in_history(at: float) -> StackDefinition | None:
+        revision = current([revision for revision in past.revisions if revision.applied_at <= at])
+        return revision and find_definition_of(
+            view, StackMoment(id="", stack=stack, revision=revision.number)
+        )
+
+    if goal.moment:
+        definition = find_definition_of(view, goal.moment)
+    else:
+        definition = find_definition_at(view, stack, goal.at) or find_in_history(goal.at)
+    if definition:
+        return definition, []
+    if definition := find_in_history(float("inf")):
+        return definition, ["the code of that time is unknown, so the stack keeps its present code"]
+    raise NotFound(
+        f"stack {stack}: that backup has only data: deploy the stack's files first, and then restore"
+    )
+
+
+def _read_specs(view: View, stack: str) -> Specs:
+    return contents.specs_by_name(contents.snapshot(view, stack))
+
+
+def _record_removed_volumes(tx: Transaction, past: Past, content: RevisionContent) -> None:
+    """Stand in for the refill, which creates the removed volumes that no definition declares."""
+    for name in sorted(past.saved_volumes()):
+        volume = restores.describe_removed(tx.view, past.stack, name, content)
+        if volume and tx.view.by_name(Volume, name) is None:
+            tx.put(replace(volume, id=tx.view.new_id()))
+
+
+def _choose_data(
+    view: View, past: Past, goal: Goal, specs: Sequence[ServiceSpec]
+) -> tuple[list[RestoredVolume], list[StayingData]]:
+    """Return what the volumes get, and what stays. `view` has the restored services, whose specs are `specs`."""
+    stack = past.stack
+    own = {v.spec.name: v for v in view.stack(stack).members(Volume) if _holds_live_data(v)}
+    used = {name: v for name, v in own.items() if any(mounts_volume(spec, v) for spec in specs)}
+    candidates = [
+        _describe_candidate(view, volume, used) for volume in used.values() if is_on_one_node(volume)
+    ]
+    databases = {path for service in contents.services_of(view, stack) for path in database_sources(service)}
+    binds = [omission.name for omission in list_binds(view, stack)]
+    sources = choose_sources(past, goal, candidates, has_other_database=not databases.isdisjoint(binds))
+    if not sources:
+        raise Invalid(f"stack {stack}: its services of that time use none of the saved volumes")
+    nodes = choose_nodes(view, [own[source.name] for source in sources])
+    sources = [_with_place(view, source, own[source.name], nodes[source.name]) for source in sources]
+
+    restored = {source.name for source in sources}
+    mounted = {name for spec in specs for name in named_volumes(spec.task)}
+    staying = [
+        StayingData(
+            title=display_name(v), cause=_find_cause(view, past, goal, v) if name in used else "unused"
+        )
+        for name, v in sorted(own.items())
+        if name not in restored and (v.node_id or v.scattered or v.spec.driver.options)
+    ]
+    staying += [StayingData(title=name, cause="foreign") for name in sorted(mounted - own.keys())]
+    return sources, staying + [StayingData(title=path, cause="bind") for path in binds]
+
+
+def _holds_live_data(volume: Volume) -> bool:
+    return not volume.is_scratch and KEPT_OF not in volume.spec.labels
+
+
+def _describe_candidate(view: View, volume: Volume, used: Mapping[str, Volume]) -> Candidate:
+    # An image that has an app beside its database may write uploads too, which must not go back to the base copy.
+    writers = {service.id for service in list_writers(view, volume) if server_of(service.spec.task)}
+    # The volumes of another replica have another server.
+    companions = [
+        name
+        for name, other in used.items()
+        if other.id != volume.id
+        and _replica_of(other) == _replica_of(volume)
+        and any(service.id in writers for service in list_writers(view, other))
+    ]
+    return Candidate(
+        name=volume.spec.name,
+        # A database that has opted out of backups is a cache, whose entries refer to nothing that must exist.
+        has_database=has_database(volume) and exclusion(volume) != "opted-out",
+        has_data=view.is_ready(volume.node_id) and not is_data_missing(view, volume),
+        replaced_at=volume.replaced_at,
+        companions=companions,
+    )
+
+
+def _replica_of(volume: Volume) -> str:
+    if volume.owner:
+        return volume.owner.replica
+    return volume.spec.name.rpartition(".")[2] if SLOT_OF_LABEL in volume.spec.labels else "1"
+
+
+def _with_place(view: View, source: RestoredVolume, volume: Volume, node_id: str) -> RestoredVolume:
+    new_node = view.hostname(node_id) if node_id != volume.node_id else ""
+    database = _describe_server(view, volume) if source.log_of == source.name else None
+    return replace(source, title=display_name(volume), new_node=new_node, database=database)
+
+
+def _describe_server(view: View, volume: Volume) -> ServiceSpec:
+    """Return what a replay of the volume's log needs to know of its server."""
+    writers = [service.spec for service in list_writers(view, volume)]
+    spec = next((spec for spec in writers if server_of(spec.task)), next(iter(writers), None))
+    if spec is None:
+        raise Invalid(f"the log of volume {display_name(volume)} cannot be replayed: no service writes to it")
+    container = ContainerSpec(image=spec.task.container.image, mounts=spec.task.container.mounts)
+    task = TaskSpec(container=container, built_image=spec.task.built_image, pull_policy=spec.task.pull_policy)
+    return ServiceSpec(name=spec.name, labels=stack_labels(stack_of(spec)), task=task)
+
+
+def _find_cause(view: View, past: Past, goal: Goal, volume: Volume) -> StayingCause:
+    if volume.node_id and lost(view.node(volume.node_id)):
+        return "lost"
+    if goal.is_undo:
+        return "unchanged"
+    saved = past.saved_volumes().get(volume.spec.name)
+    return "newest" if saved and not saved.has_database else "not-saved"
+
+
+def _describe_services(stack: str, before: Specs, after: Specs) -> Iterator[str]:
+    names = sorted(changed_services(before, after))
+    texts = (summarize_service(member_key(stack, name), before.get(name), after.get(name)) for name in names)
+    yield from dict.fromkeys(text for own in texts for text in own)
+
+
+def _describe_variables(before: Mapping[str, str], after: Mapping[str, str]) -> Iterator[str]:
+    for name in sorted({*before, *after}):
+        if before.get(name) != after.get(name):
+            yield f"{'Set' if name in after else 'Removed'} stored variable {name}"
+
+
+def _find_earlier_attempts(past: Past, goal: Goal) -> list[str]:
+    checkpoints = (moment for moment in past.moments if moment.kind == "checkpoint" and moment.at < goal.at)
+    first = next((m for m in checkpoints if goal.moment and m.revision == goal.moment.revision), None)
+    if first is None:
+        return []
+    return [
+        "this checkpoint has whatever an earlier, failed deploy did to the data. To go back before that one, run "
+        f"`pyswarm stack restore {past.stack} --at '{format_time(first.at, UTC)}'`"
+    ]

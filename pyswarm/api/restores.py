@@ -1,0 +1,116 @@
+"""Messages of the Control service for returning a stack's code and data to an earlier time."""
+
+from __future__ import annotations
+
+from typing import Literal
+
+from pyswarm.objects import MomentKind
+from pyswarm.plumbing.message import Message, dataclass
+from pyswarm.specs import ServiceSpec
+
+StayingCause = Literal["newest", "not-saved", "unchanged", "unused", "foreign", "bind", "lost"]
+"""`newest`: no copy has all the files that the database refers to. `unchanged`: the undone command left it alone.
+`unused`: the restored services do not mount it. `foreign`: it is not the stack's. `lost`: it has no copy, and its node
+is down."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class PlanRestoreRequest(Message):
+    stack: str
+    goal: Literal["time", "undo", "checkpoint"] = "time"
+    """`undo` returns to what the last restore, load, upgrade or copy has replaced."""
+    at: float = 0.0
+    """For `time`: the latest time to return to, or 0 for the newest that can be reached."""
+    moment: str = ""
+    """For `time`: the id of the moment to return to instead."""
+    revision: int = 0
+    """For `checkpoint`: the revision that ran then, or 0 for the checkpoint before the last deploy."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class RestoredCode(Message):
+    """The code and settings that a stack gets with its restored data."""
+
+    stack: str
+    at: float = 0.0
+    """The time to which the stack returns."""
+    revision: int = 0
+    definition: str = ""
+    """The id of that revision's `StackDefinition`, or "" if the stack's history supplies it."""
+    older_files: tuple[str, ...] = ()
+    """See `StackRevision`."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class RestoredVolume(Message):
+    """The data that a restore gives to one volume."""
+
+    name: str
+    at: float = 0.0
+    """The point in time that the restored data reflects."""
+    kind: MomentKind = "backup"
+    snapshot: str = ""
+    kept: str = ""
+    """As in `MomentVolume`."""
+    has_database: bool = False
+    log_of: str = ""
+    """The volume, often this one, whose database's log is replayed from the snapshot up to `at`."""
+    is_too_old: bool = False
+    """Whether it may lack files that the database refers to, because no later copy is left."""
+    title: str = ""
+    """The volume's name as users see it."""
+    new_node: str = ""
+    """The host name of the node that gets the volume, if it has been removed or has lost its node."""
+    database: ServiceSpec | None = None
+    """If its log is replayed: the name, the image and the mounts of its server."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class StayingData(Message):
+    """Data of a stack that a restore does not change."""
+
+    title: str
+    """A volume's name as users see it, or a `bind`'s path on the node."""
+    cause: StayingCause = "not-saved"
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class RestorePlan(Message):
+    code: RestoredCode
+    kind: Literal["backup", "checkpoint", "replaced", "log"] = "backup"
+    cause: str = ""
+    """As in `StackMoment`."""
+    changes: tuple[str, ...] = ()
+    """What changes in the services and the stored variables, without values."""
+    volumes: tuple[RestoredVolume, ...] = ()
+    staying: tuple[StayingData, ...] = ()
+    paused: tuple[str, ...] = ()
+    """The names of the services that stop during the switch."""
+    images: tuple[str, ...] = ()
+    """The images that only the backup destination still has."""
+    warnings: tuple[str, ...] = ()
+
+    @property
+    def stack(self) -> str:
+        return self.code.stack
+
+    @property
+    def at(self) -> float:
+        return self.code.at
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class DownloadRequest(Message):
+    """Downloads a volume's backup into a refill's scratch volume or, without `volume`, the images that `code` lacks."""
+
+    code: RestoredCode
+    volume: str = ""
+    snapshot: str = ""
+    scratch: str = ""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class DownloadProgress(Message):
+    done: int = 0
+    total: int = 0
+    """Bytes, like `done`; 0 if unknown."""

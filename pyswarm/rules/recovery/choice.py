@@ -1,0 +1,235 @@
+"""Chooses the time to which a stack returns, and the data that each volume gets for it. Does no I/O.
+
+Times are compared in whole seconds where a user may have copied one from a listing."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Collection, Iterator, Sequence
+from dataclasses import dataclass, replace
+
+from pyswarm.api import LogRange, PlanRestoreRequest, RestoredVolume
+from pyswarm.errors import Conflict, NotFound
+from pyswarm.objects import MomentVolume, StackMoment, StackRevision
+from pyswarm.rules.recovery.times import format_time
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Past:
+    """What is left of a stack's earlier states."""
+
+    stack: str
+    moments: Sequence[StackMoment]
+    """Oldest first."""
+    ranges: Sequence[LogRange] = ()
+    revisions: Sequence[StackRevision] = ()
+    """Empty if the stack has been removed."""
+    unreachable: Collection[str] = ()
+    """The names of the kept volumes whose nodes are down."""
+
+    def is_reachable(self, moment: StackMoment) -> bool:
+        return not any(volume.kept in self.unreachable for volume in moment.volumes)
+
+    def saved_volumes(self) -> dict[str, MomentVolume]:
+        """Return the newest entry of each volume that some moment has, by its name."""
+        return {volume.name: volume for moment in self.moments for volume in moment.volumes}
+
+    def of_one_stack(self, removed_at: float, at: float = math.inf) -> Past:
+        """Return the past without that of other stacks which have had the same name."""
+        removals = (moment.removed_at for moment in self.moments if moment.removed_at != removed_at)
+        since = max((removal for removal in removals if removal <= at), default=0.0)
+        return replace(
+            self,
+            moments=[moment for moment in self.moments if moment.removed_at == removed_at],
+            ranges=[span for span in self.ranges if span.end > since],
+        )
+
+
+@dataclass(frozen=True, slots=True)
+class Goal:
+    at: float
+    moment: StackMoment | None = None
+    """None for a time that only a database's log reaches."""
+
+    @property
+    def is_undo(self) -> bool:
+        return self.moment is not None and self.moment.kind == "replaced"
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Candidate:
+    """A volume that the restored services mount, as it is now."""
+
+    name: str
+    has_database: bool = False
+    has_data: bool = True
+    """Whether it is on a node that is up, so that it can stay as it is."""
+    replaced_at: Sequence[float] = ()
+    """As in `Volume`."""
+    companions: Collection[str] = ()
+    """The other volumes that its database's server writes to."""
+
+
+def choose_goal(past: Past, request: PlanRestoreRequest) -> Goal:
+    """Return the time that the request asks for. Raises NotFound, or Conflict if its data is on a node that is down."""
+    # The moments of a removed stack may be a stranger's, so a later stack of its name has to ask for them by time.
+    own = past.of_one_stack(0.0) if past.revisions else past
+    if request.goal == "undo":
+        goal = _last_replaced(own)
+    elif request.goal == "checkpoint":
+        goal = _last_checkpoint(own, request.revision)
+    elif request.moment:
+        goal = _named(past, request.moment)
+    else:
+        goal = _latest_until(past, request.at) if request.at else _latest_until(own, math.inf)
+    if goal.moment is not None and not past.is_reachable(goal.moment):
+        raise Conflict(
+            f"stack {past.stack}: the data of {format_time(goal.at)} is kept on a node that is down: bring that node "
+            f"back, or choose a backup from `pyswarm stack backups {past.stack}`"
+        )
+    return goal
+
+
+def _last_replaced(past: Past) -> Goal:
+    for moment in reversed(past.moments):
+        if moment.kind == "replaced":
+            return Goal(moment.at, moment)
+    raise _not_found(past, "has nothing to undo, because no replaced data is kept")
+
+
+def _last_checkpoint(past: Past, revision: int) -> Goal:
+    """Return the checkpoint from before the last deploy, or from before the deploy that ended `revision`."""
+    number = revision or _find_undone(past.revisions)
+    for moment in reversed(past.moments):
+        if moment.kind == "checkpoint" and moment.revision == number:
+            return Goal(moment.at, moment)
+    raise _not_found(past, f"has no checkpoint of revision {number}" if number else "has no deploy to undo")
+
+
+def _find_undone(revisions: Sequence[StackRevision]) -> int:
+    """Return the number of the revision that ran before the last deploy, or 0. That deploy may have failed, and its
+    code may have been rolled back since."""
+    deploys = [revision for revision in revisions if revision.trigger not in ("rollback", "service")]
+    earlier = (r for r in reversed(revisions) if deploys and r.number < deploys[-1].number and r.applied_at)
+    return next((revision.number for revision in earlier), 0)
+
+
+def _named(past: Past, moment_id: str) -> Goal:
+    for moment in past.moments:
+        if moment.id == moment_id:
+            return Goal(moment.at, moment)
+    raise _not_found(past, "no longer has that moment")
+
+
+def _latest_until(past: Past, at: float) -> Goal:
+    if named := [moment for moment in past.moments if math.floor(moment.at) == at]:
+        return Goal(named[-1].at, named[-1])
+    # Replaced data is a state that the stack has left on purpose, so only its own time selects it.
+    saved = (m for m in past.moments if m.kind != "replaced" and m.at <= at and past.is_reachable(m))
+    goals = [Goal(moment.at, moment) for moment in saved]
+    goals += [Goal(min(at, span.end)) for span in past.ranges if span.start <= at]
+    if not goals:
+        raise _not_found(
+            past, "has no backup" + ("" if at == math.inf else f" from {format_time(at)} or earlier")
+        )
+    return max(goals, key=lambda goal: goal.at)
+
+
+def _not_found(past: Past, problem: str) -> NotFound:
+    return NotFound(f"stack {past.stack} {problem}: see `pyswarm stack backups {past.stack}`")
+
+
+def choose_sources(
+    past: Past, goal: Goal, candidates: Sequence[Candidate], *, has_other_database: bool = False
+) -> list[RestoredVolume]:
+    """Return the data for the volumes that do not stay as they are, sorted by name.
+
+    `has_other_database` says that the stack also has a database which no restore changes."""
+    if goal.is_undo:  # the undone command has replaced nothing else
+        return sorted(
+            filter(None, (_in_goal(goal, c.name) for c in candidates)), key=lambda source: source.name
+        )
+    saved = past.saved_volumes()
+    databases = [c for c in candidates if saved.get(c.name, c).has_database]
+    chosen: dict[str, RestoredVolume] = {}
+    for database in databases:
+        if database.name not in chosen:
+            chosen |= {source.name: source for source in _choose_database(past, goal, database)}
+    stays = has_other_database or any(database.name not in chosen for database in databases)
+    since = max((source.at for source in chosen.values()), default=0.0)
+    for files in candidates:
+        if (
+            files.name not in chosen
+            and files not in databases
+            and (source := _choose_files(past, goal, files, since))
+        ):
+            chosen[files.name] = replace(source, is_too_old=source.is_too_old or stays)
+    return [chosen[name] for name in sorted(chosen)]
+
+
+def _choose_database(past: Past, goal: Goal, database: Candidate) -> list[RestoredVolume]:
+    """Return a database's latest state up to the goal, if there is one, for each volume that its server writes to."""
+    name = database.name
+    copies = [copy for copy in _list_copies(past, name) if copy.at <= goal.at and copy.kind != "replaced"]
+    copy = _in_goal(goal, name) or next(reversed(copies), None)
+    spans = [span for span in past.ranges if span.volume == name and span.start <= goal.at]
+    span = max(spans, key=lambda span: (min(goal.at, span.end), span.start), default=None)
+    if span is None or (copy and copy.at >= min(goal.at, span.end)):
+        return [copy, *_list_companions(past, database, copy.at)] if copy else []
+    until = min(goal.at, span.end)
+    base = [base for base in span.bases if base.at <= until][-1]
+    own = RestoredVolume(name=name, snapshot=base.snapshot, has_database=True)
+    return [
+        replace(part, at=until, log_of=name) for part in (own, *_list_companions(past, database, base.at))
+    ]
+
+
+def _list_companions(past: Past, database: Candidate, at: float) -> Iterator[RestoredVolume]:
+    """Yield the data that was frozen together with the database's, such as a tablespace."""
+    for name in sorted(database.companions):
+        yield from [copy for copy in _list_copies(past, name) if copy.at == at][:1]
+
+
+def _choose_files(past: Past, goal: Goal, files: Candidate, since: float) -> RestoredVolume | None:
+    """Return the data for a volume without a database, or None if it stays as it is.
+
+    The restored databases may refer to any file from up to the time `since`."""
+    if exact := _in_goal(goal, files.name):
+        return exact
+    copies = list(_list_copies(past, files.name))
+    later = next((copy for copy in copies if copy.at >= goal.at), None)
+    earlier = next((c for c in reversed(copies) if c.at < goal.at and c.kind != "replaced"), None)
+    if earlier and earlier.at >= since:
+        return earlier
+    # A restore or failover in between has taken the files back, perhaps to before the database's time.
+    went_back = any(goal.at < time < (later.at if later else math.inf) for time in files.replaced_at)
+    if later:
+        return replace(later, is_too_old=went_back)
+    if earlier and not files.has_data:
+        return replace(earlier, is_too_old=True)
+    return None
+
+
+def _in_goal(goal: Goal, name: str) -> RestoredVolume | None:
+    if (moment := goal.moment) is None:
+        return None
+    return next((_source(moment, volume) for volume in moment.volumes if volume.name == name), None)
+
+
+def _list_copies(past: Past, name: str) -> Iterator[RestoredVolume]:
+    """Yield the volume's data in each moment that has it within reach, oldest first."""
+    for moment in past.moments:
+        for volume in moment.volumes:
+            if volume.name == name and volume.kept not in past.unreachable:
+                yield _source(moment, volume)
+
+
+def _source(moment: StackMoment, volume: MomentVolume) -> RestoredVolume:
+    return RestoredVolume(
+        name=volume.name,
+        at=volume.at,
+        kind=moment.kind,
+        snapshot=volume.snapshot,
+        kept=volume.kept,
+        has_database=volume.has_database,
+    )
