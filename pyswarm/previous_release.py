@@ -39,11 +39,6 @@ def lacks_checkpoints(node: Node) -> bool:
     return _is_old(node)
 
 
-def _is_old(node: Node) -> bool:
-    version = node.description.engine_version
-    return bool(protocol.release_numbers(version)) and protocol.number_of(version) < protocol.PROTOCOL
-
-
 def require_upgraded_managers(nodes: Iterable[Node], work: str) -> None:
     """Raise Conflict if a manager of the previous release could become the leader, and so take over this work."""
     for node in nodes:
@@ -53,6 +48,16 @@ def require_upgraded_managers(nodes: Iterable[Node], work: str) -> None:
             raise Conflict(
                 f"{work} needs a newer version on manager {node.hostname_or_id}: run `pyswarm upgrade`"
             )
+
+
+def backs_up_at_once(node: Node) -> bool:
+    """Return whether the node ignores `BackUpVolumes.stepwise`, and so freezes as soon as it is asked."""
+    return _is_old(node)
+
+
+def _is_old(node: Node) -> bool:
+    version = node.description.engine_version
+    return bool(protocol.release_numbers(version)) and protocol.number_of(version) < protocol.PROTOCOL
 
 
 class ServerCheck:

@@ -40,6 +40,7 @@ STACKS = Layout(columns=("Name", "Services"), others=("Orchestrator", "Namespace
 
 
 ENTRIES = {
+    "backups": Entry("cli.recovery.backups:backups", "List the times that a stack can be restored to."),
     "cancel": Entry("cli.releases.cancel:cancel", "Cancel the deploy that is in progress."),
     "config": Entry(
         "cli.releases.deploy:config", "Output the final config file, after merges and interpolations."

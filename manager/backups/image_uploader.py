@@ -20,7 +20,7 @@ from manager.volumes.transfer import data_repository
 from pyswarm.api.node_commands import BackUpImage, InspectImage
 from pyswarm.errors import Invalid, PyswarmError
 from pyswarm.images.image_sources import SURVEY_TIMEOUT, Ask, find_sources
-from pyswarm.objects import Cluster, ImageBackup, Node, Secret, Service
+from pyswarm.objects import Cluster, ImageBackup, Node, Secret, Service, StackDefinition
 from pyswarm.plumbing.clock import Clock
 from pyswarm.plumbing.concurrency import within
 from pyswarm.restic import image_snapshots
@@ -224,7 +224,7 @@ class ImageBackups:
         await self._controller.submit(write)
 
     async def prune(self) -> bool:
-        """Delete this cluster's snapshots of the images that neither its services nor its retained state backups need.
+        """Delete this cluster's snapshots of the images that no service, moment or retained state backup needs.
         Returns False if that cannot be decided or done yet."""
         if await self._controller.read(lambda view: keeps_all(view.settings)):
             return True
@@ -233,7 +233,7 @@ class ImageBackups:
             return False
         repository = await self._controller.read(self._data_repository)
         snapshots = await image_snapshots.listed(repository)
-        needed = await self._controller.read(lambda view: service_images(view.services()))
+        needed = await self._controller.read(_list_kept_images)
         if expired := expired_snapshots(snapshots, repository.series, {*kept, *map(state_tag, needed)}):
             try:
                 async with self._locks.hold([repository.to], Holder("pruning")):
@@ -258,6 +258,11 @@ class ImageBackups:
             return None
         text = secret_file.decode(self._unseal(secret.spec.data))
         return Repository(to=spec.to, secret=text, series=_series(view.cluster))
+
+
+def _list_kept_images(view: View) -> set[str]:
+    of_moments = (image for definition in view.all(StackDefinition) for image in definition.revision.images)
+    return {*service_images(view.services()), *of_moments}
 
 
 def _needs(view: View) -> _Needs:

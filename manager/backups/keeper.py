@@ -6,7 +6,7 @@ import asyncio
 import json
 import logging
 import shutil
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from itertools import accumulate
@@ -17,14 +17,15 @@ from manager.keys.sealer import Sealer
 from manager.mounts.backup_series import withholds_state
 from manager.store import Batch, Compacted, Put, Records, backup
 from manager.store.etcd import EtcdStore
+from manager.store.layout import Encoded
 from pyswarm.api import StateBackup
 from pyswarm.errors import Conflict, Fatal, Invalid, NotFound, PyswarmError, Unavailable
 from pyswarm.host import durable, full_disk, manager_findings
 from pyswarm.host.nodeconfig import SEAL_KEY, NodeConfig
 from pyswarm.images.access import without_password
-from pyswarm.objects import Channel, Cluster, Kind, Secret, Service, StoredChunk, Verification
+from pyswarm.objects import Channel, Cluster, Kind, Secret, Service, StackMoment, StoredChunk, Verification
 from pyswarm.plumbing.clock import Clock
-from pyswarm.plumbing.concurrency import within
+from pyswarm.plumbing.concurrency import first_result, within
 from pyswarm.restic.repository import Repository
 from pyswarm.rules.backups import secret_file
 from pyswarm.rules.backups.image_rules import state_tags
@@ -71,6 +72,15 @@ def _destination_of(cluster: Cluster) -> Destination | None:
     return Destination(spec, cluster.series, cluster.new_backup_repository, keeps_all(cluster.spec))
 
 
+def _find_newest_backup(records: Iterable[Encoded]) -> float:
+    """Return the time of the newest complete backup of any stack, or 0."""
+    moments = (decode(kind, data) for kind, _, data in records if kind == "moment")
+    complete = (
+        m.at for m in moments if isinstance(m, StackMoment) and m.kind == "backup" and not m.is_pending
+    )
+    return max(complete, default=0.0)
+
+
 class BackupKeeper:
     def __init__(self, config: NodeConfig, store: EtcdStore, sealer: Sealer, clock: Clock) -> None:
         self._config = config
@@ -84,6 +94,7 @@ class BackupKeeper:
         self._destination: Destination | None = None
         self._destination_changed = asyncio.Event()
         self._unsent = True
+        self._newest_backup, self._has_new_moment = 0.0, asyncio.Event()
         self._image_users: Sequence[tuple[Kind, bytes]] = ()
         """The encoded services and cluster of the newest backup, by kind. They say which images it needs."""
         self._prune_at, self._prune_error = 0.0, ""
@@ -162,6 +173,10 @@ class BackupKeeper:
             await asyncio.to_thread(files.add, self._directory, packed, self._sealer, now)
             self._image_users = [(kind, data) for kind, _, data in records if kind in ("cluster", "service")]
         self._unsent = True
+        newest = await asyncio.to_thread(_find_newest_backup, records)
+        if newest > self._newest_backup:  # the volumes' backups are of little use without their code
+            self._newest_backup = newest
+            self._has_new_moment.set()
         return revision, len(packed)
 
     async def _save_chunks(self, sizes: Mapping[str, int]) -> None:
@@ -186,6 +201,7 @@ class BackupKeeper:
         attempts_left = 1
         while True:
             self._destination_changed.clear()
+            self._has_new_moment.clear()
             target = self._destination
             pause = None if target is None else target.spec.every or SEND_PERIOD
             try:
@@ -207,7 +223,8 @@ class BackupKeeper:
                         self._send_error,
                         "check the destination, or change it with `pyswarm backup --to`",
                     )
-            if await within(pause, self._destination_changed.wait()):
+            await within(pause, first_result(self._destination_changed.wait(), self._has_new_moment.wait()))
+            if self._destination_changed.is_set():
                 attempts_left = 1
 
     async def send_now(self, cluster: Cluster) -> None:

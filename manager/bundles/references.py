@@ -9,7 +9,16 @@ from manager.core.planner import Transaction
 from manager.core.state import View
 from pyswarm.errors import Invalid
 from pyswarm.identity.stack_names import stack_of
-from pyswarm.objects import ChunkSummary, Object, Service, StackRevision, StoredBundle, Task, alive
+from pyswarm.objects import (
+    ChunkSummary,
+    Object,
+    Service,
+    StackDefinition,
+    StackRevision,
+    StoredBundle,
+    Task,
+    alive,
+)
 from pyswarm.rules.bundles.names import exceeded_limit
 from pyswarm.specs import TaskSpec
 
@@ -26,8 +35,9 @@ def bundles_of_node(view: View, node_id: str) -> set[str]:
 
 
 def unused_bundles(view: View, now: float) -> list[StoredBundle]:
-    """Return the bundles that no upload, revision, service, previous spec or live task needs."""
+    """Return the bundles that no upload, revision, moment, service, previous spec or live task needs."""
     recorded = {id for revision in view.all(StackRevision) for id in revision.bundles}
+    recorded.update(id for definition in view.all(StackDefinition) for id in definition.revision.bundles)
     candidates = [b for b in view.all(StoredBundle) if b.id not in recorded and b.reserved_until <= now]
     if not candidates:
         return []

@@ -9,7 +9,7 @@ from pyswarm.api.node_commands import CollectImages
 from pyswarm.errors import Invalid
 from pyswarm.identity.stack_kinds import KEEPS_IMAGE_COPIES
 from pyswarm.identity.workloads import recorded_stack
-from pyswarm.objects import Node, Service, StackOrder, StackRevision, alive
+from pyswarm.objects import Node, Service, StackDefinition, StackMoment, StackOrder, StackRevision, alive
 from pyswarm.rules.backups.image_rules import images_of, service_images
 from pyswarm.rules.stacks.revisions import current, in_progress, last_good, rollback_target
 from pyswarm.specs import ServiceSpec
@@ -17,20 +17,27 @@ from pyswarm.specs import ServiceSpec
 COPIES = 2
 
 
+def _revisions(view: View) -> list[StackRevision]:
+    """Return the revisions of all histories, and those that moments have outlasted."""
+    return [*view.all(StackRevision), *(definition.revision for definition in view.all(StackDefinition))]
+
+
 def recorded_images(view: View) -> set[str]:
     """Return the pinned images of all revisions. Only a pinned image can be copied between nodes."""
-    return {image for revision in view.all(StackRevision) for image in revision.images if "@" in image}
+    return {image for revision in _revisions(view) for image in revision.images if "@" in image}
 
 
 def needed_images(view: View) -> set[str]:
     """Return the images of all revisions, and of the current and previous version of all services and containers."""
-    images = {image for revision in view.all(StackRevision) for image in revision.images}
+    images = {image for revision in _revisions(view) for image in revision.images}
     return images.union(*map(_service_images, view.services()))
 
 
 def protected_images(view: View) -> set[str]:
     """Return the images that must survive the loss of a node: those that stacks run, or would roll back to."""
-    images: set[str] = set()
+    # No destination need have the images of a moment whose data is on the nodes.
+    local = (view.get(StackDefinition, m.definition) for m in view.all(StackMoment) if m.kind != "backup")
+    images = {image for definition in local if definition for image in definition.revision.images}
     for stack in map(view.stack, {revision.stack for revision in view.all(StackRevision)}):
         if not KEEPS_IMAGE_COPIES.holds(stack.kind):
             continue
@@ -108,7 +115,7 @@ def affects_images(change: Changed) -> bool:
             revision and (revision.state, revision.images) for revision in change.of(StackRevision)
         )
         return earlier != later
-    return False
+    return isinstance(change.obj, StackDefinition)
 
 
 def added_images(changes: Iterable[Changed]) -> dict[str, ServiceSpec]:

@@ -14,6 +14,7 @@ from manager.domains.task_routes import TaskRoutesReconciler
 from manager.keys.ca_rotation import RootRotation
 from manager.logs.log_nodes import LogRecorder
 from manager.logs.removed_logs import RemovalRecorder
+from manager.moments.retention import MomentCollector
 from manager.nodes.drain_outcome import DrainRecorder
 from manager.nodes.eviction import ConstraintEnforcer
 from manager.nodes.rebalance import Rebalancer
@@ -86,6 +87,7 @@ def reconcilers(
         TaskReaper(),
         LogRecorder(),
         VersionCollector(),
+        MomentCollector(),
         RootRotation(),
         CertificateReconciler(),
         DnsReconciler(proxies if proxies is not None else {}, answers if answers is not None else {}),

@@ -37,8 +37,8 @@ def store_definition(view: View, put: Put, stack: str, now: float) -> StackDefin
     if revision is None:
         return None
     definition = _define(view, revision, now)
-    if stored := view.get(StackDefinition, definition.id):
-        return stored
+    if (stored := view.stack(stack).definitions) and stored[-1].digest == definition.digest:
+        return stored[-1]
     for file in _list_own_files(view, revision):
         if view.get(DefinitionFile, file.id) is None:
             put(_copy_file(file))
@@ -54,8 +54,10 @@ def _define(view: View, revision: StackRevision, now: float) -> StackDefinition:
     sealed = b"".join(
         hashlib.sha256(part).digest() for part in (revision.content, variables.values, git_inputs)
     )
+    digest = hashlib.sha256(revision.id.encode() + sealed).hexdigest()[:32]
     return StackDefinition(
-        id=hashlib.sha256(revision.id.encode() + sealed).hexdigest()[:32],
+        id=f"{digest}-{now:.3f}",
+        digest=digest,
         revision=replace(revision, meta=Meta(), log=b"", output=""),
         variables=replace(variables, meta=Meta(), age_key=b"", authors=authors.recorded(view, stack.name)),
         git_inputs=git_inputs,

@@ -8,10 +8,22 @@ from dataclasses import replace
 from manager.core.planner import Transaction
 from manager.core.state import View
 from manager.moments.definitions import Put, store_definition
-from pyswarm.objects import MomentKind, MomentVolume, Omission, Service, StackMoment, Volume
+from pyswarm.identity.stack_names import stack_labels, stack_of
+from pyswarm.objects import (
+    MomentKind,
+    MomentVolume,
+    Omission,
+    Service,
+    StackDefinition,
+    StackMoment,
+    Volume,
+    VolumeBackups,
+)
 from pyswarm.rules.data.contents import server_contents
 from pyswarm.rules.data.mounts import is_system_path, written_sources
+from pyswarm.rules.volumes.backup_rules import backup_settings
 from pyswarm.rules.volumes.generations import generation_of
+from pyswarm.specs import BackupSpec, VolumeSpec
 
 
 def record_moment(
@@ -29,7 +41,7 @@ def record_moment(
     """Record that `volumes` belong with the code and settings that the stack has in `view`.
 
     To add volumes later, put the changed record: its definition stays that of this call."""
-    definition = store_definition(view, put, stack, now)
+    definition = store_definition(view, put, stack, now) or _find_final_definition(view, stack)
     moment = StackMoment(
         id=view.new_id(),
         stack=stack,
@@ -41,9 +53,21 @@ def record_moment(
         volumes=tuple(sorted(volumes, key=lambda volume: volume.name)),
         omitted=(*omitted, *list_binds(view, stack)),
         is_pending=is_pending,
+        removed_at=definition.removed_at if definition else 0.0,
     )
     put(moment)
     return moment
+
+
+def _find_final_definition(view: View, stack: str) -> StackDefinition | None:
+    """Return the code that last wrote the volumes of a removed stack."""
+    return next((last for last in view.stack(stack).definitions[-1:] if last.is_final), None)
+
+
+def keep_final_definition(tx: Transaction, stack: str) -> None:
+    """Store the definition of a stack that is about to be removed, because the backups of its volumes go on."""
+    if tx.view.stack(stack).moments and (definition := store_definition(tx.view, tx.put, stack, tx.now)):
+        tx.put(replace(tx.view.get(StackDefinition, definition.id) or definition, is_final=True))
 
 
 def describe_volume(volume: Volume, at: float, *, snapshot: str = "", kept: str = "") -> MomentVolume:
@@ -57,6 +81,26 @@ def describe_volume(volume: Volume, at: float, *, snapshot: str = "", kept: str 
         node_id=volume.node_id,
         has_database=has_database(volume),
         owner=volume.owner,
+        contents=volume.contents,
+        series=volume.backups.series if snapshot else "",
+        destination=volume.backups.destination if snapshot else "",
+        secret=volume.spec.backup.secret if snapshot and volume.spec.backup else "",
+    )
+
+
+def find_backed_up_volume(view: View, stack: str, entry: MomentVolume) -> Volume:
+    """Return the volume whose settings lead to a moment's backup. For one that is gone, or no longer has backups, this
+    is a stand-in that must not be stored."""
+    volume = view.by_name(Volume, entry.name)
+    if volume and stack_of(volume) == stack and backup_settings(volume, view.settings):
+        return volume
+    own = BackupSpec(to=entry.destination, secret=entry.secret) if entry.secret else None
+    return Volume(
+        id="",
+        spec=VolumeSpec(name=entry.name, labels=stack_labels(stack), backup=own),
+        node_id=entry.node_id,
+        backups=VolumeBackups(snapshot=entry.snapshot, series=entry.series),
+        contents=entry.contents,
     )
 
 

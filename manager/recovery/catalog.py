@@ -1,18 +1,32 @@
-"""Lists the times to which a stack can return."""
+"""Lists the times to which a stack can return. The destinations say which backups exist, whatever the records say."""
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+import asyncio
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, replace
 
 from manager.auth.permissions import Permissions
 from manager.core.broker import LogBroker
 from manager.core.controller import Controller
 from manager.core.factory import ObjectFactory
 from manager.core.state import View
-from manager.moments.recording import list_binds
+from manager.moments.derived import derive_moments
+from manager.moments.recording import find_backed_up_volume, list_binds
+from manager.moments.retention import list_backups
+from manager.volumes.backup_runs import list_uncovered
+from manager.volumes.transfer import ask_node, list_request
 from pyswarm.api import MomentsRequest, MomentsResponse
-from pyswarm.errors import NoSuchObject
+from pyswarm.api.node_commands import Backup
+from pyswarm.errors import NoSuchObject, NotFound, PyswarmError, Unavailable
+from pyswarm.objects import StackMoment, Volume
+from pyswarm.rules.volumes.backup_rules import backup_settings
 from pyswarm.transport.rpc import Peer
+
+LIST_TIMEOUT = 20.0
+"""Seconds for which a listing waits for the destinations."""
+AT_ONCE = 4
+"""The number of volumes whose backups are listed concurrently. Each takes a run of restic."""
 
 
 @dataclass(frozen=True)
@@ -24,11 +38,110 @@ class MomentCatalog:
 
     async def moments(self, request: MomentsRequest, peer: Peer) -> MomentsResponse:
         """Raises NoSuchObject if the caller may not view the stack."""
+        access = await self.controller.read_latest(lambda view: self.permissions.access(view, peer))
+        if not request.stack or not access.may("viewer", request.stack):
+            raise NoSuchObject("stack", request.stack)
+        response = await self.list(request.stack, only_recorded=request.only_recorded)
+        if response.warnings and not access.may(
+            "operator", request.stack
+        ):  # restic's errors name the destination
+            response = replace(response, warnings=("some backups cannot be listed: an operator can see why",))
+        return replace(response, moments=tuple(map(_for_clients, response.moments)))
+
+    async def find(self, stack: str, id: str) -> StackMoment:
+        """Return one of the stack's moments, which need not have a record. Raises NotFound."""
+        for only_recorded in (True, False):
+            for moment in (await self.list(stack, only_recorded=only_recorded)).moments:
+                if moment.id == id:
+                    return moment
+        raise NotFound(f"stack {stack} has no moment {id[:40]}: see `pyswarm stack backups {stack}`")
+
+    async def list(self, stack: str, *, only_recorded: bool = False) -> MomentsResponse:
+        volumes = [] if only_recorded else await self.controller.read(lambda view: _list_sources(view, stack))
+        # A backup that ends during the listing is in the records, but may be missing from the answers.
+        known = await self.controller.read(lambda view: {moment.id for moment in list_backups(view, stack)})
+        turns, deadline = asyncio.Semaphore(AT_ONCE), asyncio.get_running_loop().time() + LIST_TIMEOUT
+        answers = await asyncio.gather(*(self._ask(volume, turns, deadline) for volume in volumes))
+        listed: dict[str, Sequence[Backup]] = {}
+        warnings: list[str] = []
+        for volume, answer in zip(volumes, answers, strict=True):
+            if isinstance(answer, PyswarmError):
+                warnings.append(f"the backups of volume {volume.spec.name} cannot be listed: {answer}")
+            else:
+                listed[volume.spec.name] = answer
 
         def read(view: View) -> MomentsResponse:
-            if not request.stack or not self.permissions.access(view, peer).may("viewer", request.stack):
-                raise NoSuchObject("stack", request.stack)
-            moments = (moment for moment in view.stack(request.stack).moments if not moment.is_pending)
-            return MomentsResponse(moments=tuple(moments), uncovered=tuple(list_binds(view, request.stack)))
+            stored = view.stack(stack).moments
+            whole = [m for m in stored if not m.is_pending and (m.id not in known or _exists(m, listed))]
+            derived = derive_moments(view, stack, listed)
+            moments = sorted((_with_provisional(m, listed) for m in (*whole, *derived)), key=lambda m: m.at)
+            return MomentsResponse(
+                moments=tuple(moments),
+                uncovered=(*list_uncovered(view, stack), *list_binds(view, stack)),
+                warnings=tuple(warnings),
+            )
 
-        return await self.controller.read_latest(read)
+        return await self.controller.read(read)
+
+    async def _ask(
+        self, volume: Volume, turns: asyncio.Semaphore, deadline: float
+    ) -> Sequence[Backup] | PyswarmError:
+        try:
+            node_id, request = await self.controller.read(
+                lambda view: (choose_reader(view, volume), list_request(view, volume, self.factory.unseal))
+            )
+            async with asyncio.timeout_at(deadline), turns:
+                return await ask_node(self.broker, node_id, request)
+        except NotFound as error:
+            return error if volume.backups.snapshot else ()  # the first backup creates the repository
+        except PyswarmError as error:
+            return error
+        except TimeoutError:
+            return Unavailable(f"the destination did not answer in {LIST_TIMEOUT:.0f} s")
+
+
+def choose_reader(view: View, volume: Volume) -> str:
+    """Return the node that reads a volume's backups: its home, which is known to reach them, or else a manager."""
+    ready = [node for node in view.nodes() if view.is_ready(node.id)]
+    ready.sort(key=lambda node: (node.id != volume.node_id, node.role != "manager", node.id))
+    if not ready:
+        raise Unavailable("no node is ready")
+    return ready[0].id
+
+
+def _list_sources(view: View, stack: str) -> list[Volume]:
+    """Return the stack's volumes that may have backups, with stand-ins for those that were removed."""
+    volumes = {
+        entry.name: find_backed_up_volume(view, stack, entry)
+        for moment in list_backups(view, stack)
+        for entry in moment.volumes
+    }
+    for volume in view.stack(stack).members(Volume):
+        if backup_settings(volume, view.settings) and not volume.is_scratch:
+            volumes[volume.spec.name] = volume
+    return [volumes[name] for name in sorted(volumes)]
+
+
+def _exists(moment: StackMoment, listed: Mapping[str, Sequence[Backup]]) -> bool:
+    """Return whether no destination has answered that it lacks one of the moment's backups."""
+    return all(
+        any(backup["id"] == entry.snapshot for backup in listed[entry.name])
+        for entry in moment.volumes
+        if entry.name in listed
+    )
+
+
+def _with_provisional(moment: StackMoment, listed: Mapping[str, Sequence[Backup]]) -> StackMoment:
+    is_provisional = any(
+        backup["provisional"] and backup["id"] == entry.snapshot
+        for entry in moment.volumes
+        for backup in listed.get(entry.name, ())
+    )
+    return replace(moment, is_provisional=is_provisional)
+
+
+def _for_clients(moment: StackMoment) -> StackMoment:
+    """Drop the destinations, whose addresses may have a password."""
+    return replace(
+        moment, volumes=tuple(replace(entry, destination="", secret="") for entry in moment.volumes)
+    )

@@ -112,6 +112,8 @@ def _clear(tx: Transaction, preview: Preview) -> None:
         stack_changes.remove_stack(tx, preview.stack)
     for record in filter(None, (view.get(kind, preview.stack) for kind in (StackVariables, StackOrder))):
         tx.delete(record)
+    for moment in view.stack(preview.stack).moments:  # the next preview of this name is another's work
+        tx.delete(moment)
     nodes, names = sorted(node.id for node in view.nodes()), _delete_volumes(tx, preview)
     previews.put(tx, replace(preview, state="cleared", nodes=tuple(nodes), volumes=tuple(names)))
 

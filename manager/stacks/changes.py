@@ -12,6 +12,7 @@ from manager.core.planner import Transaction
 from manager.core.staged import Staged
 from manager.core.state import View
 from manager.domains import handover, openings
+from manager.moments.recording import keep_final_definition
 from manager.mounts import replica_volumes
 from manager.secrets.backup_secrets import meant_for_backups
 from manager.secrets.changes import update_labels
@@ -468,6 +469,7 @@ def remove_unused_networks(tx: Transaction, stack: str, keep: set[str]) -> list[
 def remove_stack(tx: Transaction, stack: str) -> DeployResponse:
     """Remove the stack's objects, deployment history and uploads, but keep its volumes. Raises NotFound if there is
     nothing to remove."""
+    keep_final_definition(tx, stack)
     history = [*tx.view.stack(stack).revisions, *filter(None, [tx.view.stack(stack).repository])]
     for record in history:
         tx.delete(record)

@@ -1,24 +1,27 @@
 """Runs scheduled volume backups on the leader, and gives clients access to the backups.
 
-Volumes that must be consistent with each other (a consistency group) are backed up together. Backups share no lock with
-the replication or moving of volumes, so a backup server that hangs delays only the backups to that server.
+A stack's volumes are backed up together (`manager.volumes.backup_runs`). Backups share no lock with the replication or
+moving of volumes, so a backup server that hangs delays only the backups of the stacks that use it.
 """
 
 from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import AsyncGenerator, Callable, Iterable, Mapping, Sequence
-from contextlib import asynccontextmanager, suppress
+from collections.abc import AsyncGenerator, Callable, Iterable, Sequence
+from contextlib import AsyncExitStack, asynccontextmanager, suppress
 from dataclasses import dataclass, replace
 
 from manager.core.broker import LogBroker
 from manager.core.controller import Controller
 from manager.core.state import View
 from manager.mounts.backup_series import destination_of, expects_repository
-from manager.volumes.backup_dumps import DumpPlan, await_dumps, record_dump
+from manager.volumes.backup_attempts import Attempt
+from manager.volumes.backup_dumps import await_dumps, record_dump
+from manager.volumes.backup_runs import BackupRun, merge_freezes, plan_runs
+from manager.volumes.backup_steps import Part
 from manager.volumes.locks import Holder
-from manager.volumes.replication import backups_due, is_untried, next_backup
+from manager.volumes.replication import is_untried, next_backup
 from manager.volumes.restore_members import group_to_record
 from manager.volumes.stored_data import require_data
 from manager.volumes.transfer import ask_node, backup_of, list_request
@@ -28,19 +31,26 @@ from pyswarm.api.node_commands import (
     BackUpVolume,
     BackUpVolumes,
     ExtractBackup,
-    GroupBackedUp,
     ListBackups,
     VerifyBackup,
     read,
 )
-from pyswarm.errors import NoSuchObject, NotFound, PermissionDenied, PyswarmError
-from pyswarm.objects import Volume, VolumeBackups
+from pyswarm.errors import (
+    Conflict,
+    NoSpace,
+    NoSuchObject,
+    NotFound,
+    PermissionDenied,
+    PyswarmError,
+    Unavailable,
+)
+from pyswarm.objects import Reason, Volume
 from pyswarm.plumbing.clock import rfc3339
+from pyswarm.previous_release import backs_up_at_once
 from pyswarm.rules.backups.reference import LATEST, BackupReference
 from pyswarm.rules.volumes.backup_rules import choose_backup
-from pyswarm.rules.volumes.generations import generation_of
 from pyswarm.status.codes import Code
-from pyswarm.status.reasons import with_backup_failure
+from pyswarm.status.reasons import backup_failure
 
 log = logging.getLogger(__name__)
 
@@ -59,96 +69,121 @@ class BackupScheduler(ScheduledWork):
 
     async def _start_due(self, group: asyncio.TaskGroup) -> float:
         now = self._clock.now()
-        groups, soonest = await self._controller.read(lambda view: backups_due(view, now))
-        for volumes in groups:
-            if self._idle(volumes):
-                self._start(group, volumes, self._back_up(volumes))
+        runs, soonest = await self._controller.read(lambda view: plan_runs(view, now))
+        for run in runs:
+            if self._idle(run.volumes):
+                self._start(group, run.volumes, self._back_up(run))
         return soonest - now
 
-    async def _back_up(self, volumes: Sequence[Volume]) -> None:
-        started_at, requested = self._clock.now(), any(v.backups.asked > v.backups.tried for v in volumes)
-        status = {volume.id: next_backup(volume, started_at, requested=requested) for volume in volumes}
+    async def _back_up(self, run: BackupRun) -> None:
+        volumes, started_at = run.volumes, self._clock.now()
         repositories = await self._controller.read(lambda view: [destination_of(view, v) for v in volumes])
+        attempt = Attempt(
+            run,
+            status={v.id: next_backup(v, started_at, requested=run.is_requested) for v in volumes},
+            repositories={volume.id: to for volume, to in zip(volumes, repositories, strict=True)},
+        )
         # Two processes that create a repository at the same time corrupt it, and pruning needs exclusive access.
         locked = self._locks.hold(repositories, Holder("backup", volumes[0]))
-        try:
-            async with self._queued(volumes, repositories, locked, self._concurrency_slot()):
-                dumps = await await_dumps(self._controller, self._clock, volumes)
-                at = self._clock.now()
-                done = await self._request_backup(volumes, status, at, dumps, requested=requested)
-            failure = None
-            if done["prune_error"]:
-                failure = await self._failure(Code.PRUNE_FAILED, done["prune_error"], volumes)
-            if errors := await self._record_dumps(dumps, done.get("dump_errors", {})):
-                detail = f"{'; '.join(errors)} (only the files were saved)"
-                failure = await self._failure(Code.BACKUP_FAILED, detail, volumes)
-            for volume, snapshot, to in zip(volumes, done["snapshots"], repositories, strict=True):
-                status[volume.id] = replace(
-                    status[volume.id],
-                    at=at,
-                    snapshot=snapshot,
-                    freeze=done["freeze"],
-                    destination=to,
-                    generation=generation_of(volume).id,
+        async with self._queued(volumes, repositories, locked, self._concurrency_slot()):
+            async with AsyncExitStack() as commands:
+                parts = await self._save(commands, attempt)
+                spared = await self._controller.read(
+                    lambda view: attempt.spare(view, parts, self._clock.now())
                 )
-        except PyswarmError as error:
-            failure = await self._failure(Code.BACKUP_FAILED, error, volumes)
-            log.warning(
-                "cannot back up volume(s) %s: %s", ", ".join(v.spec.name for v in volumes), failure.text
-            )
+                for part in parts:
+                    await part.advance(spared)
+            failures = {part: await self._explain(part, attempt) for part in parts}
+        with suppress(Conflict, Unavailable):  # the next leader does the work again
+            await self._controller.submit(lambda tx: attempt.record(tx, failures))
 
-        def change(now: Volume) -> Volume:
-            # Requests that arrived during the backup, including a takeover, are for the next one.
-            backups = replace(
-                status[now.id],
-                asked=now.backups.asked,
-                series=now.backups.series or status[now.id].series,
-                new_repository=now.backups.new_repository and now.backups.asked > started_at,
-            )
-            return replace(now, backups=with_backup_failure(backups, failure, started_at))
+    async def _save(self, commands: AsyncExitStack, attempt: Attempt) -> Sequence[Part]:
+        """Have the nodes freeze and upload the volumes. Each then waits for the word to prune."""
+        groups = attempt.run.groups
+        attempt.dumps = {
+            group[0].id: await await_dumps(self._controller, self._clock, group) for group in groups
+        }
+        attempt.at = self._clock.now()
+        homes = await self._controller.read(lambda view: [view.node(group[0].node_id) for group in groups])
+        if not any(node and backs_up_at_once(node) for node in homes):
+            merged = await self._controller.read(lambda view: merge_freezes(view, groups))
+            parts = await self._save_together(commands, attempt, list(map(Part, merged)))
+            if len(groups) == 1 or not any(isinstance(part.error, NoSpace) for part in parts):
+                return parts
+            await commands.aclose()
+        # One after another, the order still holds, and a node needs room for only one temporary copy.
+        return [
+            part for group in groups for part in await self._save_together(commands, attempt, [Part(group)])
+        ]
 
-        await self._record(volumes, change)
+    async def _save_together(
+        self, commands: AsyncExitStack, attempt: Attempt, parts: Sequence[Part]
+    ) -> Sequence[Part]:
+        """Return the parts that were attempted."""
+        # The databases come last, so that little changes between their first copy and their freeze. What failed the
+        # last time comes first, so that a retry ends early.
+        retried = [part for part in parts if any(backup_failure(volume.backups) for volume in part.volumes)]
+        for part in (*retried, *(part for part in reversed(parts) if part not in retried)):
+            try:
+                await part.prepare(commands, self._broker, await self._request(part, attempt))
+            except PyswarmError as error:
+                part.error = error
+            if isinstance(part.error, NoSpace) or attempt.is_pointless(parts):
+                return [part for part in parts if part.error]
+        if not attempt.moments:
+            with suppress(Conflict, Unavailable):  # the backups are then listed without a record
+                attempt.moments = await self._controller.submit(attempt.begin_moments)
+        for part in parts:
+            await part.advance()  # freeze
+        if attempt.is_pointless(parts):
+            return [part for part in parts if part.error]
+        for part in parts:
+            await part.advance()  # upload
+        return parts
 
-    async def _record_dumps(self, plan: DumpPlan, errors: Mapping[str, str]) -> list[str]:
-        """Record the dumps that were made, and return why the others were not."""
-        for dump in plan.dumps:
-            if dump.service not in errors:
-                await record_dump(self._controller, dump.request.task)
-        return [*plan.obstacles, *errors.values()]
-
-    async def _request_backup(
-        self,
-        volumes: Sequence[Volume],
-        status: Mapping[str, VolumeBackups],
-        now: float,
-        dumps: DumpPlan,
-        *,
-        requested: bool,
-    ) -> GroupBackedUp:
-        home = volumes[0].node_id
-        await require_data(self._broker, await self._controller.read(lambda view: view.node(home)), volumes)
+    async def _request(self, part: Part, attempt: Attempt) -> BackUpVolumes:
+        volumes, dumps = part.volumes, attempt.dumps_of(part)
+        home = await self._controller.read(lambda view: view.node(volumes[0].node_id))
+        await require_data(self._broker, home, volumes)
 
         def request(view: View, volume: Volume) -> BackUpVolume:
-            plain = backup_of(view, volume, self._unseal)
+            plain, status = backup_of(view, volume, self._unseal), attempt.status[volume.id]
             # The user may yet want another of the backups, if a restore has brought the wrong one.
-            is_new_data = any(map(is_untried, volumes))
+            is_new_data = any(map(is_untried, attempt.run.volumes))
             # Pruning needs the repository for itself, so beside an image's upload it is left to the next backup.
             is_shared = self._locks.is_shared(plain.to)
             return replace(
                 plain,
                 keep={} if is_new_data or is_shared or dumps.obstacles else plain.keep,
                 dumps={d.service: d.request.arguments() for d in dumps.dumps if d.volume == volume.spec.name},
-                requested=requested,
-                series=status[volume.id].series,
-                provisional=now < status[volume.id].provisional_until,
+                requested=attempt.run.is_requested,
+                series=status.series,
+                provisional=attempt.at < status.provisional_until,
                 expects_repository=expects_repository(view, volume, plain.to),
                 group=group_to_record(view, volume, volumes),
             )
 
-        requests = await self._controller.read(lambda view: [request(view, each) for each in volumes])
-        return await ask_node(
-            self._broker, home, BackUpVolumes(volumes=tuple(r.arguments() for r in requests))
-        )
+        requests = await self._controller.read(lambda view: [request(view, volume) for volume in volumes])
+        return BackUpVolumes(volumes=tuple(request.arguments() for request in requests), stepwise=True)
+
+    async def _explain(self, part: Part, attempt: Attempt) -> Reason | None:
+        """Return what went wrong with a part, if anything, and record the dumps that were made."""
+        volumes, dumps, errors = part.volumes, attempt.dumps_of(part), part.report.get("dump_errors", {})
+        if not part.is_saved:
+            failure = await self._failure(Code.BACKUP_FAILED, part.error or "the node saved nothing", volumes)
+            log.warning(
+                "cannot back up volume(s) %s: %s", ", ".join(v.spec.name for v in volumes), failure.text
+            )
+            return failure
+        for dump in dumps.dumps:
+            if dump.service not in errors:
+                await record_dump(self._controller, dump.request.task)
+        if causes := [*dumps.obstacles, *errors.values()]:
+            detail = f"{'; '.join(causes)} (only the files were saved)"
+            return await self._failure(Code.BACKUP_FAILED, detail, volumes)
+        if cause := part.error or part.report["prune_error"]:
+            return await self._failure(Code.PRUNE_FAILED, cause, volumes)
+        return None
 
     @asynccontextmanager
     async def _concurrency_slot(self) -> AsyncGenerator[None]:

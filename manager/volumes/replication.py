@@ -107,7 +107,7 @@ def due(view: View, now: float) -> ReplicationPlan:
                 result.misreported.append(with_copy_failure(volume, failure, now))
         if nodes is None or not view.is_ready(group[0].node_id):
             continue
-        if any(_still_starting(view, volume) for volume in group):
+        if any(is_starting(view, volume) for volume in group):
             result.check_at(now + STARTUP_POLL)
             continue
         if len(nodes) < max(volume.spec.copies for volume in group) - 1:  # any task that ends may make room
@@ -140,7 +140,7 @@ def is_untried(volume: Volume) -> bool:
     return (volume.backups.tried_generation or volume.id) != generation_of(volume).id
 
 
-def _still_starting(view: View, volume: Volume) -> bool:
+def is_starting(view: View, volume: Volume) -> bool:
     """Return whether the tasks that use the volume are all still starting. They may be in the middle of creating their
     initial files, and a service could not resume from a copy of such half-written data."""
     states = [task.status.state for task in users(view, volume.spec.name, volume.node_id)]
@@ -158,15 +158,19 @@ def backups_due(view: View, now: float) -> tuple[Sequence[Sequence[Volume]], flo
     the next group is due, or infinity if none will be. A group is due when any of its volumes is."""
     found: list[Sequence[Volume]] = []
     soonest = math.inf
-    for group in groups(view, lambda volume: backup_settings(volume, view.settings) is not None):
-        if not view.is_ready(group[0].node_id) or _is_busy(view, group):
-            continue
+    for group in groups_to_back_up(view):
         when = min(_backup_time(view, volume, now) for volume in group)
         if when <= now:
             found.append(group)
         else:
             soonest = min(soonest, when)
     return found, soonest
+
+
+def groups_to_back_up(view: View) -> Iterable[Sequence[Volume]]:
+    """Return the consistency groups that have backups, and can be backed up now."""
+    wanted = groups(view, lambda volume: backup_settings(volume, view.settings) is not None)
+    return (group for group in wanted if view.is_ready(group[0].node_id) and not _is_busy(view, group))
 
 
 def _backup_time(view: View, volume: Volume, now: float) -> float:
@@ -179,7 +183,7 @@ def _backup_time(view: View, volume: Volume, now: float) -> float:
         backup = replace(backup, every=backup.every or BASE_COPY_EVERY)
     if backup is None or not backup.every:
         return math.inf
-    if (not done.tried or is_untried(volume)) and _still_starting(view, volume):
+    if (not done.tried or is_untried(volume)) and is_starting(view, volume):
         return now + STARTUP_POLL
     if is_untried(volume) and has_data(volume) and not (view.cluster and withholds_state(view.cluster)):
         return now

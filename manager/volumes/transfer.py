@@ -336,6 +336,16 @@ async def _relay(sending: Conversation, receiving: Conversation) -> None:
     raise Unavailable(f"the connection to node {sending.node_name} was lost during the volume transfer")
 
 
+async def next_report(conversation: Conversation) -> tuple[Any, bool]:  # Any: the command's JSON
+    """Return the next JSON that an agent sends as data or as its result, and whether it is the result."""
+    async for answer in conversation.answers():
+        if answer.reply is not None and _final(answer.reply):
+            return json.loads(answer.reply.text), True
+        if answer.reply is not None and answer.reply.kind == "data":
+            return json.loads(answer.reply.data), False
+    raise Unavailable(f"the connection to node {conversation.node_name} was lost before its command finished")
+
+
 async def result_of(conversation: Conversation) -> Any:
     async for answer in conversation.answers():
         if answer.reply is not None and _final(answer.reply):

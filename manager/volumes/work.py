@@ -148,7 +148,7 @@ class ScheduledWork(VolumeWork, ABC):
         def write(tx: Transaction) -> None:
             for volume in volumes:
                 current = tx.view.get(Volume, volume.id)
-                if current is not None and _same_data(current, volume):
+                if current is not None and same_data(current, volume):
                     changed = change(current)
                     if changed != current:
                         tx.put(changed)
@@ -196,10 +196,10 @@ def _outdates_work(before: Volume | None, after: Volume | None) -> bool:
     """Return whether a running copy or backup no longer reads the volume's live data, or is in the way of its move."""
     if after is None or after.move is not None:
         return True
-    return before is not None and not _same_data(before, after)
+    return before is not None and not same_data(before, after)
 
 
-def _same_data(first: Volume, second: Volume) -> bool:
+def same_data(first: Volume, second: Volume) -> bool:
     return (first.node_id, first.generation) == (second.node_id, second.generation)
 
 

@@ -14,7 +14,7 @@ from node_agent.commands.databases import BackupDumps, DatabaseCommands
 from node_agent.task_storage.storage import Storage
 from node_agent.threads import in_thread
 from node_agent.volumes import checkpoints, disk
-from node_agent.volumes.backup import BackupJob
+from node_agent.volumes.backup import BackupJob, Pace
 from node_agent.volumes.copy import TAR
 from node_agent.volumes.freeze import FreezeHooks
 from node_agent.volumes.moves import VolumeMoves
@@ -258,20 +258,23 @@ class VolumeCommands:
         freeze = self._moves.hold(
             {volume.name: _freeze_hooks(volume.still) for volume in volumes}, freezes.append
         )
+        pace = Pace(exchange if request.stepwise else None)
         with self._moves.backups.metering(*(volume.name for volume in volumes)) as meter:
-            snapshots = await self._moves.backups.save(jobs, freeze, meter)
-        prune_error = ""
-        try:  # Prune last: the previous backups must stay until all volumes have a newer one.
-            if not dumps.errors:  # the older backups have the last good dumps
-                await self._moves.backups.prune(*jobs)
-        except Invalid as error:
-            prune_error = str(error)
-        return {
+            snapshots = await self._moves.backups.save(jobs, freeze, meter, pace)
+        done: ask.GroupBackedUp = {
             "snapshots": snapshots,
             "freeze": sum(freezes),
-            "prune_error": prune_error,
+            "prune_error": "",
             "dump_errors": dumps.errors,
         }
+        await pace.report(done)
+        spared = set(await pace.wait())
+        try:  # Prune last: the previous backups must stay until all volumes have a newer one.
+            if not dumps.errors:  # the older backups have the last good dumps
+                done["remaining"] = await self._moves.backups.prune(*jobs, spared=spared)
+        except Invalid as error:
+            done["prune_error"] = str(error)
+        return done
 
     async def _list_backups(self, request: ask.ListBackups, exchange: Exchange) -> Sequence[ask.Backup]:
         repository = _repository_of(request, request.name)

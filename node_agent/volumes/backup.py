@@ -10,13 +10,14 @@ from __future__ import annotations
 import asyncio
 import json
 import re
-from collections.abc import AsyncGenerator, Awaitable, Callable, Generator, Mapping, Sequence
+from collections.abc import AsyncGenerator, Awaitable, Callable, Collection, Generator, Mapping, Sequence
 from contextlib import AsyncExitStack, aclosing, asynccontextmanager, contextmanager
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from pathlib import Path, PurePosixPath
 from typing import Any
 
+from node_agent.command_exchange import Exchange
 from node_agent.threads import in_thread
 from node_agent.volumes import disk
 from node_agent.volumes.copy import MIRROR, Freeze, VolumeSender, mirror
@@ -104,6 +105,24 @@ class BackupJob:
     log_retention: float = 0.0
 
 
+class Pace:
+    """Lets the leader decide when each step of a backup starts. Without an exchange, nothing waits."""
+
+    def __init__(self, exchange: Exchange | None = None) -> None:
+        self._exchange = exchange
+
+    async def report(self, outcome: Mapping[str, object]) -> None:
+        if self._exchange is not None:
+            await self._exchange.send(json.dumps(outcome).encode())
+
+    async def wait(self) -> Sequence[str]:
+        """Return the argument of the next step."""
+        if self._exchange is None:
+            return ()
+        async with aclosing(self._exchange.messages()) as messages:
+            return json.loads(await anext(messages))
+
+
 class VolumeBackups:
     """Creates, verifies and restores volume backups from this node."""
 
@@ -127,13 +146,25 @@ class VolumeBackups:
             self._meters = {name: other for name, other in self._meters.items() if other is not meter}
 
     async def save(
-        self, jobs: Sequence[BackupJob], freeze: Freeze, meter: Meter | None = None
+        self, jobs: Sequence[BackupJob], freeze: Freeze, meter: Meter | None = None, pace: Pace | None = None
     ) -> Sequence[str]:
         """Back up the volumes from one snapshot, and return the backup ids.
 
         The backups get the same timestamp, which identifies them as a group.
         """
-        meter = meter or Meter()
+        meter, pace, timestamp = meter or Meter(), pace or Pace(), datetime.now(UTC)
+
+        @asynccontextmanager
+        async def paced_freeze() -> AsyncGenerator[None]:
+            nonlocal timestamp
+            await pace.report({})
+            await pace.wait()
+            async with freeze():
+                yield
+                # The backup has every write before this time, and none after it.
+                timestamp = datetime.now(UTC)
+            await pace.report({"at": timestamp.timestamp()})
+
         async with self._scratch(len(jobs)) as directories:
             for job in jobs:
                 # Fail before pausing containers if the repository is unreachable.
@@ -150,9 +181,9 @@ class VolumeBackups:
                     await in_thread((directory / DUMPS).mkdir)
                     await job.write_dumps(directory / DUMPS, meter)
             await self._mirror(
-                [(job.data, each) for job, each in zip(jobs, directories, strict=True)], freeze
+                [(job.data, each) for job, each in zip(jobs, directories, strict=True)], paced_freeze
             )
-            timestamp = datetime.now(UTC)
+            await pace.wait()
             return [
                 await self._upload(job, each, timestamp, meter)
                 for job, each in zip(jobs, directories, strict=True)
@@ -194,19 +225,23 @@ class VolumeBackups:
         output = await self._run(repository, directory, "backup", *options, *paths, meter=meter)
         return str(json.loads(output.strip().splitlines()[-1])["snapshot_id"])
 
-    async def prune(self, *jobs: BackupJob) -> None:
-        """Delete the expired backups of a group's volumes. Raises Invalid.
+    async def prune(self, *jobs: BackupJob, spared: Collection[str] = ()) -> Mapping[str, Sequence[str]]:
+        """Delete the expired backups of a group's volumes, except those with the ids `spared`. Returns the ids that
+        remain, by volume. Raises Invalid.
 
         A moment that one volume keeps is kept for all, because they are restored together. Backups of other volumes
         with the same names are not touched.
         """
         if not any(job.keep for job in jobs):
-            return
+            return {}
         now = datetime.now(UTC).timestamp()
         listed = [(job, await self._list_own(job.repository)) for job in jobs]
         kept = {time for job, snapshots in listed for time in select_kept_times(snapshots, job.keep, now)}
         for job, snapshots in listed:
             kept |= select_log_bases(snapshots, job.log_retention, now)
+        kept.update(
+            snapshot.time for _, snapshots in listed for snapshot in snapshots if snapshot.id in spared
+        )
         errors: list[Invalid] = []
         for job, snapshots in listed:
             if expired := [snapshot.id for snapshot in snapshots if snapshot.time not in kept]:
@@ -216,6 +251,9 @@ class VolumeBackups:
                     errors.append(error)
         if errors:
             raise errors[0]
+        return {
+            job.repository.volume: [s.id for s in snapshots if s.time in kept] for job, snapshots in listed
+        }
 
     async def _list_own(self, repository: Repository) -> Sequence[Snapshot]:
         chosen = _selection(repository.volume, own_ids(repository.series))

@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import field
 from typing import Literal
 
+from pyswarm.objects.contents import MountContent
 from pyswarm.objects.meta import Meta
 from pyswarm.objects.releases import StackRevision, StackVariables
 from pyswarm.objects.secrets import Config, Secret
@@ -35,6 +36,13 @@ class MomentVolume(Message):
     has_database: bool = False
     owner: VolumeOwner | None = None
     """As in `Volume`."""
+    contents: tuple[MountContent, ...] = ()
+    """The databases that the volume held."""
+    series: str = ""
+    destination: str = ""
+    """The backup's repository. Empty in every API response, like `secret`."""
+    secret: str = ""
+    """The name of the secret in the volume's own backup settings; "" if it used the cluster's."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -68,6 +76,8 @@ class StackMoment(Message):
     """Whether its kept volumes are still being made. It is then neither listed nor deleted."""
     removed_at: float = 0.0
     """When its stack was removed. A later stack of that name must not get its secrets unasked."""
+    is_provisional: bool = False
+    """Not stored. In a listing: it has a new volume, which may be an empty replacement for one that has backups."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -88,6 +98,9 @@ class StackDefinition(Message):
     """A time at which it was live. For a stack with a database log, that is when it became live."""
     removed_at: float = 0.0
     """As in `StackMoment`."""
+    digest: str = ""
+    is_final: bool = False
+    """Whether the stack had it when it was removed. It then goes with the backups of the volumes that are left."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

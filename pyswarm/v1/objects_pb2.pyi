@@ -3764,7 +3764,7 @@ class StackPreviews(_message.Message):
     def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., settings: _Optional[_Union[PreviewSettings, _Mapping]] = ..., previews: _Optional[_Iterable[_Union[Preview, _Mapping]]] = ..., branches: _Optional[_Iterable[_Union[IdleBranch, _Mapping]]] = ..., allowed: _Optional[_Iterable[str]] = ..., obstacle: _Optional[str] = ..., phrases: _Optional[_Iterable[_Union[StoredPhrase, _Mapping]]] = ...) -> None: ...
 
 class MomentVolume(_message.Message):
-    __slots__ = ("name", "at", "generation", "snapshot", "kept", "node_id", "has_database", "owner")
+    __slots__ = ("name", "at", "generation", "snapshot", "kept", "node_id", "has_database", "owner", "contents", "series", "destination", "secret")
     NAME_FIELD_NUMBER: _ClassVar[int]
     AT_FIELD_NUMBER: _ClassVar[int]
     GENERATION_FIELD_NUMBER: _ClassVar[int]
@@ -3773,6 +3773,10 @@ class MomentVolume(_message.Message):
     NODE_ID_FIELD_NUMBER: _ClassVar[int]
     HAS_DATABASE_FIELD_NUMBER: _ClassVar[int]
     OWNER_FIELD_NUMBER: _ClassVar[int]
+    CONTENTS_FIELD_NUMBER: _ClassVar[int]
+    SERIES_FIELD_NUMBER: _ClassVar[int]
+    DESTINATION_FIELD_NUMBER: _ClassVar[int]
+    SECRET_FIELD_NUMBER: _ClassVar[int]
     name: str
     at: float
     generation: str
@@ -3781,7 +3785,11 @@ class MomentVolume(_message.Message):
     node_id: str
     has_database: bool
     owner: VolumeOwner
-    def __init__(self, name: _Optional[str] = ..., at: _Optional[float] = ..., generation: _Optional[str] = ..., snapshot: _Optional[str] = ..., kept: _Optional[str] = ..., node_id: _Optional[str] = ..., has_database: _Optional[bool] = ..., owner: _Optional[_Union[VolumeOwner, _Mapping]] = ...) -> None: ...
+    contents: _containers.RepeatedCompositeFieldContainer[MountContent]
+    series: str
+    destination: str
+    secret: str
+    def __init__(self, name: _Optional[str] = ..., at: _Optional[float] = ..., generation: _Optional[str] = ..., snapshot: _Optional[str] = ..., kept: _Optional[str] = ..., node_id: _Optional[str] = ..., has_database: _Optional[bool] = ..., owner: _Optional[_Union[VolumeOwner, _Mapping]] = ..., contents: _Optional[_Iterable[_Union[MountContent, _Mapping]]] = ..., series: _Optional[str] = ..., destination: _Optional[str] = ..., secret: _Optional[str] = ...) -> None: ...
 
 class Omission(_message.Message):
     __slots__ = ("name", "cause")
@@ -3792,7 +3800,7 @@ class Omission(_message.Message):
     def __init__(self, name: _Optional[str] = ..., cause: _Optional[str] = ...) -> None: ...
 
 class StackMoment(_message.Message):
-    __slots__ = ("id", "meta", "stack", "kind", "at", "revision", "cause", "definition", "volumes", "omitted", "is_pending", "removed_at")
+    __slots__ = ("id", "meta", "stack", "kind", "at", "revision", "cause", "definition", "volumes", "omitted", "is_pending", "removed_at", "is_provisional")
     ID_FIELD_NUMBER: _ClassVar[int]
     META_FIELD_NUMBER: _ClassVar[int]
     STACK_FIELD_NUMBER: _ClassVar[int]
@@ -3805,6 +3813,7 @@ class StackMoment(_message.Message):
     OMITTED_FIELD_NUMBER: _ClassVar[int]
     IS_PENDING_FIELD_NUMBER: _ClassVar[int]
     REMOVED_AT_FIELD_NUMBER: _ClassVar[int]
+    IS_PROVISIONAL_FIELD_NUMBER: _ClassVar[int]
     id: str
     meta: Meta
     stack: str
@@ -3817,10 +3826,11 @@ class StackMoment(_message.Message):
     omitted: _containers.RepeatedCompositeFieldContainer[Omission]
     is_pending: bool
     removed_at: float
-    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., stack: _Optional[str] = ..., kind: _Optional[str] = ..., at: _Optional[float] = ..., revision: _Optional[int] = ..., cause: _Optional[str] = ..., definition: _Optional[str] = ..., volumes: _Optional[_Iterable[_Union[MomentVolume, _Mapping]]] = ..., omitted: _Optional[_Iterable[_Union[Omission, _Mapping]]] = ..., is_pending: _Optional[bool] = ..., removed_at: _Optional[float] = ...) -> None: ...
+    is_provisional: bool
+    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., stack: _Optional[str] = ..., kind: _Optional[str] = ..., at: _Optional[float] = ..., revision: _Optional[int] = ..., cause: _Optional[str] = ..., definition: _Optional[str] = ..., volumes: _Optional[_Iterable[_Union[MomentVolume, _Mapping]]] = ..., omitted: _Optional[_Iterable[_Union[Omission, _Mapping]]] = ..., is_pending: _Optional[bool] = ..., removed_at: _Optional[float] = ..., is_provisional: _Optional[bool] = ...) -> None: ...
 
 class StackDefinition(_message.Message):
-    __slots__ = ("id", "meta", "revision", "variables", "git_inputs", "files", "since", "removed_at")
+    __slots__ = ("id", "meta", "revision", "variables", "git_inputs", "files", "since", "removed_at", "digest", "is_final")
     ID_FIELD_NUMBER: _ClassVar[int]
     META_FIELD_NUMBER: _ClassVar[int]
     REVISION_FIELD_NUMBER: _ClassVar[int]
@@ -3829,6 +3839,8 @@ class StackDefinition(_message.Message):
     FILES_FIELD_NUMBER: _ClassVar[int]
     SINCE_FIELD_NUMBER: _ClassVar[int]
     REMOVED_AT_FIELD_NUMBER: _ClassVar[int]
+    DIGEST_FIELD_NUMBER: _ClassVar[int]
+    IS_FINAL_FIELD_NUMBER: _ClassVar[int]
     id: str
     meta: Meta
     revision: StackRevision
@@ -3837,7 +3849,9 @@ class StackDefinition(_message.Message):
     files: _containers.RepeatedScalarFieldContainer[str]
     since: float
     removed_at: float
-    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., revision: _Optional[_Union[StackRevision, _Mapping]] = ..., variables: _Optional[_Union[StackVariables, _Mapping]] = ..., git_inputs: _Optional[bytes] = ..., files: _Optional[_Iterable[str]] = ..., since: _Optional[float] = ..., removed_at: _Optional[float] = ...) -> None: ...
+    digest: str
+    is_final: bool
+    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., revision: _Optional[_Union[StackRevision, _Mapping]] = ..., variables: _Optional[_Union[StackVariables, _Mapping]] = ..., git_inputs: _Optional[bytes] = ..., files: _Optional[_Iterable[str]] = ..., since: _Optional[float] = ..., removed_at: _Optional[float] = ..., digest: _Optional[str] = ..., is_final: _Optional[bool] = ...) -> None: ...
 
 class DefinitionFile(_message.Message):
     __slots__ = ("id", "meta", "stack", "secret", "config")

@@ -3,10 +3,9 @@
 from __future__ import annotations
 
 import asyncio
-import json
 import os
 import re
-from contextlib import contextmanager, nullcontext, suppress
+from contextlib import aclosing, contextmanager, nullcontext, suppress
 from dataclasses import replace
 from pathlib import Path
 from types import SimpleNamespace
@@ -15,10 +14,10 @@ from unittest.mock import AsyncMock
 import pytest
 
 from manager.volumes.transfer import list_request
+from node_agent.commands.run import Commands
 from node_agent.commands.volumes import VolumeCommands
 from node_agent.volumes.backup import VolumeBackups
-from pyswarm.api import AnswerMessage, NodeReply
-from pyswarm.api import node_commands as ask
+from pyswarm.api import AnswerMessage
 from pyswarm.errors import Invalid, PyswarmError
 from pyswarm.objects import Cluster, Node, NodeDescription, NodeState, NodeStatus, Secret, Volume
 from pyswarm.plumbing.concurrency import run_concurrently
@@ -41,34 +40,27 @@ class Agent:
         )
         self.commands = VolumeCommands(None, moves, None, dict, None)
 
-    async def run(self, command) -> NodeReply:
-        self.received.append(command.args)
-        arguments = command.args
-        for path, own in self.mounts.items():
-            arguments = arguments.replace(path, own)
-        request, handler = {
-            "backup.check": (ask.CheckRepository, self.commands._check_repository),
-            "volume.backup-group": (ask.BackUpVolumes, self.commands._back_up_group),
-            "volume.backups": (ask.ListBackups, self.commands._list_backups),
-        }.get(command.verb, (None, None))
-        try:
-            if request is None:
-                raise Invalid(f"unknown command {command.verb}")
-            return NodeReply(
-                kind="result", text=json.dumps(await handler(ask.read(request, arguments), None))
-            )
-        except PyswarmError as error:
-            return NodeReply.of_error(error)
-
     async def serve(self, broker, node: str) -> None:
         async def answer(demand) -> None:
+            inputs, arguments = asyncio.Queue(), demand.command.args
+            self.received.append(arguments)
+            for path, own in self.mounts.items():
+                arguments = arguments.replace(path, own)
+
+            async def rest():
+                while True:
+                    yield await inputs.get()
+
             async def messages():
                 yield AnswerMessage(demand_id=demand.id)
-                yield AnswerMessage(reply=await self.run(demand.command))
+                command = replace(demand.command, args=arguments)
+                async with aclosing(Commands(self.commands.handlers()).run(command, rest())) as replies:
+                    async for reply in replies:
+                        yield AnswerMessage(reply=reply)
 
             with suppress(PyswarmError):  # the client no longer waits
-                async for _ in broker.answer(node, messages()):
-                    pass
+                async for message in broker.answer(node, messages()):
+                    inputs.put_nowait(message.command)
 
         async with asyncio.TaskGroup() as group:
             async for demand in broker.listen(node):

@@ -61,6 +61,10 @@ class GroupBackedUp(TypedDict):
     """Why old backups could not be removed afterwards."""
     dump_errors: NotRequired[Mapping[str, str]]
     """By a service's name, why its dump is missing. No old backup was removed then."""
+    at: NotRequired[float]
+    """The Unix time at which the freeze ended."""
+    remaining: NotRequired[Mapping[str, Sequence[str]]]
+    """After pruning: by a volume's name, the ids of all backups in its series."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -70,6 +74,9 @@ class BackUpVolumes(NodeRequest[GroupBackedUp]):
     verb = "volume.backup-group"
     volumes: tuple[str, ...]
     """One entry per volume: the arguments of a `BackUpVolume` command, as JSON."""
+    stepwise: bool = False
+    """Before freezing, uploading and pruning, send the known part of the result as JSON, and wait for a message. Each
+    is a JSON list, and the last has the ids of further backups to keep."""
 
 
 class Backup(TypedDict):

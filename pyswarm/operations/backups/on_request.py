@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Collection, Sequence
+from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from itertools import takewhile
@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING
 
 from pyswarm.api.node_commands import ListBackups
 from pyswarm.errors import Conflict, PyswarmError
+from pyswarm.identity.stack_names import stack_of
 from pyswarm.objects import ImageBackup, Volume
 from pyswarm.operations.backups import events
 from pyswarm.operations.backups.events import Notice, OnEvent
@@ -58,7 +59,7 @@ async def back_up_volume(
     take_over: bool = False,
     new_repository: bool = False,
 ) -> Volume:
-    """Back up a volume with the others of its group, and return its new record. Raises Conflict if that fails."""
+    """Back up a volume with its group and stack, and return its new record. Raises Conflict if that fails."""
     volume = await client.back_up(volume, take_over=take_over, new_repository=new_repository)
     requested = volume.backups.asked
     async with run_concurrently(follow_group(client, [volume], on_event)):
@@ -109,7 +110,7 @@ async def back_up_cluster(
 async def _back_up_volumes(
     client: Client, cluster: ClusterSpec, clock: Clock, on_event: OnEvent
 ) -> tuple[list[Volume], list[str]]:
-    """Back up one group after another, and return the saved volumes and the failures."""
+    """Back up one stack after another, and return the saved volumes and the failures."""
     pending = {
         volume.id: volume
         for volume in sorted(await client.volumes(), key=lambda volume: volume.spec.name)
@@ -118,41 +119,58 @@ async def _back_up_volumes(
     saved, failures = list[Volume](), list[str]()
     while pending:
         first = pending.pop(next(iter(pending)))
+        error = None
         try:
-            done = await back_up_volume(client, first, on_event)
-        except PyswarmError as error:
-            others = await _failed_with(client, first, pending)
-            names = ", ".join(map(display_name, others))
-            failures.append(f"{error}. The same applies to {names}" if others else str(error))
+            await back_up_volume(client, first, on_event)
+        except PyswarmError as failure:
+            error = failure
+        volumes = {volume.id: volume for volume in await client.volumes()}
+        after = volumes.get(first.id, first)
+        was_tried = after.backups.tried > first.backups.tried
+        others = [v for v in volumes.values() if was_tried and v.id in pending and _same_run(v, after)]
+        done = [volume for volume in ([] if error else [after]) + others if _was_saved(volume)]
+        if error:
+            alike = await _failed_with(
+                client, after, others, [v for v in volumes.values() if v.id in pending]
+            )
+            names = ", ".join(map(display_name, alike))
+            failures.append(f"{error}. The same applies to {names}" if alike else str(error))
         else:
-            others = [v for v in await client.volumes() if v.id in pending and _same_attempt(v, done)]
-            saved += (done, *others)
-            on_event(events.VolumesBackedUp((done, *others)))
-            await _warn_of_predecessor(client, first, clock.now(), on_event)
-        for other in others:
-            del pending[other.id]
+            alike = []
+        failures += (
+            f"volume {volume.spec.name} was not backed up: {backup_failure(volume.backups)}"
+            for volume in others
+            if volume not in (*done, *alike)
+        )
+        if done:
+            saved += done
+            on_event(events.VolumesBackedUp(tuple(done)))
+        for volume in done:
+            await _warn_of_predecessor(client, pending.get(volume.id, first), clock.now(), on_event)
+        for volume in (*others, *alike):
+            pending.pop(volume.id, None)
     return saved, failures
 
 
-def _same_attempt(volume: Volume, other: Volume) -> bool:
-    """Return whether the leader last backed these volumes up as one group, which gives them the same times."""
-    own, others = volume.backups, other.backups
-    return volume.node_id == other.node_id and (own.tried, own.at, own.reason) == (
-        others.tried,
-        others.at,
-        others.reason,
-    )
+def _same_run(volume: Volume, other: Volume) -> bool:
+    """Return whether the leader last backed these volumes up together, which gives their attempts the same time."""
+    is_related = volume.node_id == other.node_id or stack_of(volume) == stack_of(other) != ""
+    return is_related and volume.backups.tried == other.backups.tried
 
 
-async def _failed_with(client: Client, failed: Volume, pending: Collection[str]) -> list[Volume]:
-    """Return the pending volumes that have failed with this one, or that are on the same unreachable node."""
-    volumes = {volume.id: volume for volume in await client.volumes()}
-    neighbours = [volumes[id] for id in pending if id in volumes and volumes[id].node_id == failed.node_id]
+def _was_saved(volume: Volume) -> bool:
+    failure = backup_failure(volume.backups)
+    return failure is None or failure.code == Code.PRUNE_FAILED
+
+
+async def _failed_with(
+    client: Client, failed: Volume, same_run: Sequence[Volume], pending: Sequence[Volume]
+) -> list[Volume]:
+    """Return the volumes that have failed for the same cause as this one, or are on the same unreachable node."""
     if all(node.id != failed.node_id for node in await node_client.ready(client)):
-        return neighbours
-    after = volumes.get(failed.id, failed)
-    attempted = after.backups.tried > failed.backups.tried
-    return [volume for volume in neighbours if attempted and _same_attempt(volume, after)]
+        return [volume for volume in pending if volume.node_id == failed.node_id]
+    cause = str(backup_failure(failed.backups))
+    return [v for v in same_run if not _was_saved(v) and str(backup_failure(v.backups)) == cause]
 
 
 async def _image_backups(client: Client) -> Sequence[ImageBackup]:

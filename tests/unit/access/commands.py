@@ -19,6 +19,8 @@ _LINES = """
     info
     version
     top --no-stream
+    stack backups shop
+    stack backups shop --format json
     stack cancel -d shop
     stack config
     stack deploy-log mill

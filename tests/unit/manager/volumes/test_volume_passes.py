@@ -228,11 +228,11 @@ async def test_a_requested_backup_names_what_it_waits_for_and_is_marked(monkeypa
     controller, sent = Controller(MemoryStore(), State(ids), (), clock), asyncio.Queue()
     scheduler = BackupScheduler(controller, LogBroker(ids), clock, ids, locks, bytes, waiting)
 
-    async def back_up(broker, node, request):
+    async def back_up(part, commands, broker, request):
         sent.put_nowait(read(BackUpVolume, request.volumes[0]))
         await asyncio.Event().wait()
 
-    monkeypatch.setattr("manager.volumes.backup_scheduler.ask_node", back_up)
+    monkeypatch.setattr("manager.volumes.backup_steps.Part.prepare", back_up)
     spec = VolumeSpec(name="data", backup=BackupSpec(to="/backups", secret="key", keep={"last": "1"}))
     objects = [
         Node(
@@ -282,7 +282,7 @@ async def test_backups_continue_after_a_move_interrupted_one(monkeypatch: pytest
         begun.release()
         await asyncio.Event().wait()
 
-    monkeypatch.setattr("manager.volumes.backup_scheduler.ask_node", endless)
+    monkeypatch.setattr("manager.volumes.backup_steps.Part.prepare", endless)
     spec = VolumeSpec(name="data", backup=BackupSpec(to="/backups", secret="key", every=3600.0))
     volume = Volume(id="v", spec=spec, node_id="n1")
     home, key = (
@@ -334,7 +334,7 @@ async def test_a_hanging_backup_holds_up_no_replica_and_no_other_backup(
         replicas.release()
         raise Invalid("this is far enough")
 
-    monkeypatch.setattr("manager.volumes.backup_scheduler.ask_node", hang)
+    monkeypatch.setattr("manager.volumes.backup_steps.Part.prepare", hang)
     monkeypatch.setattr("manager.volumes.backup_scheduler.SLOT_TIMEOUT", 0.01)
     monkeypatch.setattr("manager.volumes.group_transfer.GroupCopy.run", replicate)
     home = Node(id="n1", status=NodeStatus(state=NodeState.READY))

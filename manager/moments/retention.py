@@ -1,0 +1,148 @@
+"""Decides how long moments and definitions stay, and deletes the rest. Does no I/O."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Collection, Iterable, Iterator, Sequence
+
+from manager.core.planner import Transaction
+from manager.core.state import Changed, Key, Plan, View
+from manager.moments.definitions import store_definition
+from pyswarm.identity.stack_names import stack_of
+from pyswarm.objects import (
+    Cluster,
+    DefinitionFile,
+    GitSource,
+    Object,
+    StackDefinition,
+    StackMoment,
+    StackRevision,
+    StackVariables,
+    Volume,
+)
+from pyswarm.rules.backups.retention import Keep, Snapshot, combine_keeps, select_kept_times
+from pyswarm.rules.backups.series import same_writer
+from pyswarm.rules.volumes.backup_rules import backup_settings, log_retention
+
+_WATCHED = (StackMoment, StackDefinition, StackRevision, StackVariables, GitSource, Volume)
+REQUESTED = "requested"
+"""The `cause` of a backup that a user has asked for."""
+DAY = 86_400.0
+LONGEST_RUN = 7 * DAY
+"""Seconds after which a pending backup counts as interrupted."""
+MOST_RECORDS: Keep = {"last": "1000", "daily": "10000"}
+"""Bounds the records of backups that are never pruned. The others are listed like those of earlier releases."""
+
+
+def select_spared(view: View, moments: Sequence[StackMoment], now: float) -> set[str]:
+    """Return the snapshots of the stack's backups that any of its volumes keeps, so that they all expire together."""
+    spared: set[str] = set()
+    for volume in view.stack(moments[0].stack).members(Volume) if moments else ():
+        settings = backup_settings(volume, view.settings)
+        if settings is None or not settings.keep:  # one append-only destination does not end all pruning
+            continue
+        keep = settings.keep
+        if seconds := log_retention(volume, view.settings):  # a time in the log needs the files of its day
+            keep = combine_keeps(keep, {"daily": str(math.ceil(seconds / DAY) + 1)})
+        snapshots = [
+            Snapshot(id=m.id, time=m.at, requested=m.cause == REQUESTED, generation=entry.generation)
+            for m in moments
+            for entry in m.volumes
+            if entry.name == volume.spec.name
+            and same_writer(entry.series, volume.backups.series or volume.id)
+        ]
+        times = select_kept_times(snapshots, keep, now)
+        spared.update(entry.snapshot for moment in moments if moment.at in times for entry in moment.volumes)
+    return spared
+
+
+def forget_pruned(tx: Transaction, volume: Volume, remaining: Collection[str]) -> None:
+    """Delete the moments that need a backup which is gone. `remaining` are all that the volume's series still has."""
+    for moment in list_backups(tx.view, stack_of(volume)):
+        if any(
+            entry.snapshot not in remaining
+            for entry in moment.volumes
+            if entry.name == volume.spec.name
+            and entry.destination == volume.backups.destination
+            and same_writer(entry.series, volume.backups.series)
+        ):
+            tx.delete(moment)
+
+
+def list_backups(view: View, stack: str) -> list[StackMoment]:
+    return [
+        moment for moment in view.stack(stack).moments if moment.kind == "backup" and not moment.is_pending
+    ]
+
+
+class MomentCollector:
+    """The reconciler that deletes moments without data and definitions without a use. While a stack has a database log,
+    it also stores each of the stack's definitions."""
+
+    def keys(self, change: Changed, view: View) -> Iterable[Key]:
+        before, after = change.of(Cluster)
+        if after is not None and (before is None or before.spec.data_backup != after.spec.data_backup):
+            return self.everything(view)
+        if isinstance(change.obj, _WATCHED):
+            return [("stack", stack)] if (stack := stack_of(change.obj)) else []
+        return ()
+
+    def everything(self, view: View) -> Iterable[Key]:
+        records = (*view.all(StackMoment), *view.all(StackDefinition), *view.volumes())
+        return [("stack", stack) for stack in set(map(stack_of, records)) if stack]
+
+    def plan(self, view: View, keys: Collection[Key], now: float) -> Plan:
+        plan = Plan()
+        for _, stack in keys:
+            if any(log_retention(volume, view.settings) for volume in view.stack(stack).members(Volume)):
+                store_definition(view, plan.put, stack, now)
+            if view.stack(stack).definitions:
+                plan.wake_at(("stack", stack), now + DAY)
+            # A new definition may need an old file. Storing it brings the stack here again.
+            if not any(stack_of(obj) == stack for obj in plan.puts):
+                plan.deletes += _find_unused(view, stack, now)
+        return plan
+
+
+def _find_unused(view: View, stack: str, now: float) -> Iterator[Object]:
+    moments, definitions = view.stack(stack).moments, view.stack(stack).definitions
+    kept = _select_kept_moments(view, stack, now)
+    yield from (moment for moment in moments if moment.id not in kept)
+    used = {moment.definition for moment in moments if moment.id in kept}
+    settings = (backup_settings(volume, view.settings) for volume in view.stack(stack).members(Volume))
+    if retention := max((backup.point_in_time for backup in settings if backup), default=0.0):
+        used.update(_select_live_since(definitions, _find_log_start(view, stack, now - retention)))
+    # The log of a removed stack no longer moves on.
+    removals = {moment.removed_at for moment in list_backups(view, stack) if moment.removed_at}
+    used.update(definition.id for definition in definitions if definition.removed_at in removals)
+    yield from (definition for definition in definitions if definition.id not in used)
+    files = {id for definition in definitions if definition.id in used for id in definition.files}
+    yield from (file for file in view.stack(stack).members(DefinitionFile) if file.id not in files)
+
+
+def _select_kept_moments(view: View, stack: str, now: float) -> set[str]:
+    backups = [Snapshot(id=moment.id, time=moment.at) for moment in list_backups(view, stack)]
+    times = select_kept_times(backups, MOST_RECORDS if len(backups) > int(MOST_RECORDS["last"]) else {}, now)
+
+    def stays(moment: StackMoment) -> bool:
+        if moment.kind != "backup":
+            return moment.is_pending or _has_data(view, moment)
+        return now < moment.at + LONGEST_RUN if moment.is_pending else moment.at in times
+
+    return {moment.id for moment in view.stack(stack).moments if stays(moment)}
+
+
+def _has_data(view: View, moment: StackMoment) -> bool:
+    kept = [view.by_name(Volume, entry.kept) for entry in moment.volumes]
+    return bool(kept) and all(volume is not None and stack_of(volume) == moment.stack for volume in kept)
+
+
+def _find_log_start(view: View, stack: str, oldest_promised: float) -> float:
+    """Return a time that no log's range precedes. A range starts at the last backup before the promised time."""
+    earlier = (moment.at for moment in list_backups(view, stack) if moment.at <= oldest_promised - DAY)
+    return max(earlier, default=oldest_promised - DAY)
+
+
+def _select_live_since(definitions: Sequence[StackDefinition], start: float) -> list[str]:
+    first = max(sum(definition.since <= start for definition in definitions) - 1, 0)
+    return [definition.id for definition in definitions[first:]]

@@ -1,0 +1,132 @@
+"""Turns the outcome of a backup run into the volumes' status and the stacks' moments. Does no I/O."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+
+from manager.core.planner import Transaction
+from manager.core.state import View
+from manager.moments.recording import describe_volume, record_moment
+from manager.moments.retention import REQUESTED, forget_pruned, list_backups, select_spared
+from manager.volumes.backup_dumps import DumpPlan
+from manager.volumes.backup_runs import BackupRun, list_omitted
+from manager.volumes.backup_steps import Part
+from manager.volumes.work import same_data
+from pyswarm.identity.stack_names import stack_of
+from pyswarm.objects import MomentVolume, Reason, StackMoment, Volume, VolumeBackups
+from pyswarm.rules.volumes.generations import generation_of
+from pyswarm.status.reasons import with_backup_failure
+
+
+@dataclass(eq=False)
+class Attempt:
+    """What the leader knows about a run while it lasts."""
+
+    run: BackupRun
+    status: Mapping[str, VolumeBackups]
+    """By a volume's id: its status if this attempt saves nothing."""
+    repositories: Mapping[str, str]
+    """By a volume's id."""
+    dumps: Mapping[str, DumpPlan] = field(default_factory=dict[str, DumpPlan])
+    """By the id of each group's first volume."""
+    at: float = 0.0
+    """A time before all its freezes."""
+    moments: Sequence[StackMoment] = ()
+    """The pending moments. A shared volume may bring several stacks into one run."""
+
+    def dumps_of(self, part: Part) -> DumpPlan:
+        plans = [self.dumps[volume.id] for volume in part.volumes if volume.id in self.dumps]
+        return DumpPlan(
+            [dump for plan in plans for dump in plan.dumps], [o for p in plans for o in p.obstacles]
+        )
+
+    def is_pointless(self, parts: Iterable[Part]) -> bool:
+        """Return whether all that was due has failed. Its retries must not displace the other volumes' backups."""
+        due = [part for part in parts if any(volume.id in self.run.due for volume in part.volumes)]
+        return bool(due) and all(part.error for part in due) and not self.run.is_requested
+
+    def begin_moments(self, tx: Transaction) -> list[StackMoment]:
+        """Record the stacks' code just before the freeze, because a deploy may follow during the upload."""
+        cause = REQUESTED if self.run.is_requested else "scheduled"
+        moments: list[StackMoment] = []
+        for stack in sorted(set(filter(None, map(stack_of, self.run.volumes)))):
+            for moment in tx.view.stack(stack).moments:
+                if moment.kind == "backup" and moment.is_pending:  # its run was interrupted
+                    tx.delete(moment)
+            moments.append(
+                record_moment(tx.view, tx.put, stack, "backup", (), now=tx.now, cause=cause, is_pending=True)
+            )
+        return moments
+
+    def spare(self, view: View, parts: Iterable[Part], now: float) -> list[str]:
+        """Return the backups that the nodes must keep for the sake of their stacks' other volumes."""
+        spared: set[str] = set()
+        for stack in set(filter(None, map(stack_of, self.run.volumes))):
+            new = [self._complete(view, moment, parts) for moment in self.moments if moment.stack == stack]
+            spared |= select_spared(view, [*list_backups(view, stack), *new], now)
+        return sorted(spared)
+
+    def record(self, tx: Transaction, failures: Mapping[Part, Reason | None]) -> None:
+        """Store the outcome of each part. One transaction has it all, so that a backup of the state does too."""
+        for part, failure in failures.items():
+            for volume in self._with_outcome(part):
+                current = tx.view.get(Volume, volume.id)
+                if current is not None and same_data(current, volume):
+                    tx.put(_with_status(current, volume.backups, failure))
+                if (remaining := part.report.get("remaining", {}).get(volume.spec.name)) is not None:
+                    forget_pruned(tx, volume, remaining)
+        for pending in filter(None, [tx.view.get(StackMoment, moment.id) for moment in self.moments]):
+            moment = self._complete(tx.view, pending, failures)
+            if moment.volumes:
+                tx.put(moment)
+            else:
+                tx.delete(pending)
+
+    def _with_outcome(self, part: Part) -> list[Volume]:
+        if not part.is_saved:
+            return [replace(volume, backups=self.status[volume.id]) for volume in part.volumes]
+        return [
+            replace(
+                volume,
+                backups=replace(
+                    self.status[volume.id],
+                    at=self.at,
+                    snapshot=snapshot,
+                    freeze=part.report["freeze"],
+                    destination=self.repositories[volume.id],
+                    generation=generation_of(volume).id,
+                ),
+            )
+            for volume, snapshot in zip(part.volumes, part.report["snapshots"], strict=True)
+        ]
+
+    def _complete(self, view: View, pending: StackMoment, parts: Iterable[Part]) -> StackMoment:
+        entries: list[MomentVolume] = []
+        at = 0.0
+        for part in (part for part in parts if part.is_saved):
+            at = max(
+                at, part.report.get("at", self.at)
+            )  # the order is certain, and the nodes' clocks are not
+            own = (volume for volume in self._with_outcome(part) if stack_of(volume) == pending.stack)
+            entries += (describe_volume(volume, at, snapshot=volume.backups.snapshot) for volume in own)
+        omitted = list_omitted(view, pending.stack, self.run, (entry.name for entry in entries))
+        return replace(
+            pending,
+            at=entries[0].at if entries else pending.at,
+            volumes=tuple(sorted(entries, key=lambda entry: entry.name)),
+            omitted=(*omitted, *pending.omitted),
+            is_pending=False,
+        )
+
+
+def _with_status(volume: Volume, status: VolumeBackups, failure: Reason | None) -> Volume:
+    # Requests that arrived during the backup, including a takeover, are for the next one.
+    stored = volume.backups
+    backups = replace(
+        status,
+        asked=stored.asked,
+        series=stored.series or status.series,
+        new_repository=stored.new_repository and stored.asked > status.tried,
+    )
+    return replace(volume, backups=with_backup_failure(backups, failure, status.tried))
