@@ -14,19 +14,32 @@ from manager.core.state import View
 from manager.moments.derived import derive_moments
 from manager.moments.recording import find_backed_up_volume, list_binds
 from manager.moments.retention import list_backups
+from manager.recovery.log_ranges import UPLOAD_WAIT, list_log_ranges
 from manager.volumes.backup_runs import list_uncovered
 from manager.volumes.transfer import ask_node, list_request
-from pyswarm.api import MomentsRequest, MomentsResponse
+from pyswarm.api import LogRange, MomentsRequest, MomentsResponse
 from pyswarm.api.node_commands import Backup
 from pyswarm.errors import NoSuchObject, NotFound, PyswarmError, Unavailable
 from pyswarm.objects import StackMoment, Volume
 from pyswarm.rules.volumes.backup_rules import backup_settings
+from pyswarm.rules.volumes.volume_owners import display_name
 from pyswarm.transport.rpc import Peer
 
 LIST_TIMEOUT = 20.0
 """Seconds for which a listing waits for the destinations."""
 AT_ONCE = 4
 """The number of volumes whose backups are listed concurrently. Each takes a run of restic."""
+
+
+@dataclass
+class _Answer:
+    """What a destination has of one volume."""
+
+    name: str
+    backups: Sequence[Backup] | None = None
+    """None if they are unknown."""
+    ranges: Sequence[LogRange] = ()
+    warning: str = ""
 
 
 @dataclass(frozen=True)
@@ -42,19 +55,10 @@ class MomentCatalog:
         if not request.stack or not access.may("viewer", request.stack):
             raise NoSuchObject("stack", request.stack)
         response = await self.list(request.stack, only_recorded=request.only_recorded)
-        if response.warnings and not access.may(
-            "operator", request.stack
-        ):  # restic's errors name the destination
+        # restic's errors name the destination.
+        if response.warnings and not access.may("operator", request.stack):
             response = replace(response, warnings=("some backups cannot be listed: an operator can see why",))
         return replace(response, moments=tuple(map(_for_clients, response.moments)))
-
-    async def find(self, stack: str, id: str) -> StackMoment:
-        """Return one of the stack's moments, which need not have a record. Raises NotFound."""
-        for only_recorded in (True, False):
-            for moment in (await self.list(stack, only_recorded=only_recorded)).moments:
-                if moment.id == id:
-                    return moment
-        raise NotFound(f"stack {stack} has no moment {id[:40]}: see `pyswarm stack backups {stack}`")
 
     async def list(self, stack: str, *, only_recorded: bool = False) -> MomentsResponse:
         volumes = [] if only_recorded else await self.controller.read(lambda view: _list_sources(view, stack))
@@ -62,13 +66,7 @@ class MomentCatalog:
         known = await self.controller.read(lambda view: {moment.id for moment in list_backups(view, stack)})
         turns, deadline = asyncio.Semaphore(AT_ONCE), asyncio.get_running_loop().time() + LIST_TIMEOUT
         answers = await asyncio.gather(*(self._ask(volume, turns, deadline) for volume in volumes))
-        listed: dict[str, Sequence[Backup]] = {}
-        warnings: list[str] = []
-        for volume, answer in zip(volumes, answers, strict=True):
-            if isinstance(answer, PyswarmError):
-                warnings.append(f"the backups of volume {volume.spec.name} cannot be listed: {answer}")
-            else:
-                listed[volume.spec.name] = answer
+        listed = {answer.name: answer.backups for answer in answers if answer.backups is not None}
 
         def read(view: View) -> MomentsResponse:
             stored = view.stack(stack).moments
@@ -77,27 +75,33 @@ class MomentCatalog:
             moments = sorted((_with_provisional(m, listed) for m in (*whole, *derived)), key=lambda m: m.at)
             return MomentsResponse(
                 moments=tuple(moments),
+                ranges=tuple(span for answer in answers for span in answer.ranges),
                 uncovered=(*list_uncovered(view, stack), *list_binds(view, stack)),
-                warnings=tuple(warnings),
+                warnings=tuple(answer.warning for answer in answers if answer.warning),
             )
 
         return await self.controller.read(read)
 
-    async def _ask(
-        self, volume: Volume, turns: asyncio.Semaphore, deadline: float
-    ) -> Sequence[Backup] | PyswarmError:
+    async def _ask(self, volume: Volume, turns: asyncio.Semaphore, deadline: float) -> _Answer:
+        answer, unseal = _Answer(volume.spec.name), self.factory.unseal
         try:
             node_id, request = await self.controller.read(
-                lambda view: (choose_reader(view, volume), list_request(view, volume, self.factory.unseal))
+                lambda view: (choose_reader(view, volume), list_request(view, volume, unseal))
             )
             async with asyncio.timeout_at(deadline), turns:
-                return await ask_node(self.broker, node_id, request)
-        except NotFound as error:
-            return error if volume.backups.snapshot else ()  # the first backup creates the repository
-        except PyswarmError as error:
-            return error
-        except TimeoutError:
-            return Unavailable(f"the destination did not answer in {LIST_TIMEOUT:.0f} s")
+                answer.backups = await ask_node(self.broker, node_id, request)
+            if any(backup.get("log_mark") for backup in answer.backups):
+                async with asyncio.timeout(UPLOAD_WAIT + LIST_TIMEOUT):
+                    answer.ranges = await list_log_ranges(
+                        self.controller, self.broker, unseal, volume, node_id
+                    )
+        except (PyswarmError, TimeoutError) as error:
+            # The first backup creates the repository.
+            if volume.backups.snapshot or not isinstance(error, NotFound):
+                subject = "backups" if answer.backups is None else "database log"
+                cause = error if isinstance(error, PyswarmError) else "the destination did not answer in time"
+                answer.warning = f"the {subject} of volume {display_name(volume)} cannot be listed: {cause}"
+        return answer
 
 
 def choose_reader(view: View, volume: Volume) -> str:
