@@ -7,9 +7,14 @@ from collections.abc import Collection, Sequence
 from manager.core.state import View
 from manager.releases.scope import Baseline
 from manager.releases.views import views
-from manager.volumes.checkpoint_plan import NO_DATABASE, list_database_services, plan_checkpoint
+from manager.volumes.checkpoint_plan import (
+    NO_DATABASE,
+    holds_database,
+    list_database_services,
+    plan_checkpoint,
+)
 from pyswarm import previous_release
-from pyswarm.objects import Checkpoint
+from pyswarm.objects import Checkpoint, Volume
 from pyswarm.rules.data.mounts import share_data
 from pyswarm.rules.stacks.revisions import in_progress
 from pyswarm.specs import ServiceSpec
@@ -20,8 +25,11 @@ def plan(view: View, stack: str, before: Baseline) -> Checkpoint | None:
 
     A new stack has nothing to return to, and a preview's data is disposable."""
     live = before.revision
-    if live is None or view.stack(stack).preview:
+    if view.stack(stack).preview:
         return None
+    if live is None:
+        has_left_data = any(holds_database(volume.contents) for volume in view.stack(stack).members(Volume))
+        return Checkpoint(obstacle="the stack has no revision to return to") if has_left_data else None
     if not list_database_services(view, stack):
         return Checkpoint(obstacle=NO_DATABASE)
     if in_progress(live) and views(live).guarded:  # this deploy takes that rollback over, and so cannot wait

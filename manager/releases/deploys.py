@@ -130,10 +130,8 @@ def _stage_with_checkpoint(
     if checkpoint is None or not may_migrate:
         return staged
     response = replace(staged.response, checkpoint=checkpoint)
-    if checkpoint.obstacle not in (
-        "",
-        NO_DATABASE,
-    ):  # a database elsewhere is no news, so only a plan mentions it
+    # A database elsewhere is no news, so only a plan mentions it.
+    if checkpoint.obstacle not in ("", NO_DATABASE):
         response = _with_warnings(response, [checkpoints.describe_obstacle(checkpoint)])
     return replace(staged, response=response)
 

@@ -5,7 +5,6 @@ dies blocks nobody."""
 
 from __future__ import annotations
 
-from collections.abc import Iterable
 from dataclasses import replace
 
 from manager.core.planner import Transaction
@@ -116,8 +115,15 @@ def note_removal(tx: Transaction, stack: str) -> None:
     _forget_old_removals(tx)
 
 
-def note_purge(tx: Transaction, stack: str, images: Iterable[str]) -> None:
-    tx.put(replace(of_stack(tx.view, stack), purged_images=tuple(sorted(set(images)))))
+def note_last_images(tx: Transaction, stack: str) -> None:
+    """Remember the images of a stack whose history is about to end. After a rollback, the newest build is not live."""
+    if images := {image for revision in tx.view.revisions(stack)[-2:] for image in revision.images}:
+        tx.put(replace(of_stack(tx.view, stack), last_images=tuple(sorted(images))))
+
+
+def note_purge(tx: Transaction, stack: str) -> None:
+    order = of_stack(tx.view, stack)
+    tx.put(replace(order, purged_images=order.last_images))
 
 
 def note_abandoned(tx: Transaction, stack: str) -> None:

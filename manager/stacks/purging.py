@@ -8,6 +8,7 @@ from manager.core.state import View
 from manager.stacks.removal import users_of
 from manager.volumes.changes import delete_volume
 from pyswarm.api import DeployAction
+from pyswarm.docker.labels import KEPT_OF
 from pyswarm.errors import InUse
 from pyswarm.identity.stack_names import shared_name
 from pyswarm.objects import StackVariables, Volume
@@ -26,10 +27,14 @@ def _list_variables(view: View, stack: str) -> list[StackVariables]:
 def purge(tx: Transaction, stack: str) -> list[DeployAction]:
     """Delete the volumes, kept data, variables and key of a stack whose removal is staged.
 
-    A volume stays if another service mounts it. Raises InUse while one is being moved, copied or restored."""
+    A volume stays if another service mounts it, and so does what was replaced in it. Raises InUse while one is being
+    moved, copied or restored."""
     actions: list[DeployAction] = []
-    for volume in sorted(tx.view.stack(stack).members(Volume), key=display_name):
-        if users_of(tx.view, volume) or volume.is_scratch:
+    volumes = sorted(tx.view.stack(stack).members(Volume), key=display_name)
+    shared = {volume.spec.name for volume in volumes if users_of(tx.view, volume)}
+    for volume in volumes:
+        is_of_shared = volume.spec.labels.get(KEPT_OF) in shared and not volume.is_checkpoint
+        if volume.spec.name in shared or is_of_shared or volume.is_scratch:
             continue
         if operation := query.operation_on(tx.view, volume):
             raise InUse(f"volume {display_name(volume)} is in use: {operation}. Wait for that to finish")

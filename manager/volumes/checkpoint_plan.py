@@ -2,15 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from dataclasses import dataclass, field
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass, field, replace
 
 from manager.core.state import View
 from manager.volumes.copies import writing_services
 from manager.volumes.groups import groups
 from pyswarm import previous_release
+from pyswarm.identity.stack_names import stack_of
 from pyswarm.identity.workloads import ONE_OFF, recorded_stack, workload_of
-from pyswarm.objects import Checkpoint, Service, StackMoment, Volume
+from pyswarm.objects import Checkpoint, MountContent, Service, StackMoment, Volume
 from pyswarm.plumbing.grouping import group_by
 from pyswarm.rules.data.contents import contents_of_service, server_contents
 from pyswarm.rules.data.mounts import written_sources
@@ -39,6 +40,16 @@ class CheckpointPlan:
     def volumes(self) -> list[Volume]:
         return [volume for batch in (*self.databases, *self.files) for volume in batch]
 
+    def without(self, failures: Mapping[str, str]) -> CheckpointPlan:
+        """Return what remains if these volumes cannot be copied. `failures` has the causes, by name."""
+        for volume in (volume for batch in self.databases for volume in batch):
+            if volume.spec.name in failures:
+                return CheckpointPlan(
+                    obstacle=f"{title(volume)} cannot be copied: {failures[volume.spec.name]}"
+                )
+        files = ([volume for volume in batch if volume.spec.name not in failures] for batch in self.files)
+        return replace(self, files=list(filter(None, files)), left_out={**self.left_out, **failures})
+
     def summarize(self) -> Checkpoint:
         left_out = tuple(f"{name}: {cause}" for name, cause in sorted(self.left_out.items()))
         return Checkpoint(volumes=tuple(map(title, self.volumes)), left_out=left_out, obstacle=self.obstacle)
@@ -48,12 +59,17 @@ def title(volume: Volume) -> str:
     return bound_path(volume) or display_name(volume)
 
 
+def holds_database(contents: Iterable[MountContent]) -> bool:
+    """An object store has the files that a database refers to, and its size must not prevent that database's copy."""
+    return any(content.database and content.database.engine != "minio" for content in contents)
+
+
 def list_database_services(view: View, stack: str) -> list[Service]:
     """Return the stack's services that write to a database's files. Those of a global service belong to each node."""
     return [
         service
         for service in _list_services(view, stack)
-        if not is_global(service) and any(content.database for content in contents_of_service(service))
+        if not is_global(service) and holds_database(contents_of_service(service))
     ]
 
 
@@ -69,37 +85,33 @@ def plan_checkpoint(view: View, stack: str) -> CheckpointPlan:
     written = sorted(filter(None, (view.get(Volume, id) for id in writers)), key=title)
     owners = list_database_services(view, stack)
     contents = [content for service in owners for content in contents_of_service(service)]
-    if paths := [
-        content.source for content in contents if content.database and content.source.startswith("/")
-    ]:
-        return CheckpointPlan(
-            obstacle=f"its database is in a node's directory, {paths[0]}, and not in a volume"
-        )
+    for content in contents:
+        if content.source.startswith("/") and holds_database([content]):
+            return CheckpointPlan(
+                obstacle=f"its database is in a node's directory, {content.source}, and not in a volume"
+            )
     # A server's other volumes may have its log or its tablespaces.
     servers = {service.spec.name for service in owners if server_contents(contents_of_service(service))}
     owner_names = {service.spec.name for service in owners}
     databases = [
         volume
         for volume in written
-        if (writers[volume.id] & owner_names and any(content.database for content in volume.contents))
+        if (writers[volume.id] & owner_names and holds_database(volume.contents))
         or (writers[volume.id] & servers and volume.node_id)
     ]
-    own = {service.spec.name for service in services}
-    obstacles = {volume.id: _find_obstacle(view, volume, writers[volume.id] - own) for volume in written}
-    for volume in databases:
-        if obstacles[volume.id]:
-            return CheckpointPlan(obstacle=f"{title(volume)} cannot be copied: {obstacles[volume.id]}")
     if not databases:
         return CheckpointPlan(obstacle=NO_DATABASE)
-    others = [volume for volume in written if volume not in databases]
-    files = {volume.id for volume in others if not obstacles[volume.id]}
+    own = {service.spec.name for service in services}
+    obstacles = {
+        volume.spec.name: obstacle
+        for volume in written
+        if (obstacle := _find_obstacle(view, stack, volume, writers[volume.id] - own))
+    }
+    files = {volume.id for volume in written if volume not in databases and volume.spec.name not in obstacles}
     return CheckpointPlan(
         databases=list(group_by(databases, lambda volume: volume.node_id).values()),
-        files=sorted(groups(view, lambda volume: volume.id in files), key=lambda batch: title(batch[0]))
-        if files
-        else (),
-        left_out={volume.spec.name: obstacles[volume.id] for volume in others if obstacles[volume.id]},
-    )
+        files=sorted(groups(view, lambda volume: volume.id in files), key=lambda batch: title(batch[0])),
+    ).without(obstacles)
 
 
 def _find_writers(view: View, stack: str, services: Sequence[Service]) -> dict[str, set[str]]:
@@ -115,9 +127,11 @@ def _find_writers(view: View, stack: str, services: Sequence[Service]) -> dict[s
     return {id: names for id, names in writers.items() if names & own}
 
 
-def _find_obstacle(view: View, volume: Volume, strangers: set[str]) -> str:
+def _find_obstacle(view: View, stack: str, volume: Volume, strangers: set[str]) -> str:
     home = view.node(volume.node_id)
-    if strangers and any(not _is_one_off(view, name) for name in strangers):
+    if stack_of(volume) != stack:  # a stack returns only its own data
+        return "it is external"
+    if any(not _is_one_off(view, name) for name in strangers):
         return "a service outside the stack writes to it too"
     if not volume.node_id or volume.spec.driver.options:
         return "its data is not on a single node's own disk"

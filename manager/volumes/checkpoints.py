@@ -13,7 +13,7 @@ from manager.core.planner import Transaction
 from manager.moments.recording import describe_volume, record_moment
 from manager.mounts.volume_generations import kept_volume
 from manager.volumes.changes import delete_volume
-from manager.volumes.checkpoint_plan import CheckpointPlan, list_displaced, plan_checkpoint, title
+from manager.volumes.checkpoint_plan import CheckpointPlan, list_displaced, plan_checkpoint
 from manager.volumes.transfer import freeze_hooks_of
 from pyswarm.api.node_commands import CheckpointVolumes, Nothing
 from pyswarm.errors import NoSpace, PyswarmError
@@ -55,16 +55,22 @@ class Checkpoints:
     clock: Clock
     ask: Ask
 
-    async def survey(self, stack: str) -> str:
-        """Return why a node would refuse to copy the stack's databases, or "". A slow node is not waited for."""
+    async def survey(self, stack: str) -> Checkpoint:
+        """Return the plan without the volumes that their nodes find too costly. A slow node is not waited for."""
         plan = await self.controller.read(lambda view: plan_checkpoint(view, stack))
+        refusals: dict[str, str] = {}
 
-        async def survey(batch: Sequence[Volume]) -> str:
-            request = replace(_request(batch, dict.fromkeys(_names(batch), ""), DATABASES), dry_run=True)
+        async def survey(batch: Sequence[Volume], budget: Budget) -> None:
+            request = replace(_request(batch, dict.fromkeys(_names(batch), ""), budget), dry_run=True)
             answer = await self.ask(batch[0].node_id, request, SURVEY_TIME)
-            return _describe_failure(batch, str(answer)) if isinstance(answer, NoSpace) else ""
+            if isinstance(answer, NoSpace):
+                refusals.update(dict.fromkeys(_names(batch), str(answer)))
 
-        return next(filter(None, await asyncio.gather(*map(survey, plan.databases))), "")
+        await asyncio.gather(
+            *(survey(batch, DATABASES) for batch in plan.databases),
+            *(survey(batch, FILES) for batch in plan.files),
+        )
+        return plan.without(refusals).summarize()
 
     async def take(self, stack: str, cause: str) -> Checkpoint:
         """Copy the stack's data, record the moment with the code that runs, and return the outcome.
@@ -81,20 +87,17 @@ class Checkpoints:
             answer = await self.ask(batch[0].node_id, _request(batch, attempt.kept, budget), remaining)
             if not isinstance(answer, PyswarmError):
                 times.update(dict.fromkeys(_names(batch), self.clock.now()))
-            elif self.clock.monotonic() >= deadline:
-                failures.update(
-                    dict.fromkeys(_names(batch), f"the time limit of {budget.seconds:g} s ran out")
-                )
             else:
-                failures.update(dict.fromkeys(_names(batch), str(answer)))
+                is_late = self.clock.monotonic() >= deadline
+                failure = f"the time limit of {budget.seconds:g} s ran out" if is_late else str(answer)
+                failures.update(dict.fromkeys(_names(batch), failure))
 
         deadline = self.clock.monotonic() + DATABASES.seconds
         await asyncio.gather(*(copy(batch, DATABASES, deadline) for batch in attempt.plan.databases))
         if not failures:
             deadline = self.clock.monotonic() + FILES.seconds
-            for (
-                batch
-            ) in attempt.plan.files:  # one at a time, so that each finds the disk space that is really left
+            # One at a time, so that each finds the disk space that is really left.
+            for batch in attempt.plan.files:
                 await copy(batch, FILES, deadline)
         return await self.controller.submit(partial(_finish, attempt, cause, times, failures))
 
@@ -110,10 +113,6 @@ def _request(batch: Sequence[Volume], kept: Mapping[str, str], budget: Budget) -
         max_files=budget.files,
         max_bytes=budget.size,
     )
-
-
-def _describe_failure(batch: Sequence[Volume], cause: str) -> str:
-    return f"{', '.join(map(title, batch))} cannot be copied: {cause}"
 
 
 def _begin(stack: str, tx: Transaction) -> _Attempt:
@@ -136,30 +135,25 @@ def _finish(
         current = view.get(Volume, volume.id)
         if current is None or current.generation != volume.generation or volume.spec.name not in copies:
             failures.setdefault(volume.spec.name, "it was moved, replaced or removed meanwhile")
-    for batch in plan.databases:
-        if failed := [name for name in _names(batch) if name in failures]:
-            for record in copies.values():
-                delete_volume(tx, record, skips_trash=True)
-            return Checkpoint(obstacle=_describe_failure(batch, failures[failed[0]]))
-    copied = [volume for volume in plan.volumes if volume.spec.name not in failures]
-    left_out = {**plan.left_out, **failures}
+    plan = plan.without(failures)
+    for name in sorted(copies.keys() - set(_names(plan.volumes))):
+        delete_volume(tx, copies.pop(name), skips_trash=True)
+    if plan.obstacle:
+        return plan.summarize()
     moment = record_moment(
         view,
         tx.put,
         attempt.stack,
         "checkpoint",
-        [describe_volume(v, times[v.spec.name], kept=attempt.kept[v.spec.name]) for v in copied],
+        [describe_volume(v, times[v.spec.name], kept=attempt.kept[v.spec.name]) for v in plan.volumes],
         now=tx.now,
         cause=cause,
-        omitted=(Omission(name=name, cause="not-copied") for name in sorted(left_out)),
+        omitted=(Omission(name=name, cause="not-copied") for name in sorted(plan.left_out)),
     )
-    for name, record in copies.items():
-        if name in failures:
-            delete_volume(tx, record, skips_trash=True)
-        else:
-            tx.put(replace(record, kept_moment=moment.at, expires_at=tx.now + CHECKPOINT_LIFETIME))
+    for record in copies.values():
+        tx.put(replace(record, kept_moment=moment.at, expires_at=tx.now + CHECKPOINT_LIFETIME))
     _expire_displaced(tx, attempt.stack)
-    return replace(CheckpointPlan(files=[copied], left_out=left_out).summarize(), at=moment.at)
+    return replace(plan.summarize(), at=moment.at)
 
 
 def _expire_displaced(tx: Transaction, stack: str) -> None:

@@ -65,11 +65,11 @@ def list_expired(view: View, now: float) -> list[Volume]:
         )
         return is_older and home is not None and home.is_short_of_space
 
-    return [
-        kept
-        for kept in expiring
-        if (kept.expires_at <= now or is_in_the_way(kept)) and kept.kept_moment not in busy
-    ]
+    def is_due(kept: Volume) -> bool:
+        has_lost_its_node = kept.is_checkpoint and view.node(kept.node_id) is None
+        return kept.expires_at <= now or has_lost_its_node or is_in_the_way(kept)
+
+    return [kept for kept in expiring if is_due(kept) and kept.kept_moment not in busy]
 
 
 def _sort_checkpoints(volumes: list[Volume]) -> list[Volume]:

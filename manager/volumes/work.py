@@ -182,9 +182,8 @@ def record_kept(tx: Transaction, volume: Volume, name: str, node_id: str) -> Non
     """Record that the node has kept replaced data of `volume` as the volume `name`."""
     # The node's description may have reported it first.
     kept = tx.view.by_name(Volume, name) or kept_volume(tx.view.new_id(), volume, name, node_id)
-    is_kept_of_volume = (
-        kept.spec.labels.get(KEPT_OF) == volume.spec.name
-    )  # a user's volume may have that name
+    # A user's volume may have that name.
+    is_kept_of_volume = kept.spec.labels.get(KEPT_OF) == volume.spec.name
     if is_kept_of_volume and not kept.kept_moment:
         expires_at = tx.now + REPLACED_LIFETIME if is_superseded(volume, node_id) else 0.0
         tx.put(replace(kept, kept_moment=moment_of_data(volume, node_id), expires_at=expires_at))

@@ -906,9 +906,8 @@ def listed_volume(found: Volume, cluster: Snapshot) -> Answer:
 
 def _kept_data(volume: Volume, cluster: Snapshot) -> Iterable[str]:
     """Yield a sentence for each kept volume that has replaced data of this volume, or that is this volume."""
-    if not any(kept.spec.labels.get(KEPT_OF) == volume.spec.name for kept in cluster.volumes) and not is_kept(
-        volume
-    ):
+    has_kept_data = any(kept.spec.labels.get(KEPT_OF) == volume.spec.name for kept in cluster.volumes)
+    if not (has_kept_data or is_kept(volume)):
         return
     expiries = find_expiries(cluster.volumes, cluster.known.services.values(), cluster.known.nodes.values())
     for kept in cluster.volumes:

@@ -78,7 +78,9 @@ class StackOrder(Message):
     removed_services: tuple[RemovedService, ...] = ()
     """The services whose logs have stayed with the stack, oldest first. The stack's removal ends that."""
     purged_images: tuple[str, ...] = ()
-    """After `stack rm --volumes`: the stack's last images, which the nodes need not keep for its next build."""
+    """After `stack rm --volumes`: the `last_images`, which the nodes need not keep for the stack's next build."""
+    last_images: tuple[str, ...] = ()
+    """The images that the stack had when it was last removed."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

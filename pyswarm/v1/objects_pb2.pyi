@@ -2649,7 +2649,7 @@ class RemovedService(_message.Message):
     def __init__(self, id: _Optional[str] = ..., name: _Optional[str] = ..., removed_at: _Optional[float] = ..., log_nodes: _Optional[_Iterable[str]] = ..., logs_lost_at: _Optional[float] = ...) -> None: ...
 
 class StackOrder(_message.Message):
-    __slots__ = ("id", "meta", "changes", "latest", "revision", "author", "trigger", "scaled", "abandoned", "project_notes", "cluster_notes", "pinned_in_files", "removed_services", "purged_images")
+    __slots__ = ("id", "meta", "changes", "latest", "revision", "author", "trigger", "scaled", "abandoned", "project_notes", "cluster_notes", "pinned_in_files", "removed_services", "purged_images", "last_images")
     ID_FIELD_NUMBER: _ClassVar[int]
     META_FIELD_NUMBER: _ClassVar[int]
     CHANGES_FIELD_NUMBER: _ClassVar[int]
@@ -2664,6 +2664,7 @@ class StackOrder(_message.Message):
     PINNED_IN_FILES_FIELD_NUMBER: _ClassVar[int]
     REMOVED_SERVICES_FIELD_NUMBER: _ClassVar[int]
     PURGED_IMAGES_FIELD_NUMBER: _ClassVar[int]
+    LAST_IMAGES_FIELD_NUMBER: _ClassVar[int]
     id: str
     meta: Meta
     changes: int
@@ -2678,7 +2679,8 @@ class StackOrder(_message.Message):
     pinned_in_files: _containers.RepeatedScalarFieldContainer[str]
     removed_services: _containers.RepeatedCompositeFieldContainer[RemovedService]
     purged_images: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., changes: _Optional[int] = ..., latest: _Optional[_Union[DeployStart, _Mapping]] = ..., revision: _Optional[int] = ..., author: _Optional[str] = ..., trigger: _Optional[str] = ..., scaled: _Optional[_Iterable[_Union[ServiceCount, _Mapping]]] = ..., abandoned: _Optional[bool] = ..., project_notes: _Optional[_Iterable[_Union[Reason, _Mapping]]] = ..., cluster_notes: _Optional[_Iterable[_Union[Reason, _Mapping]]] = ..., pinned_in_files: _Optional[_Iterable[str]] = ..., removed_services: _Optional[_Iterable[_Union[RemovedService, _Mapping]]] = ..., purged_images: _Optional[_Iterable[str]] = ...) -> None: ...
+    last_images: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., changes: _Optional[int] = ..., latest: _Optional[_Union[DeployStart, _Mapping]] = ..., revision: _Optional[int] = ..., author: _Optional[str] = ..., trigger: _Optional[str] = ..., scaled: _Optional[_Iterable[_Union[ServiceCount, _Mapping]]] = ..., abandoned: _Optional[bool] = ..., project_notes: _Optional[_Iterable[_Union[Reason, _Mapping]]] = ..., cluster_notes: _Optional[_Iterable[_Union[Reason, _Mapping]]] = ..., pinned_in_files: _Optional[_Iterable[str]] = ..., removed_services: _Optional[_Iterable[_Union[RemovedService, _Mapping]]] = ..., purged_images: _Optional[_Iterable[str]] = ..., last_images: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class InheritedChanges(_message.Message):
     __slots__ = ("since", "services", "author", "author_id")

@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+import os
+import signal
+
 import pytest
 
 from tests.databases import images
@@ -11,11 +14,12 @@ from tests.e2e.database_upgrades import Shop
 pytestmark = [pytest.mark.root, pytest.mark.e2e, pytest.mark.extended, pytest.mark.timeout(600)]
 
 
-def test_a_checkpoint_has_the_data_from_before_the_migration(shared, tmp_path):
-    images.load(shared, "postgres:15")
-    shop = Shop(shared, tmp_path, "saved", major=15)
+def test_a_checkpoint_has_the_data_from_before_the_migration(own, tmp_path):
+    images.load(own, "postgres:15")
+    shop = Shop(own, tmp_path, "saved", major=15)
     app = shop.file["services"]["app"]
     (tmp_path / "Dockerfile").write_text("FROM postgres:15\nRUN touch /built\n")
+    shop.file["volumes"]["data"] = {"x-pyswarm": {"before": "sleep 3"}}
     app["build"] = "."
     del app["image"]
     shop.succeed("deploy")
@@ -25,18 +29,25 @@ def test_a_checkpoint_has_the_data_from_before_the_migration(shared, tmp_path):
     app["x-pyswarm"]["pre_deploy"] = ["-c", 'psql "$$DATABASE_URL" -c "DELETE FROM orders"; exit 3']
     app["entrypoint"], app["command"] = ["sh"], app["entrypoint"][1:]
     assert "takes a checkpoint of saved_data, saved_acks" in shop.succeed("stack", "plan")
-    assert "stack rollback --with-data saved" in shop.fail("deploy")
+    # The leader dies during the checkpoint, and the next one takes it before the migration.
+    volumes = own.state / "agent/volumes"
+    assert "starts with a checkpoint" in shop.succeed("deploy", "--detach")
+    until(lambda: list(volumes.glob(".*.backup/saved_data")), "the copy has begun")
+    os.kill(own.pid("manager"), signal.SIGKILL)
+    until(
+        lambda: "deploy failed" in shop.run("status", "saved").stdout,
+        "the deploy has failed",
+        120,
+    )
     assert not set(earlier) & set(shop.sql("SELECT id FROM orders").split())
 
-    volumes = shared.state / "agent/volumes"
     (files,) = volumes.glob("saved_acks.kept-*/_data/ids")
     assert files.read_text().split()[: len(earlier)] == earlier
-    (database,) = (name for name in shop.volumes() if name.startswith("saved_data.kept-"))
-    shop.succeed("volume", "copy", "--yes", database, "saved_data")
+    shop.succeed("stack", "rollback", "--with-data", "--yes", "saved")
     assert set(earlier) <= set(shop.sql("SELECT id FROM orders").split())
-    assert "Kept data: 1 checkpoint and 1 replaced volume" in shop.succeed("status", "saved")
+    assert "Kept data: 1 checkpoint and 2 replaced volumes" in shop.succeed("status", "saved")
 
     shop.succeed("stack", "rm", "--volumes", "--yes", "saved")
     until(lambda: not list(volumes.glob("saved*")), "the node has deleted the data")
-    assert "saved" not in shared.cli("volume", "trash")
-    until(lambda: "saved" not in shared.cli("image", "ls"), "the built image is gone", 90)
+    assert "saved" not in own.cli("volume", "trash")
+    until(lambda: "saved" not in own.cli("image", "ls"), "the built image is gone", 90)

@@ -43,7 +43,6 @@ from pyswarm.api import (
     RemoveStackRequest,
 )
 from pyswarm.errors import NotFound, PermissionDenied, PyswarmError
-from pyswarm.objects import Checkpoint
 from pyswarm.plumbing.clock import Clock
 from pyswarm.plumbing.concurrency import within
 from pyswarm.rules.backups import rehearsal
@@ -137,15 +136,12 @@ class DeployService:
         return with_all_warnings(response)
 
     async def _with_survey(self, stack: str, response: DeployResponse) -> DeployResponse:
-        """Add to a plan what only the nodes know: that its checkpoint does not fit."""
+        """Add to a plan what only the nodes know: which volumes do not fit its checkpoint."""
         if response.checkpoint is None or response.checkpoint.obstacle:
             return response
-        if not (obstacle := await self.checkpoints.survey(stack)):
-            return response
-        checkpoint = Checkpoint(obstacle=obstacle)
-        return replace(
-            response, checkpoint=checkpoint, warnings=(*response.warnings, describe_obstacle(checkpoint))
-        )
+        checkpoint = await self.checkpoints.survey(stack)
+        warnings = (describe_obstacle(checkpoint),) if checkpoint.obstacle else ()
+        return replace(response, checkpoint=checkpoint, warnings=(*response.warnings, *warnings))
 
     def stage_deploy(self, tx: Transaction, request: DeployRequest, peer: Peer) -> DeployResponse:
         access = preview_deploys.access_for(tx.view, self.permissions.access(tx.view, peer), request)
@@ -205,7 +201,7 @@ class DeployService:
             return previews.remove(tx, preview)
         variables.detach(tx, self.factory, request.stack)
         removed, response = previews.remove_all(tx, request.stack), DeployResponse()
-        images = [image for revision in tx.view.revisions(request.stack)[-2:] for image in revision.images]
+        order.note_last_images(tx, request.stack)
         has_more = removed or (request.volumes and purging.has_data(tx.view, request.stack))
         with suppress(*([NotFound] if has_more else [])):
             response = stack_changes.remove_stack(tx, request.stack)
@@ -214,7 +210,7 @@ class DeployService:
         actions = [DeployAction(kind="preview", name=each.name, action="remove") for each in removed]
         if request.volumes:
             actions += purging.purge(tx, request.stack)
-            order.note_purge(tx, request.stack, images)
+            order.note_purge(tx, request.stack)
         return replace(response, actions=(*response.actions, *actions))
 
 

@@ -7,6 +7,8 @@ from dataclasses import replace
 
 import pytest
 
+from manager.images.plan import collect_request
+from manager.mounts.volume_generations import kept_volume
 from manager.volumes import checkpoints
 from manager.volumes.expiry import delete_expired, list_expired
 from pyswarm.errors import Invalid, NoSpace
@@ -57,13 +59,13 @@ def kept(swarm) -> list[Volume]:
     return swarm.objects(lambda view: [volume for volume in view.volumes() if volume.is_checkpoint])
 
 
-def intercept(shop, monkeypatch, before):
-    """Await `before(arguments)` ahead of each real copy."""
+def intercept(shop, monkeypatch, before, *, surveys=False):
+    """Await `before(arguments)` ahead of each real copy, or else of each survey."""
     play = shop.parts.streams.command
 
     async def command(messages, peer):
         first = await anext(messages)
-        if first.verb == VERB and "dry_run" not in first.args:
+        if first.verb == VERB and ("dry_run" in first.args) == surveys:
             await before(first.args)
 
         async def again():
@@ -152,6 +154,62 @@ def test_the_plan_says_that_a_nodes_directory_gets_none(swarm, project):
     assert run(swarm, "stack plan").count("its database is in a node's directory, /srv/db") == 1
 
 
+def test_the_plan_says_which_files_do_not_fit(shop, project, monkeypatch):
+    async def refuse_files(arguments):
+        if "uploads" in arguments:
+            raise NoSpace("too large")
+
+    intercept(shop, monkeypatch, refuse_files, surveys=True)
+    write_shop(project, service(2))
+    assert "checkpoint of shop_data; the checkpoint leaves out shop_uploads: too large" in run(
+        shop, "stack plan"
+    )
+
+
+def test_an_object_store_counts_as_files(swarm, project):
+    write_shop(project, service(1))
+    run(swarm, "deploy")
+    report_content(swarm, "shop_db", DATA, POSTGRES_16)
+    report_content(swarm, "shop_web", "/uploads", DatabaseFiles(engine="minio"))
+    mark_stored(swarm)
+    swarm.played.answers[VERB] = {}
+    write_shop(project, hooked(1))
+    run(swarm, "deploy")
+    assert copied(swarm) == [["shop_data"], ["shop_uploads"]]
+
+
+@pytest.mark.parametrize(
+    ("external", "outcome", "count"),
+    [
+        ("uploads", "the checkpoint leaves out uploads: it is external", 1),
+        ("data", "no checkpoint of the stack's data: data cannot be copied: it is external", 0),
+    ],
+)
+def test_an_external_volume_is_not_copied(swarm, project, external, outcome, count):
+    def deploy(web) -> str:
+        services = {"db": postgres(16), "web": {**web, "volumes": ["uploads:/uploads"]}}
+        write(
+            project, services, name="shop", volumes={"data": {}, "uploads": {}, external: {"external": True}}
+        )
+        return run(swarm, "deploy")
+
+    run(swarm, f"volume create {external}")
+    deploy(service(1))
+    report_content(swarm, "shop_db", DATA, POSTGRES_16)
+    mark_stored(swarm)
+    swarm.played.answers[VERB] = {}
+    assert outcome in deploy(service(2))
+    assert len(moments(swarm)) == len(kept(swarm)) == count
+
+
+def test_the_plan_says_that_a_removed_stacks_data_gets_none(shop, project):
+    run(shop, "stack rm shop")
+    write_shop(project, hooked(2))
+    assert "no checkpoint of the stack's data: the stack has no revision to return to" in run(
+        shop, "stack plan"
+    )
+
+
 def test_the_previous_release_gets_no_such_step(shop, project):
     for node in shop.objects(lambda view: list(view.all(Node))):
         shop.note(node, description=replace(node.description, engine_version="0.9.0"))
@@ -214,6 +272,27 @@ def test_a_checkpoint_expires_and_holds_up_no_drain(shop, project):
     assert output.count("kept data stays on") == 1 and ".kept-" not in output
 
 
+def test_a_checkpoint_goes_with_its_node(shop, project):
+    write_shop(project, service(2))
+    run(shop, "deploy")
+    for volume in kept(shop):
+        shop.note(volume, node_id="removed")
+    shop._call(delete_expired)
+    assert not kept(shop)
+
+
+def test_a_shared_volume_keeps_its_kept_data(shop):
+    def keep(tx):
+        uploads = tx.view.by_name(Volume, "shop_uploads")
+        tx.put(kept_volume(tx.view.new_id(), uploads, "shop_uploads.kept", uploads.node_id))
+
+    shop._call(keep)
+    run(shop, "service create -d --name reader --mount src=shop_uploads,dst=/u,readonly " + pinned(1))
+    run(shop, "stack rm -v --yes shop")
+    names = shop.objects(lambda view: {volume.spec.name for volume in view.volumes()})
+    assert names == {"shop_uploads", "shop_uploads.kept"}
+
+
 def test_a_stack_is_removed_with_all_that_it_owns(shop, project):
     write_shop(project, service(2))
     run(shop, "deploy")
@@ -235,8 +314,11 @@ def test_a_stack_is_removed_with_all_that_it_owns(shop, project):
 
 
 def test_the_data_of_a_removed_stack_can_be_deleted_later(shop):
+    shop.note(shop.objects(lambda view: view.revisions("shop")[-1]), images=(pinned(1),))
     assert "`pyswarm stack rm --volumes shop` deletes it" in run(shop, "stack rm shop")
+    assert shop.objects(collect_request).purged == ()
     run(shop, "stack rm -v --yes shop")
+    assert shop.objects(collect_request).purged == (pinned(1),)
     assert not shop.objects(lambda view: list(view.volumes()))
     assert "Nothing found" in run(shop, "stack rm -v shop")
 

@@ -68,6 +68,22 @@ def test_a_new_digest_is_one_revision_for_the_services_that_follow_it(swarm):
     assert check(swarm) == [pinned(1)] * 3, "a tag that is moved back is also followed"
 
 
+def test_an_update_beside_a_database_starts_with_a_checkpoint(swarm, project):
+    web = service(image="app", **{"x-pyswarm": {"auto_update": {"every": "1h"}}})
+    db = service(image=pinned(1), volumes=[f"data:{DATA}"])
+    write(project, {"web": web, "worker": web, "db": db}, volumes={"data": {}})
+    swarm("stack", "deploy", "--atomic", "shop")
+    report_content(swarm, "shop_db", DATA, POSTGRES_16)
+    (data,) = swarm.objects(lambda view: list(view.volumes()))
+    swarm.note(data, stored_on=data.node_id)
+    swarm.played.answers["volume.checkpoint"] = {}
+    push(swarm, 2)
+    assert check(swarm) == [pinned(2), pinned(2), pinned(1)]
+    update = history(swarm)[-1]
+    assert (update.trigger, update.state, update.checkpoint.volumes) == ("image", "succeeded", ("shop_data",))
+    assert update.checkpoint.at <= update.applied_at
+
+
 def test_a_migration_step_moves_with_its_app_but_a_database_or_privileged_service_stays(swarm, project):
     after_step = {"worker": {"condition": "service_completed_successfully"}}
     services = {
