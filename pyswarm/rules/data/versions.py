@@ -147,16 +147,29 @@ _NEWEST_MINOR: Mapping[str, Mapping[int, int]] = {
     MYSQL.name: {5: 7, 8: 4, 9: 7},
     MARIADB.name: {5: 5, 10: 11, 11: 8},
     MONGODB.name: {3: 6, 4: 4, 8: 3},
-    REDIS.name: {3: 2, 6: 2, 7: 4, 8: 6},
+    REDIS.name: {3: 2, 6: 2, 7: 4, 8: 12},
     VALKEY.name: {7: 2, 8: 1},
 }
 """The series that a tag such as `mysql:8` stands for."""
 _RDB_FORMATS: Mapping[str, Mapping[Series, int]] = {
-    REDIS.name: {(3, 2): 7, (4, 0): 8, (5, 0): 9, (7, 0): 10, (7, 2): 11, (7, 4): 12, (8, 6): 13},
+    REDIS.name: {
+        (3, 2): 7,
+        (4, 0): 8,
+        (5, 0): 9,
+        (7, 0): 10,
+        (7, 2): 11,
+        (7, 4): 12,
+        (8, 6): 13,
+        (8, 8): 14,
+        (8, 10): 15,
+        (8, 12): 17,
+    },
     VALKEY.name: {(7, 2): 11, (9, 0): 80},
 }
 """`RDB_VERSION` in `rdb.h`, by the series that introduced it."""
 _LAST_SHARED_RDB_FORMAT = 11
+_FIRST_MONGODB_MINOR = (8, 1)
+"""From here on, a minor release's files open only with the next release, whether that is a minor or a major one."""
 
 
 def select_variables(image_env: Iterable[str]) -> tuple[str, ...]:
@@ -282,17 +295,27 @@ def _compare_series(engine: str, old: Series, new: Series) -> Obstacle | None:
         return Obstacle(Mismatch.DOWNGRADE)
     if new > old and engine == POSTGRESQL.name:
         return Obstacle(Mismatch.NEEDS_CONVERSION)
-    for required in _REQUIRED_SERIES.get(engine, ()):
+    for required in (*_find_next_minor(engine, old, new), *_REQUIRED_SERIES.get(engine, ())):
         if old < required < new:
             return Obstacle(Mismatch.SKIPS_SERIES, ".".join(map(str, required)))
     return None
+
+
+def _find_next_minor(engine: str, old: Series, new: Series) -> list[Series]:
+    """Return the release that follows a minor release of MongoDB, if that is known to be another minor one."""
+    if engine != MONGODB.name or old < _FIRST_MONGODB_MINOR or old[1] == 0:
+        return []
+    has_successor = new[0] == old[0] or old[1] < _NEWEST_MINOR[engine].get(old[0], 0)
+    return [(old[0], old[1] + 1)] if has_successor else []
 
 
 def _compare_rdb_formats(old_engine: str, old: Series, new_engine: str, new: Series) -> Obstacle | None:
     written, understood = _rdb_format(old_engine, old), _rdb_format(new_engine, new)
     if old_engine != new_engine and written > _LAST_SHARED_RDB_FORMAT:
         return Obstacle(Mismatch.OTHER_ENGINE)
-    return Obstacle(Mismatch.DOWNGRADE) if written > understood else None
+    # A series after the table's last may have a newer format too.
+    may_be_newer = old > max(_RDB_FORMATS[old_engine]) and new < old
+    return Obstacle(Mismatch.DOWNGRADE) if written > understood or may_be_newer else None
 
 
 def _rdb_format(engine: str, series: Series) -> int:
