@@ -18,7 +18,7 @@ from pyswarm.identity.stack_names import member_key, stack_of
 from pyswarm.objects import Config, Reason, Secret, StackRevision, Volume
 from pyswarm.rules.data.contents import server_contents
 from pyswarm.rules.data.mounts import database_sources, is_written
-from pyswarm.rules.data.versions import server_of
+from pyswarm.rules.data.versions import runs_no_server, server_of
 from pyswarm.rules.stacks.revisions import current, files_revision
 from pyswarm.rules.tasks.states import running
 from pyswarm.rules.volumes.volume_owners import display_name
@@ -29,6 +29,9 @@ from pyswarm.status.risks import RiskCode, new_risk
 _ENCRYPTION_KEY = re.compile(r"CRYPT|SALT|MASTER|^APP_KEY$", re.IGNORECASE)
 _SERVER_VARIABLE = re.compile(r"POSTGRES|PG|SQL|MARIA|MONGO|REDIS|VALKEY|DB|DATABASE", re.IGNORECASE)
 """Finds the variables that a database's image, or its init scripts, may read."""
+_DATABASE_PASSWORD = re.compile(
+    r"(^|_)(DB|DATABASE|POSTGRES|PG|MYSQL|MARIA|MONGO|REDIS)\w*PASS", re.IGNORECASE
+)
 _PASSWORD = re.compile(r"PASS|PWD|SECRET|SALT|(^|_)(KEY|PW)($|_)", re.IGNORECASE)
 
 
@@ -42,6 +45,8 @@ class Password:
     """The node paths in which those services have a database."""
     may_have_database: bool
     """False if the nodes have seen all the volumes of those services, and have found no database server's files."""
+    is_login: bool
+    """Whether it is a database server's password. Then the other fields are only about that server."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -87,6 +92,10 @@ def find_dependencies(
         is_generated = name in (*sources.recipe_variables, *sources.generated_variables)
         if value and (is_generated or name in secrets or _PASSWORD.search(name)):
             users = [spec for spec, text in inputs if value in text]
+            servers = [spec for spec in users if _is_database(view, spec)]
+            # A database's password says nothing about the uploads of the app that logs in with it.
+            is_login = bool(servers) and not _ENCRYPTION_KEY.search(name)
+            users = servers if is_login else users
             written = [volume for volume in volumes if any(mounts_volume(spec, volume) for spec in users)]
             deployed = filter(None, (view.service_named(spec.name) for spec in users))
             paths = {
@@ -98,9 +107,16 @@ def find_dependencies(
                 written,
                 sorted(paths),
                 any(_may_have_database(view, spec) for spec in users),
+                is_login,
             )
     migrations = {member_key(stack, spec.name): spec for spec in services if spec.pre_deploy}
     return Dependencies(stack, files.number, passwords, migrations)
+
+
+def _is_database(view: View, spec: ServiceSpec) -> bool:
+    service = view.service_named(spec.name)
+    has_files = service is not None and bool(database_sources(service))
+    return has_files or (server_of(spec.task) is not None and not runs_no_server(spec.task))
 
 
 def _may_have_database(view: View, spec: ServiceSpec) -> bool:
@@ -161,6 +177,14 @@ def replacement_warnings(
             yield new_risk(RiskCode.OLD_PASSWORD_NEEDED, text, variable=name, volumes=names)
 
 
+def _may_depend_on(volumes: Sequence[Volume], name: str, password: Password) -> bool:
+    if not password.volumes:  # an application without a volume may encrypt its rows in any database
+        return password.is_generated and not password.is_login
+    if _DATABASE_PASSWORD.search(name) and not password.may_have_database:
+        return False  # its database is outside the stack
+    return any(volume in volumes for volume in password.volumes)
+
+
 def restore_warnings(
     volumes: Sequence[Volume], then: Dependencies | None, now: Dependencies, stored: Mapping[str, str]
 ) -> Iterator[Reason]:
@@ -171,9 +195,7 @@ def restore_warnings(
     subject = f"the new data of {names}"
     for name, password in now.passwords.items():
         old = then.passwords.get(name) if then else None
-        # An application without a volume may encrypt its rows in any database with a generated key.
-        matters = any(v in volumes for v in password.volumes) if password.volumes else password.is_generated
-        if not matters or (old and old.value == password.value):
+        if not _may_depend_on(volumes, name, password) or (old and old.value == password.value):
             continue
         text = (
             f"{subject} {'was' if old else 'may have been'} written with another value of {name}. If it needs that "

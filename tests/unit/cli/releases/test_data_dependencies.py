@@ -13,6 +13,7 @@ from pyswarm.errors import NotFound
 from pyswarm.objects import Grant, Volume
 from pyswarm.transport.rpc import Peer
 from tests.unit.leader_parts import call
+from tests.unit.service_data import postgres
 from tests.unit.stack_releases import history, hooked, report_database, service, write
 
 ADMIN = Peer("admin")
@@ -78,6 +79,18 @@ def test_an_older_backup_has_an_older_password_and_schema(swarm, project, use):
     run_last_command(swarm, password)
     assert old in (project / "DIR/variables.sh").read_text()
     assert "KEY" not in str(check(swarm, "shop_files", "shop_files", at))
+
+
+def test_a_databases_password_does_not_belong_to_the_apps_uploads(swarm, project):
+    services = {
+        "db": postgres(16, environment=["POSTGRES_PASSWORD=${KEY}"]),
+        "web": service(volumes=["files:/files"], environment=["URL=postgres://a:${KEY}@db"]),
+    }
+    write(project, services, volumes={"data": {}, "files": {}}, **{"x-pyswarm": {"generate": ["KEY"]}})
+    for stack in ("shop", "trial"):
+        swarm("stack", "deploy", "-p", stack)
+    assert not check(swarm, "trial_files", "shop_files")
+    assert "another value of KEY" in str(check(swarm, "trial_data"))
 
 
 def test_only_its_operators_learn_about_the_source_stack(swarm, project):
