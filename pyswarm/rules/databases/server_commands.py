@@ -9,14 +9,16 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 from pyswarm.api.node_commands.request import Struct
+from pyswarm.objects.anonymous_volumes import clean_path, is_within
 from pyswarm.specs import ContainerSpec
 
 _SHELLS = ("sh", "ash", "bash", "dash")
 _SEPARATORS = (";", "&&", "|", "\n")
-_BRANCHES = ("||", "if", "case", "while", "until", "for", "!", "(", "()", "{")
+_BRANCHES = ("||", "if", "case", "while", "until", "for", "!", "(", "()", "{", ".", "source")
 _EXIT_ON_FAILURE = re.compile(r"\|\|\s*(exit|false)\b")
+_SUBSTITUTION = re.compile(r"\$\([^()]*\)|`[^`]*`")
 _ASSIGNMENT = re.compile(r"\w+=")
-_PLAIN_NAME = re.compile(r"[\w-][\w.-]*|/[\w./-]+")
+_PLAIN_NAME = re.compile(r"[A-Za-z][\w.-]*|/[\w./-]+")
 
 
 @dataclass(frozen=True, slots=True)
@@ -30,9 +32,8 @@ def _resolve_command(container: ContainerSpec, image: Struct) -> tuple[Sequence[
     """Return the entrypoint and its arguments. `image` is the image's `Config`."""
     if container.command is not None:
         return container.command, container.args or ()
-    return image.get("Entrypoint") or (), (
-        image.get("Cmd") or ()
-    ) if container.args is None else container.args
+    arguments = image.get("Cmd") if container.args is None else container.args
+    return image.get("Entrypoint") or (), arguments or ()
 
 
 def find_server_command(
@@ -54,15 +55,28 @@ def find_server_command(
 
 
 def list_needed_programs(container: ContainerSpec, image: Struct) -> dict[str, str]:
-    """Return the programs without which the container surely fails, each with the setting that names it."""
+    """Return the programs that the image must have for the container, each with the setting that names it."""
     entrypoint, arguments = _resolve_command(container, image)
-    command = _list_programs((*entrypoint, *arguments))
-    if container.command is None and container.args and any(w.endswith("entrypoint.sh") for w in entrypoint):
-        command += _list_programs(arguments)  # the official entrypoints end by running their arguments
+    command = [*entrypoint, *arguments][:1]
+    if list(entrypoint) == ["docker-entrypoint.sh"]:  # it ends by running its arguments
+        command += arguments[:1]
     own_test = container.healthcheck.test if container.healthcheck else ()
     kind, *words = own_test or (image.get("Healthcheck") or {}).get("Test") or ("NONE",)
-    check = _list_programs(("sh", "-c", " ".join(words)) if kind == "CMD-SHELL" else words)
-    return dict.fromkeys(check, "health check") | dict.fromkeys(command, "command")
+    script = " ".join(words) if kind == "CMD-SHELL" else _find_script(words)
+    check = words[:1] if script is None else _list_programs(script)
+    named = dict.fromkeys(check, "health check") | dict.fromkeys(command, "command")
+    return {
+        program: setting
+        for program, setting in named.items()
+        if _PLAIN_NAME.fullmatch(program)
+        and not any(_may_provide(m.target, program) for m in container.mounts)
+    }
+
+
+def _may_provide(target: str, program: str) -> bool:
+    if program.startswith("/"):
+        return is_within(program, target)
+    return posixpath.basename(clean_path(target)) in (program, "bin", "sbin")
 
 
 def _find_script(words: Sequence[str]) -> str | None:
@@ -72,15 +86,10 @@ def _find_script(words: Sequence[str]) -> str | None:
     return None
 
 
-def _list_programs(words: Sequence[str]) -> list[str]:
-    script = _find_script(words)
-    names = [*words[:1], *(_list_programs_of_script(script) if script else ())]
-    return [name for name in names if _PLAIN_NAME.fullmatch(name) and not name.startswith("-")]
-
-
-def _list_programs_of_script(script: str) -> list[str]:
+def _list_programs(script: str) -> list[str]:
     """Return the first word of each command. A script that chooses between commands needs none of them for sure."""
-    lexer = shlex.shlex(_EXIT_ON_FAILURE.sub(r"; \1", script), posix=True, punctuation_chars="();<>|&\n")
+    plain = _SUBSTITUTION.sub("$x", _EXIT_ON_FAILURE.sub(r"; \1", script))
+    lexer = shlex.shlex(plain, posix=True, punctuation_chars="();<>|&\n")
     lexer.whitespace, lexer.whitespace_split = " \t", True
     try:
         words = list(lexer)

@@ -10,8 +10,10 @@ from pyswarm.errors import Invalid
 from pyswarm.objects import Service, Task
 from pyswarm.operations.databases.idle_jobs import Job
 from pyswarm.operations.volumes.events import OnEvent
+from pyswarm.rules.data.engines import MARIADB
 from pyswarm.rules.data.versions import Server
-from pyswarm.specs import ContainerSpec, Mount, ServiceSpec
+from pyswarm.rules.databases.server_commands import list_needed_programs
+from pyswarm.specs import ContainerSpec, Mount, ServiceSpec, tag_of
 
 if TYPE_CHECKING:
     from pyswarm.client import Client
@@ -22,6 +24,12 @@ RowCounts = Mapping[str, int]
 """By the full name of the table or collection."""
 _ROOM_TO_CONVERT = 256 << 20
 """Bytes for the logs and system tables that a new server writes next to the old ones."""
+# A health check may be a script for bash, and use its builtins.
+_LIST_MISSING = r"""
+for name; do
+    { command -v "$name" || bash -c 'command -v "$0"' "$name"; } > /dev/null 2>&1 || echo "$name"
+done
+"""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -96,6 +104,22 @@ def in_place(convert: Convert, find_problems: Callable[[Change], Sequence[str]] 
         convert=convert,
         is_in_place=True,
     )
+
+
+async def probe_programs(job: Job, container: ContainerSpec) -> str:
+    """Return a line of `Facts` for each program that the container needs, and the job's image lacks."""
+    needed = list_needed_programs(container, await job.read_image())
+    missing = (await job.run(_LIST_MISSING, *needed)).split()
+    return "".join(f"missing={program}, which its {needed[program]} runs\n" for program in missing)
+
+
+def require_programs(change: Change) -> None:
+    """Raise Invalid if the upgraded service could not start, or never get healthy."""
+    advice = "change that in the same edit"
+    if change.new.server.engine == MARIADB.name:
+        advice += ". From 11 on, mysqladmin is mariadb-admin, mysql is mariadb, and mysqld is mariadbd"
+    if missing := change.facts.get("missing"):
+        refuse(change, [f"{tag_of(change.new.spec)} has no {', and no '.join(missing)}: {advice}"])
 
 
 def refuse(change: Change, problems: Sequence[str]) -> None:

@@ -26,7 +26,14 @@ from pyswarm.operations.databases.upgrade.containers import (
     with_recorded_image,
     with_server_of,
 )
-from pyswarm.operations.databases.upgrade.methods import Change, Facts, Method, Side
+from pyswarm.operations.databases.upgrade.methods import (
+    Change,
+    Facts,
+    Method,
+    Side,
+    probe_programs,
+    require_programs,
+)
 from pyswarm.operations.databases.upgrade.writers import find_writers, require_one_replica
 from pyswarm.operations.events import ignore
 from pyswarm.operations.volumes.events import OnEvent, Step, StepBegun
@@ -44,6 +51,7 @@ from pyswarm.rules.data.versions import (
     server_of,
 )
 from pyswarm.rules.databases.database_remedies import (
+    OWN_TOOLS,
     TO_CHANGE_ENGINE,
     can_pause,
     can_refill,
@@ -146,7 +154,10 @@ async def plan_upgrade(
     method = METHODS[files.engine]
     directory = method.find_directory(facts, old.directory)
     if directory is None:
-        raise _refusal(spec, files, f"{tag_of(spec)} does not say where it keeps its data")
+        raise Invalid(
+            f"service {spec.name} cannot be upgraded: {tag_of(spec)} sets no PGDATA, unlike the official image. "
+            f"To change its version, {OWN_TOOLS}"
+        )
     if isinstance(wanted, str):
         spec = _with_mount_for(spec, data.mount, directory)
     new = Side(server=server, spec=spec, mounts=_all_mounts(spec, anonymous), directory=clean_path(directory))
@@ -157,6 +168,7 @@ async def plan_upgrade(
 
 async def _complete_plan(client: Client, change: Change, method: Method) -> UpgradePlan:
     service = change.service
+    require_programs(change)
     needs = await method.check(client, change, await _find_old_task(client, change))
     main_place = containers.place_of(change.old.mounts, change.old.directory)
     if main_place is None:
@@ -304,6 +316,7 @@ async def _probe(client: Client, spec: ServiceSpec, data: _Data, old_files: str)
         client, spec, mounts, role="check", lifetime=PROBE_LIFETIME, resolve_image="always"
     ) as job:
         output = await job.run(_PROBE + METHODS[data.files.engine].probe, old_files)
+        output += await probe_programs(job, spec.task.container)
     lines = group_by((line.partition("=") for line in output.splitlines()), lambda line: line[0])
     facts = {name: [value for _, _, value in group] for name, group in lines.items()}
     return with_image_of(spec, job.task.spec), facts
