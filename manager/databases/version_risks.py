@@ -16,7 +16,7 @@ from pyswarm.objects.anonymous_volumes import clean_path
 from pyswarm.rules.data.c_libraries import find_c_library
 from pyswarm.rules.data.contents import place_of
 from pyswarm.rules.data.versions import Mismatch, server_of
-from pyswarm.rules.databases.database_remedies import describe_dump_steps, find_remedy
+from pyswarm.rules.databases.database_remedies import describe_conversion, find_remedy
 from pyswarm.rules.databases.database_versions import find_unreadable
 from pyswarm.rules.databases.sort_order import describe_harm, find_other_order
 from pyswarm.rules.tasks.states import running
@@ -106,8 +106,8 @@ def find_changed_c_libraries(staged: Staged) -> Iterator[Reason]:
             continue  # an earlier change has brought this library
         name = after.spec.name
         text = (
-            f"service {name} would run {describe_harm(change)}. Keep an image with {change.old}, or dump and load "
-            f"the data. {describe_dump_steps(after.spec, change.files)}"
+            f"service {name} would run {describe_harm(change)}. Keep an image with {change.old}, or convert "
+            f"the data. {describe_conversion(after.spec, change.files, change.path)}"
         )
         yield new_risk(RiskCode.SORT_ORDER_CHANGES, text, service=name, library=change.new)
 

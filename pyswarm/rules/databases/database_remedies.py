@@ -56,13 +56,18 @@ def find_remedy(service: Service, problem: Reason) -> str:
             return describe_way_back(service)
         case Mismatch.NEEDS_CONVERSION | Mismatch.SKIPS_SERIES:
             pass
+    files = DatabaseFiles(engine=problem.argument("engine"), version=problem.argument("version"))
+    return describe_conversion(spec, files, path, problem.argument("next_version"))
+
+
+def describe_conversion(spec: ServiceSpec, files: DatabaseFiles, path: str, next_version: str = "") -> str:
+    """Return how the files at a path of the container get to the image of `spec`."""
     mount = mount_at(spec.task.container.mounts, path)
     if not has_one_set_of_data(spec):
         return f"Each task has its own data: {OWN_TOOLS}"
     if not can_pause(spec) or (mount and not can_refill(mount)):
-        files = DatabaseFiles(engine=problem.argument("engine"), version=problem.argument("version"))
         return describe_dump_steps(spec, files)
-    return _describe_upgrade(spec, problem.argument("next_version"))
+    return _describe_upgrade(spec, next_version)
 
 
 def _describe_upgrade(spec: ServiceSpec, next_version: str) -> str:
@@ -90,6 +95,8 @@ def describe_way_back(service: Service) -> str:
 
 def describe_dump_steps(new: ServiceSpec, files: DatabaseFiles) -> str:
     """Return the commands that move the files to the image of `new` where `database upgrade` cannot."""
+    if files.engine == MONGODB.name:  # `load` refuses another version's dump
+        return "Run each release in turn on the files, and raise featureCompatibilityVersion after each"
     name, image = new.name, tag_of(new)
     dump, load = f"`pyswarm database dump {name} -o FILE`", f"`pyswarm database load {name} -i FILE`"
     if not can_pause(new):

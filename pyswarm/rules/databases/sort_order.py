@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
+import posixpath
 from collections.abc import Iterable
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 
 from pyswarm.objects import DatabaseFiles, MountContent
 from pyswarm.rules.data.c_libraries import find_c_library
@@ -16,6 +17,8 @@ class LibraryChange:
     files: DatabaseFiles
     old: str
     new: str
+    path: str = field(compare=False)
+    """The files' directory in the container."""
 
 
 def with_c_library(content: MountContent, task: TaskSpec) -> MountContent:
@@ -37,7 +40,9 @@ def find_other_order(
         if content.database and find_opening_image(task, content):
             old = content.database.c_library or _infer_library(content, earlier)
             if old and old != new:
-                return LibraryChange(content.database, old, new)
+                return LibraryChange(
+                    content.database, old, new, posixpath.join(content.target, content.database.path)
+                )
     return None
 
 

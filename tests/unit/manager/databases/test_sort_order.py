@@ -111,7 +111,7 @@ def test_another_library_is_a_risk(old, new, is_risk, reports_library, is_remove
         world.remove()
     texts = world.deploy(task_spec(new))
     assert len(texts) == is_risk
-    assert all("pyswarm database dump db" in text and "pyswarm database load db" in text for text in texts)
+    assert all("pyswarm database upgrade db" in text for text in texts)
 
 
 def test_the_node_knows_the_library_of_an_image_whose_spec_lacks_the_variables():
