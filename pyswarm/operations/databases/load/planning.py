@@ -24,7 +24,7 @@ from pyswarm.rules.data import engines
 from pyswarm.rules.databases.database_remedies import can_pause, has_one_set_of_data
 from pyswarm.rules.databases.dumps import mysql
 from pyswarm.rules.databases.dumps.framing import DumpHeader
-from pyswarm.rules.databases.dumps.loading import check_fit
+from pyswarm.rules.databases.dumps.loading import check_fit, check_image, expect_server
 from pyswarm.rules.databases.dumps.recognition import Dump
 from pyswarm.rules.tasks.states import age_order
 from pyswarm.specs import Mount
@@ -141,9 +141,12 @@ async def plan_load(client: Client, name: str, dump: Dump) -> LoadPlan:
     """Plan to replace a service's databases with a dump. Raises Invalid if that is known not to work."""
     target = await find_target(client, name)
     database, warnings = target.database, list[str]()
+    check_image(target.directory, database.name)
     server = await _ask_server(client, database)
     # The files' version says nothing about an image that has failed to open them.
-    check_fit(dump.header, server or DumpHeader(engine=database.files.engine), database.name)
+    check_fit(
+        dump.header, server or expect_server(database.service.spec.task, database.files.engine), database.name
+    )
     if mysql.has_random_root(database.service.spec.task.container.env):
         warnings.append(
             "root gets a new random password, which is not shown. To choose one, first set the root password's "

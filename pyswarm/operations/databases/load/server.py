@@ -79,7 +79,10 @@ async def make_files(
     async with running_job(client, on_node(spec, target.node_id), await_end=True) as task:
         server = await _await_server(client, task, target)
         check_fit(reader.dump.header, server, database.name)
-        load = Load(reader.dump, replace(server, databases=(plan.server or server).databases))
+        can_restrict = server.engine == engines.POSTGRESQL.name and bool(
+            await tools.run(client, task, scripts.command(postgresql.ASK_FOR_RESTRICT))
+        )
+        load = Load(reader.dump, replace(server, databases=(plan.server or server).databases), can_restrict)
         if load.lacks_database:
             raise Invalid(f"the dump names no database, and neither do the variables of {database.name}")
         accounts = carried.accounts or await tools.run(client, task, scripts.command(scripts.accounts))
@@ -89,9 +92,9 @@ async def make_files(
             await _load(client, task, target, load, reader, on_event)
             on_event(StepBegun(Step.FINISHING))
             await _report_missing_database(client, task, load, on_event)
-            output = await tools.run(client, task, scripts.command(scripts.finish, *load.arguments), accounts)
             if carried.settings:
                 await tools.run(client, task, ("tar", "-C", target.directory, "-xf", "-"), carried.settings)
+            output = await tools.run(client, task, scripts.command(scripts.finish, *load.arguments), accounts)
         except ToolFailed as error:
             raise reworded(error, f"cannot load the dump: {error}") from None
     if names := postgresql.list_accounts_not_in_dump(output):
@@ -99,6 +102,13 @@ async def make_files(
             Notice(
                 f"warning: the dump grants nothing to {', '.join(names)}, which it does not have. To give such an "
                 "account the privileges of one in the dump, run `GRANT role_in_dump TO account`"
+            )
+        )
+    if names := postgresql.list_locked_out(output):
+        on_event(
+            Notice(
+                f"warning: {', '.join(names)} cannot log in until your own pg_hba.conf has `md5` in place of "
+                "`scram-sha-256`, which rejects MD5 hashes"
             )
         )
     if load.renamed:

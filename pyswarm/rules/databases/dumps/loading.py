@@ -7,11 +7,14 @@ from dataclasses import dataclass
 
 from pyswarm.errors import Invalid
 from pyswarm.objects import DatabaseFiles
+from pyswarm.objects.anonymous_volumes import is_within
 from pyswarm.rules.data import engines
-from pyswarm.rules.data.versions import series_of
+from pyswarm.rules.data.versions import series_of, server_of
 from pyswarm.rules.databases.dumps.framing import DumpHeader
 from pyswarm.rules.databases.dumps.recognition import Dump
+from pyswarm.specs import TaskSpec
 
+_OTHER_IMAGES = {"/bitnami": "Bitnami", "/config/databases": "LinuxServer"}
 Edit = Callable[[bytes], bytes]
 """Gets each part of a dump in turn. A part has whole lines, each after its line break, unless a line is very long."""
 
@@ -21,6 +24,8 @@ class Load:
     dump: Dump
     server: DumpHeader
     """The server that gets the dump, with the databases that it had before."""
+    can_restrict: bool = False
+    """Whether the server's psql has the command `restrict`."""
 
     @property
     def renamed(self) -> str:
@@ -52,10 +57,34 @@ def describe(header: DumpHeader) -> str:
 
 
 def check_fit(dump: DumpHeader, server: DumpHeader, service: str) -> None:
-    """Raise Invalid if the dump is of another engine, or of a later series than the server."""
+    """Raise Invalid if the dump is of another engine, or of a series that the server does not take."""
     problem = f"the dump is of {describe(dump)}, but {service} runs {describe(server)}"
     if dump.engine != server.engine:
         raise Invalid(f"{problem}: load it into a service with the same engine")
     made, runs = series_of(dump.engine, dump.version), series_of(server.engine, server.version)
     if made and runs and made > runs:
         raise Invalid(f"{problem}: a dump loads only into the same version or a later one")
+    if made and runs and made != runs and dump.engine == engines.MONGODB.name:
+        raise Invalid(
+            f"{problem}, and MongoDB warns that a load into another version may corrupt the data: load it into "
+            "its own version, and then run `pyswarm database upgrade`"
+        )
+
+
+def expect_server(task: TaskSpec, engine: str) -> DumpHeader:
+    """Describe a server that does not answer, by its image. A tag such as `mysql:8` does not tell the series."""
+    server = server_of(task)
+    is_exact = (
+        server and server.engine == engine and (engine == engines.POSTGRESQL.name or "." in server.version)
+    )
+    return DumpHeader(engine=engine, version=server.version if server and is_exact else "")
+
+
+def check_image(directory: str, service: str) -> None:
+    """Raise Invalid if the files' directory is that of an image which initializes unlike the official ones."""
+    for path, vendor in _OTHER_IMAGES.items():
+        if is_within(directory, path):
+            raise Invalid(
+                f"cannot load into {service}: it needs an image that starts like the official one, and {vendor}'s "
+                "does not. Use the engine's own client through `pyswarm exec -i`"
+            )

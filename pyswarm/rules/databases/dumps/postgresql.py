@@ -5,7 +5,6 @@ from __future__ import annotations
 import re
 
 from pyswarm.errors import Invalid
-from pyswarm.protocol import release_numbers
 from pyswarm.rules.databases.dumps.loading import Edit, Load
 from pyswarm.rules.databases.dumps.scripts import ERROR_LIMIT, Tools
 
@@ -100,7 +99,7 @@ SQL
 _LOADING = r"""
 format=$1 user=$PGUSER owner=${2:-$PGUSER} renamed=$3
 export PGOPTIONS='-c log_statement=none -c log_min_duration_statement=-1 -c log_min_error_statement=panic
-    -c client_min_messages=error -c synchronous_commit=off'
+    -c client_min_messages=error -c synchronous_commit=off -c timescaledb.restoring=on'
 
 # A session cannot rename its own user, and a new name clears an MD5 password.
 rename_superuser() {
@@ -122,7 +121,9 @@ SQL
 }
 """
 
+# TimescaleDB's hooks and its scheduler must rest during a load. Any other server ignores the setting.
 _PREPARE = r"""
+echo 'ALTER SYSTEM SET timescaledb.restoring = on; SELECT pg_reload_conf();' | client
 if [ "$format" = cluster ]; then
     [ "$database" = postgres ] || echo 'DROP DATABASE :"name"' | client --set=name="$database"
     rename_superuser "$user" "$owner"
@@ -151,10 +152,29 @@ SELECT DISTINCT format('CREATE DATABASE %I TEMPLATE template0', name) FROM unnes
 WHERE name NOT IN (SELECT datname FROM pg_database) \gexec
 SQL
 client
+
+# This function fails if the dump has the catalog of another version of the extension.
+echo 'SELECT datname FROM pg_database WHERE datallowconn' | client | while IFS= read -r name; do
+    PGDATABASE=$name client > /dev/null <<'SQL'
+SELECT format('SELECT %s.timescaledb_post_restore()', extnamespace::regnamespace)
+FROM pg_extension WHERE extname = 'timescaledb' \gexec
+SQL
+done
 vacuumdb --all --analyze-only --quiet --no-password
-echo CHECKPOINT | client
+echo 'ALTER SYSTEM RESET timescaledb.restoring; CHECKPOINT;' | client
+
+# The method scram-sha-256 rejects an MD5 hash. The method md5 takes both, and still uses SCRAM wherever it can.
+hashed=$(echo "SELECT 'locked out=' || rolname FROM pg_authid WHERE rolcanlogin AND rolpassword ~ '^md5'" | client)
+rules=$(echo 'SHOW hba_file' | client) directory=$(echo 'SHOW data_directory' | client)
+if [ -n "$hashed" ] && grep -q '^[^#]*scram-sha-256' "$rules"; then
+    edited=$(sed 's/^\([^#]*[[:space:]]\)scram-sha-256/\1md5/' "$rules")
+    [ "$rules" -ef "$directory/pg_hba.conf" ] && printf '%s\n' "$edited" > "$rules" ||
+        grep -q '^[^#]*[[:space:]]md5' "$rules" || printf '%s\n' "$hashed"
+fi
 """
 
+ASK_FOR_RESTRICT = r"""! printf '%s\n' '\restrict key' | client 2> /dev/null || echo yes"""
+"""Prints something if psql has this command. It came to each major version in a minor release of 2025."""
 _RESTRICT = re.compile(rb"\n\\(?:un)?restrict [0-9A-Za-z]+\r?(?=\n|\Z)")
 _GRANTOR = re.compile(rb"(\nGRANT [^\n]*) GRANTED BY [^\n]*;")
 
@@ -170,8 +190,7 @@ class _ClusterEdit:
         self._superuser = re.compile(rb"\n(?:CREATE ROLE %s;|ALTER ROLE %s WITH [^\n]*)" % (role, role))
         # Only the first superuser may be named as a grantor without having the role itself.
         self._keeps_grantors = bool(source.user) and source.user == source.superuser
-        # An earlier minor version of psql may lack the command, which came in 2025.
-        self._keeps_restrict = release_numbers(source.version) <= release_numbers(load.server.version)
+        self._keeps_restrict = load.can_restrict
         self._has_ended = False
 
     def __call__(self, lines: bytes) -> bytes:
@@ -188,6 +207,11 @@ class _ClusterEdit:
 def list_accounts_not_in_dump(output: bytes) -> list[str]:
     """Return the accounts that the script `finish` has brought back without their privileges."""
     return re.findall(r"^not in dump=(.*)", output.decode(errors="replace"), re.MULTILINE)
+
+
+def list_locked_out(output: bytes) -> list[str]:
+    """Return the accounts with an MD5 hash that a pg_hba.conf outside the data rejects, from the output of `finish`."""
+    return re.findall(r"^locked out=(.*)", output.decode(errors="replace"), re.MULTILINE)
 
 
 def _make_edit(load: Load) -> Edit | None:

@@ -1,6 +1,7 @@
 """A dump is adapted to a server's names, and its rows are left as they are."""
 
 import subprocess
+from dataclasses import replace
 
 import pytest
 
@@ -51,6 +52,20 @@ def test_another_engine_and_an_earlier_series_are_refused(engine, version, cause
     check_fit(dump, DumpHeader(engine="mysql", version="8.4.0"), "db")
     with pytest.raises(Invalid, match=cause):
         check_fit(dump, DumpHeader(engine=engine, version=version), "db")
+
+
+def test_mongodb_takes_only_its_own_series():
+    dump = DumpHeader(engine="mongodb", version="7.0.14")
+    check_fit(dump, DumpHeader(engine="mongodb", version="7.0.2"), "db")
+    with pytest.raises(Invalid, match="database upgrade"):
+        check_fit(dump, DumpHeader(engine="mongodb", version="8.0.4"), "db")
+
+
+@pytest.mark.parametrize("can_restrict", [False, True])
+def test_restrict_is_left_out_unless_psql_has_it(can_restrict):
+    load = load_of(server("postgresql", "a", version="16.10"), server("postgresql", "a", version="17.5"))
+    apply = TOOLS["postgresql"].make_edit(replace(load, can_restrict=can_restrict))
+    assert (b"restrict" in apply(b"\n\\restrict key\nSELECT 1;\n\\unrestrict key")) is can_restrict
 
 
 def test_postgres_superuser_is_left_out_of_the_roles_but_not_of_the_rows():
