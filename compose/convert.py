@@ -33,6 +33,7 @@ from pyswarm.rules.tasks.node_paths import SHARED_LABEL
 from pyswarm.rules.validate import IMAGE, JOINING, MAX_CONFIG, MAX_SECRET
 from pyswarm.specs import (
     BIND_READ_ONLY,
+    DUMP_VOLUME_PATH,
     IMAGE_LABEL,
     OWN_NETWORKS,
     PROJECT_LABEL,
@@ -61,7 +62,6 @@ from pyswarm.status.note_codes import NoteCode
 
 _CONDITIONS = {"no": "none", "always": "any", "unless-stopped": "any"}
 """Values of `restart` that Docker Compose also accepts as a restart policy's condition."""
-_DUMP_VOLUME_PATH = "/run/pyswarm-dumps"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -276,7 +276,9 @@ class _Converter:
             volumes_move_after=extra.volumes_move_after,
             rebalance=extra.rebalance,
             domains=tuple(convert_domains.route(each, service, self._secret_name) for each in extra.domains),
-            dump=extra.dump,
+            dump=bool(extra.dump),
+            dump_app_only=extra.dump == "app-only",
+            ended=("dump",) if extra.dump is False else (),
             pre_deploy=tuple(extra.pre_deploy or ()),
             auto_update=extra.auto_update.every if extra.auto_update is not None else None,
         )
@@ -597,7 +599,7 @@ class _Converter:
                 known.add(mount.target)
                 mounts.append(mount)
         if dumps := self._dump_volume(name, service):
-            mounts.append(Mount(source=dumps.name, target=_DUMP_VOLUME_PATH, volume_labels=dumps.labels))
+            mounts.append(Mount(source=dumps.name, target=DUMP_VOLUME_PATH, volume_labels=dumps.labels))
         return tuple(mounts)
 
     def _dump_volume(self, name: str, service: model.Service) -> VolumeSpec | None:

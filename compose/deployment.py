@@ -13,6 +13,7 @@ from pyswarm.errors import Invalid, PyswarmError
 from pyswarm.identity.stack_names import stack_filter
 from pyswarm.images.references import tagged
 from pyswarm.objects import Checkpoint, Config, Network, Secret, Service, Volume
+from pyswarm.rules.databases.dump_setting import keep_dumps
 from pyswarm.specs import ServiceSpec, with_container
 from pyswarm.status.risks import name_refusing, select_questions
 
@@ -169,6 +170,8 @@ async def planned(
         warnings = ("this plan does not compare values: that requires the operator role",)
     versions = presume_versions(specs, current) if refused else versions_in(request, answer)
     specs = _with_kept_protection(specs, answer)
+    live = {service.spec.name: service.spec for service in current.services}
+    specs = replace(specs, services=tuple(keep_dumps(live.get(spec.name), spec) for spec in specs.services))
     services = {each.name: each for each in answer.actions if each.kind == "service"}
     images = {name: each.image for name, each in services.items() if each.image}
     pinned = (with_container(s, image=images.get(s.name, s.task.container.image)) for s in specs.services)

@@ -14,6 +14,7 @@ from compose.shapes import (
     Bool,
     Custom,
     Duration,
+    Enum,
     Float,
     Int,
     ListOf,
@@ -421,6 +422,11 @@ def _read_bool_or_span(node: Node, path: str, report: Report) -> Node:
     return (Bool() if is_bool else Duration()).read(node, path, report)
 
 
+def _read_dump(node: Node, path: str, report: Report) -> Node:
+    return node if node.value == "app-only" else Bool().read(node, path, report)
+
+
+DUMP: Shape[bool | str] = Custom("true, false or app-only", _read_dump, NumberOrObj(Bool(), Enum("app-only")))
 BOOL_OR_SPAN: Shape[bool | float] = Custom(
     "true, false or a duration such as 14d", _read_bool_or_span, NumberOrObj(Bool(), Duration())
 )

@@ -16,6 +16,7 @@ from compose.forms import (
     COMMAND,
     COUNT,
     DNS,
+    DUMP,
     EXTRA_HOSTS,
     FAILOVER,
     FRACTION,
@@ -506,8 +507,9 @@ class Pyswarm(Part, extensions=False):
     """A command that `stack deploy` runs once with the new image, before it changes any service."""
     auto_update = maybe(of(AutoUpdate))
     """Deploys the image's tag again when it points to a new digest. Only in stacks."""
-    dump = BOOL
-    """Adds a dump of the service's PostgreSQL, MySQL, MariaDB or MongoDB to each backup. Default: `false`."""
+    dump = maybe(DUMP)
+    """Adds a dump of the service's PostgreSQL, MySQL, MariaDB or MongoDB to each backup. `app-only` needs no root
+    password for MySQL or MariaDB, and `false` ends the dumps. Default: `false`."""
     cloud_metadata = BOOL
     """Lets the service reach the [cloud's metadata service](../concepts/security.md#a-clouds-metadata-service), and so
     use its node's instance role. Only for administrators. Default: `false`."""

@@ -65,6 +65,8 @@ class Healthcheck(Message):
     start_interval: float | None = None
 
 
+DUMP_VOLUME_PATH = "/run/pyswarm-dumps"
+"""Where a service without a named volume has the one whose backups carry its dumps."""
 BIND_READ_ONLY: Mapping[str, str] = {"writable": "top", "readonly": "whole"}
 """Maps the `recursive` setting of a bind mount to `Mount.bind_read_only`."""
 
@@ -780,6 +782,10 @@ class ServiceSpec(Message):
     canary: Canary | None = None
     dump: bool = False
     """Whether each backup of the service's volumes also gets a dump of its database."""
+    dump_app_only: bool = False
+    """Whether that dump has only what the app's user of MySQL or MariaDB sees."""
+    ended: tuple[str, ...] = ()
+    """The settings that a change turns off explicitly, which can only be `dump`. Leaving it out keeps it."""
 
 
 def base_name(spec: SecretSpec | ConfigSpec | ServiceSpec | NetworkSpec | VolumeSpec) -> str:

@@ -51,8 +51,15 @@ def database() -> None:
 @click.option("-o", "--output", default="-", metavar="FILE", help="Write to a file, instead of STDOUT.")
 @click.option("--snapshot", metavar="ID", help="Get the dump from this backup, or from the `latest`.")
 @at_option
+@click.option(
+    "--app-only",
+    is_flag=True,
+    help="Dump only the databases of MySQL's or MariaDB's app user, which needs no root password.",
+)
 @connected
-async def dump(client: Client, name: str, output: str, snapshot: str | None, at: str | None) -> None:
+async def dump(
+    client: Client, name: str, output: str, snapshot: str | None, at: str | None, app_only: bool
+) -> None:
     """Dump all databases and roles of a PostgreSQL, MySQL, MariaDB or MongoDB service.
 
     The service keeps running. The tools in its own image make the dump, with the credentials in its variables.
@@ -61,6 +68,10 @@ async def dump(client: Client, name: str, output: str, snapshot: str | None, at:
     if output == "-" and sys.stdout.isatty():
         raise Invalid("refusing to write a dump to a terminal: use -o FILE, or redirect the output")
     if snapshot is not None or at is not None:
+        if app_only:
+            raise click.UsageError(
+                "--app-only makes a new dump, and cannot be combined with --snapshot or --at"
+            )
         reference = selected_backup(LATEST if snapshot is None else snapshot, at)
         with _writing(output, f"reading the dump of {name}") as write:
             backup = await extract_dump(client, name, reference, write)
@@ -68,12 +79,9 @@ async def dump(client: Client, name: str, output: str, snapshot: str | None, at:
         return
     source = await find_database(client, name)
     with _writing(output, f"dumping {source.name}") as write:
-        dumped = await dump_database(client, source, write)
+        dumped = await dump_database(client, source, write, app_only=app_only)
     if not dumped["has_roles"]:
-        warn(
-            "warning: the dump has no accounts, and only the databases of the app's user, because the service's "
-            "variables do not give root's password"
-        )
+        warn("the dump has no accounts, and only the databases of the app's user")
     if output != "-":  # in a pipe, this line would interrupt the question of `load`
         size = human.decimal_size(dumped["size"])
         click.echo(f"Dumped {source.name} ({engines.describe(source.files)}) to {output}: {size}")

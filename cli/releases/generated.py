@@ -112,7 +112,7 @@ class _Writer:
             schedule=cron
             and present(cron=cron.schedule, time_zone=cron.time_zone, concurrency=cron.concurrency),
             volumes_per_slot=spec.volumes_per_slot,
-            dump=spec.dump,
+            dump="app-only" if spec.dump_app_only else spec.dump,
             cloud_metadata=container.cloud_metadata,
             pre_deploy=list(spec.pre_deploy),
             domains=[self._domain(route) for route in spec.domains],

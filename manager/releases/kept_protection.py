@@ -1,4 +1,4 @@
-"""Completes a deploy with the guards, replicas and backups that its files leave out."""
+"""Completes a deploy with the guards, replicas, backups and dumps that its files leave out."""
 
 from __future__ import annotations
 
@@ -14,6 +14,7 @@ from pyswarm.api import DeployRequest
 from pyswarm.docker.labels import CONFIG_HASH_LABEL
 from pyswarm.identity.stack_names import stack_of
 from pyswarm.objects import Reason, Volume
+from pyswarm.rules.databases.dump_setting import describe_kept_dumps, keep_dumps
 from pyswarm.rules.domains.exposure import keep_in_deploy, keep_in_previews
 from pyswarm.rules.domains.private_domains import describe_kept_guards, describe_kept_preview_guards
 from pyswarm.rules.volumes.volume_groups import declared_followers
@@ -36,6 +37,9 @@ def complete(
     }
     services = keep_in_deploy(running, request.services, own, removed, {**last_files, **unchanged})
     notices = describe_kept_guards(running, request.services, services, removed)
+    guarded, services = services, tuple(keep_dumps(_read_spec(view, spec.name), spec) for spec in services)
+    for spec, completed in zip(guarded, services, strict=True):
+        notices += describe_kept_dumps(spec, completed)
 
     previews = request.previews
     if previews and (live := own_settings(view, request.stack)):
@@ -45,6 +49,11 @@ def complete(
 
     volumes, volume_notices = _complete_volumes(view, request)
     return replace(request, services=services, previews=previews, volumes=volumes), notices + volume_notices
+
+
+def _read_spec(view: View, name: str) -> ServiceSpec | None:
+    service = view.service_named(name)
+    return service.spec if service and not service.pending_delete else None
 
 
 def _has_same_hash(live: ServiceSpec, wanted: ServiceSpec) -> bool:

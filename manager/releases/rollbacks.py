@@ -30,6 +30,7 @@ from pyswarm.identity.stack_names import has_stack_label
 from pyswarm.identity.workloads import recorded_stack
 from pyswarm.objects import Reason, StackRevision, UpdateStatus, Volume
 from pyswarm.rules.databases.database_versions import find_unreadable
+from pyswarm.rules.databases.dump_setting import describe_kept_dumps, keep_dumps
 from pyswarm.rules.domains.exposure import keep_in_rollback
 from pyswarm.rules.domains.private_domains import describe_kept_guards
 from pyswarm.rules.services.change_sentences import sentences
@@ -253,14 +254,18 @@ def _restore(
 def _keep_guards(
     view: View, restored: Sequence[ServiceSpec], removed: Set[str], in_stack: Specs
 ) -> tuple[tuple[ServiceSpec, ...], list[Reason]]:
-    """Return the services to deploy, and notices about the guards that stay."""
+    """Return the services to deploy, and notices about the guards and dumps that stay."""
     running, touched = read_routed_specs(view), removed | {spec.name for spec in restored}
     # One of these may get a removed service's requests, and then needs its guard.
     others = [spec for name, spec in in_stack.items() if name not in touched and spec.domains]
     wanted = (*restored, *others)
     kept = keep_in_rollback(running, wanted, removed)
-    services = tuple(spec for spec in kept if spec not in others)
-    return services, describe_kept_guards(running, wanted, kept, removed)
+    services, notices = list[ServiceSpec](), list(describe_kept_guards(running, wanted, kept, removed))
+    for spec in kept:
+        if spec not in others:
+            services.append(keep_dumps(in_stack.get(spec.name), spec))
+            notices += describe_kept_dumps(spec, services[-1])
+    return tuple(services), notices
 
 
 def _restored_commit(

@@ -40,6 +40,7 @@ from pyswarm.objects import (
     UpdateStatus,
 )
 from pyswarm.rules import validate
+from pyswarm.rules.databases.dump_setting import describe_kept_dumps, keep_dumps
 from pyswarm.rules.domains.exposure import keep_in_rollback, keep_in_service
 from pyswarm.rules.domains.private_domains import describe_kept_guards
 from pyswarm.rules.services import canary
@@ -147,8 +148,9 @@ def update_service(
     The service gets a new version even if the spec is unchanged, so that the client can see that its update was
     accepted. `commanded` is as in UpdateRequest.
     """
-    kept = keep_in_service(service.spec.domains, spec)
+    kept = keep_dumps(service.spec, keep_in_service(service.spec.domains, spec))
     tx.kept_guards += describe_kept_guards({spec.name: service.spec}, [spec], [kept])
+    tx.kept_guards += describe_kept_dumps(spec, kept)
     changed = changed_service(tx, service, kept, force=force, commanded=commanded)
     if changed is service:
         changed = replace(service, same_updates=service.same_updates + 1)
@@ -324,7 +326,9 @@ def rollback_service(tx: Transaction, service: Service) -> Service:
     running, wanted = read_routed_specs(tx.view), [service.previous_spec]
     kept = keep_in_rollback(running, wanted)
     tx.kept_guards += describe_kept_guards(running, wanted, kept)
-    changed = _with_new_spec(tx, service, resolved(tx.view, kept[0]), update)
+    spec = keep_dumps(service.spec, kept[0])
+    tx.kept_guards += describe_kept_dumps(kept[0], spec)
+    changed = _with_new_spec(tx, service, resolved(tx.view, spec), update)
     mounted_volumes.create_missing(tx, changed.spec)
     check_addresses(tx, changed)
     return changed

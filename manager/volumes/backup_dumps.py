@@ -57,7 +57,9 @@ def plan_dumps(view: View, volumes: Sequence[Volume], now: float) -> DumpPlan:
             plan.obstacles.append(f"cannot dump {name}: no mount holds a database of {SUPPORTED}")
             plan.is_early |= now < task.status.started_at + REPORT_WAIT
         else:
-            request = DumpDatabase(task=task.id, engine=content.database.engine)
+            request = DumpDatabase(
+                task=task.id, engine=content.database.engine, app_only=service.spec.dump_app_only
+            )
             plan.dumps.append(PlannedDump(name, _choose_volume(task, content.target, volumes), request))
     return plan
 

@@ -30,7 +30,7 @@ from pyswarm.rules.tasks.states import live
 from pyswarm.rules.volumes.changed_files import holds_unchanged_file
 from pyswarm.rules.volumes.left_data import MountTable
 from pyswarm.rules.volumes.volume_owners import display_name
-from pyswarm.specs import Mount
+from pyswarm.specs import DUMP_VOLUME_PATH, Mount
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
 
@@ -132,7 +132,9 @@ def _holds_data(volume: Volume) -> bool:
 
 
 def _written(task: Task) -> Iterator[Mount]:
-    return (mount for mount in mounts_of(task) if volume_name(task, mount) and not mount.read_only)
+    """The volume that only carries a service's dumps into its backups has no data."""
+    mounts = (mount for mount in mounts_of(task) if not mount.read_only and mount.target != DUMP_VOLUME_PATH)
+    return (mount for mount in mounts if volume_name(task, mount))
 
 
 def _uses_in_tasks(view: View, services: Iterable[Service]) -> dict[str, dict[tuple[str, str], VolumeUse]]:

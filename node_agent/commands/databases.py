@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import partial
 from pathlib import Path
 
@@ -54,6 +54,10 @@ class DatabaseCommands:
             raise NotFound(f"task {request.task} is not on this node")
         if tools is None:
             raise Invalid(f"cannot dump {request.engine}: it is not {SUPPORTED}")
+        if request.app_only:
+            if not tools.app_login:
+                raise Invalid(f"cannot dump {task.service_name}: `app-only` is only for MySQL and MariaDB")
+            tools = replace(tools, login=tools.login + tools.app_login)
         checksum = Checksum()
 
         async def add(data: bytes) -> None:
@@ -61,6 +65,12 @@ class DatabaseCommands:
             await write(data)
 
         header = DumpHeader.from_description(request.engine, await self._describe(task, tools))
+        if not (header.superuser or request.app_only):
+            raise Invalid(
+                f"cannot dump all of {task.service_name}, because its variables do not give root's password. Set it "
+                "there, or dump only the app's databases, without accounts: add `--app-only`, or for backups write "
+                "`dump: app-only`"
+            )
         await add(header.to_line())
         await self._run(task, tools.command(tools.dump), add)
         await add(checksum.trailer())

@@ -143,10 +143,11 @@ def shell(cluster, command):
     )
 
 
-def copy(source, target):
+def copy(source, target, options=""):
     """Run `dump | load`, and return what both have printed."""
     result = shell(
-        source.cluster, f"{PYSWARM} database dump {source.name} | {PYSWARM} database load {target.name}"
+        source.cluster,
+        f"{PYSWARM} database dump {options} {source.name} | {PYSWARM} database load {target.name}",
     )
     output = result.stdout + result.stderr
     assert result.returncode == 0, output
@@ -402,7 +403,9 @@ def test_a_random_root_password_does_not_hinder_a_copy(deploy, image):
     shop.wait().query(f"{ROWS} CREATE VIEW v AS SELECT n, name FROM t")
     staging.wait()
 
-    assert "has no accounts" in copy(shop, staging)
+    refused = shop.cluster.run_cli("database", "dump", shop.name)
+    assert (refused.returncode, refused.stdout, "--app-only" in refused.stderr) == (1, "", True)
+    assert "has no accounts" in copy(shop, staging, "--app-only")
 
     assert staging.query("SELECT name FROM v ORDER BY n") == LOADED
     without_password = staging.cluster.run_cli(

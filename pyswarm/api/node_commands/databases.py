@@ -24,3 +24,5 @@ class DumpDatabase(NodeRequest[Dumped]):
     task: str
     engine: str
     """An `Engine.name`."""
+    app_only: bool = False
+    """Whether the app's user makes the dump. Otherwise it fails unless the superuser can log in."""

@@ -17,22 +17,24 @@ if TYPE_CHECKING:
     from pyswarm.client import Client
 
 
-def _request(database: Database) -> tuple[DumpDatabase, str]:
+def _request(database: Database, *, app_only: bool) -> tuple[DumpDatabase, str]:
     task = database.running_task()
-    return DumpDatabase(task=task.id, engine=database.files.engine), task.node_id
+    return DumpDatabase(task=task.id, engine=database.files.engine, app_only=app_only), task.node_id
 
 
-async def dump_database(client: Client, database: Database, write: Callable[[bytes], object]) -> Dumped:
+async def dump_database(
+    client: Client, database: Database, write: Callable[[bytes], object], *, app_only: bool = False
+) -> Dumped:
     """Pass a dump of all databases and roles to `write`. The leader records its time in `Service.dumped_at`.
 
     After an error, what was written lacks the trailer, so that it cannot be loaded."""
-    request, node = _request(database)
+    request, node = _request(database, app_only=app_only)
     return await node_client.ask_streaming(client, request, write, node=node)
 
 
 def stream_dump(client: Client, database: Database) -> AsyncGenerator[bytes]:
-    """Yield the chunks that `dump_database` writes. The caller must close the generator."""
-    request, node = _request(database)
+    """Yield the chunks that `dump_database` writes, as far as the service's `dump` asks. The caller must close it."""
+    request, node = _request(database, app_only=database.service.spec.dump_app_only)
     return node_client.pieces(client, request, node=node)
 
 

@@ -56,3 +56,38 @@ def test_a_missing_database_is_awaited_after_a_start_and_then_reported(swarm, pr
     assert plan(swarm, now=0.0).is_early
     assert not plan(swarm).is_early
     assert "no mount holds a database" in plan(swarm).obstacles[0]
+
+
+@pytest.mark.parametrize("source", ["data", "/srv/db"])
+def test_only_an_explicit_value_ends_the_dumps(swarm, project, source):
+    def write(**setting):
+        db = postgres(16, f"{source}:{DATA}", **({"x-pyswarm": setting} if setting else {}))
+        stack_releases.write(project, {"db": db}, name="shop", volumes={"data": {}})
+
+    write()
+    swarm("stack", "deploy")
+    write(dump="app-only")
+    swarm("stack", "deploy")
+    before = stack_releases.specs(swarm)
+
+    assert "`dump: false`" in swarm("stack", "rollback", "shop").stderr
+    write()
+    assert "nothing to do" in swarm("stack", "plan").stdout
+    assert "`dump: false`" in swarm("stack", "deploy").stderr
+    assert stack_releases.specs(swarm) == before
+    report_content(swarm, "shop_db", DATA, POSTGRES_16)
+    assert [dump.request.app_only for dump in plan(swarm).dumps] == [True]
+
+    write(dump=False)
+    swarm("stack", "deploy")
+    assert not stack_releases.specs(swarm)["shop_db"].dump
+    assert "nothing to do" in swarm("stack", "plan").stdout
+
+
+def test_a_load_into_an_image_that_initializes_differently_stops_nothing(swarm, project):
+    db = postgres(16, "data:/bitnami/postgresql")
+    stack_releases.write(project, {"db": db}, name="shop", volumes={"data": {}})
+    (project / "dump").write_text("-- PostgreSQL database dump\n-- PostgreSQL database dump complete\n")
+    swarm("stack", "deploy")
+    report_content(swarm, "shop_db", "/bitnami/postgresql", POSTGRES_16)
+    assert "Bitnami's" in swarm("database", "load", "shop_db", "-i", "dump", code=1).stderr

@@ -56,6 +56,12 @@ show_grants() {
 }
 """
 
+_APP_LOGIN = r"""
+[ -n "$user" ] || fail "its variables name no user for the app"
+login=$user
+MYSQL_PWD=$(image_setting PASSWORD)
+"""
+
 # Accounts that have a default role come last, because the role must exist.
 _MYSQL = r"""
 client_program=mysql dump_program=mysqldump dump_options=--set-gtid-purged=OFF
@@ -115,6 +121,14 @@ while IFS= read -r name; do
 done <<END
 $names
 END
+# Only MariaDB has such tables. Its tool fails on those whose history is by transaction, and not by time.
+versioned=$(echo "SELECT CONCAT(table_schema, '.', table_name) FROM information_schema.tables
+    WHERE table_type = 'SYSTEM VERSIONED' AND table_schema != 'mysql' LIMIT 1" | client)
+if [ -n "$versioned" ]; then
+    "$dump_program" --help | grep -q dump-history ||
+        fail "the history of table $versioned would be missing: run pyswarm database upgrade to 10.11 or later"
+    dump_options=--dump-history
+fi
 echo 'SET NAMES utf8mb4;'
 [ "$login" != root ] || show_accounts "user != 'root'"
 [ $# = 0 ] || connect "$dump_program" $dump_options --single-transaction --routines --events --hex-blob \
@@ -266,6 +280,7 @@ _tools = partial(
     load=_UNLOGGED + _LOAD,
     finish=_UNLOGGED + _FINISH,
     make_edit=_make_edit,
+    app_login=_APP_LOGIN,
     settings="mysqld-auto.cnf *.pem",
 )
 MYSQL_TOOLS = _tools(login=_MYSQL + _LOGIN)

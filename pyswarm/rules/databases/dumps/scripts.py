@@ -67,6 +67,8 @@ class Tools:
     finish: str
     make_edit: Callable[[Load], Edit | None]
     """Returns what adapts the dump's text to the server."""
+    app_login: str = ""
+    """Follows `login` to log in as the app's user instead, if the image's variables name one besides the superuser."""
     settings: str = ""
     """Shell patterns for the files in the data directory that are configuration, and so outlast a load."""
 
