@@ -2,8 +2,8 @@
 
 Put these files in a directory, and name it in PYSWARM_OFFICIAL_ENTRYPOINTS:
 
-- `postgres.sh`: `docker-entrypoint.sh` of the repository docker-library/postgres.
-- `mariadb-10.11.sh` and `mariadb-11.8.sh`: each version's `docker-entrypoint.sh` of MariaDB/mariadb-docker.
+- `postgres.sh`: `docker-entrypoint.sh` at the top of https://github.com/docker-library/postgres.
+- `mariadb-10.11.sh` and `mariadb-11.8.sh`: `VERSION/docker-entrypoint.sh` of https://github.com/MariaDB/mariadb-docker.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ VARIABLE = "PYSWARM_OFFICIAL_ENTRYPOINTS"
 needs_entrypoints = pytest.mark.skipif(VARIABLE not in os.environ, reason=f"needs {VARIABLE}: see {__name__}")
 # Like Immich's, this image names a file in its CMD that only its entrypoint writes.
 _WRITES_SETTINGS = """#!/bin/sh
-printf '%s\\n' "shared_preload_libraries = pgaudit" "listen_addresses = '*'" > /etc/generated.conf
+printf '%s\\n' "shared_preload_libraries = LIBRARY" "listen_addresses = '*'" > /etc/generated.conf
 exec docker-entrypoint.sh "$@"
 """
 
@@ -50,7 +50,7 @@ def _make(path: Path, name: str, script: Path) -> None:
     settings = json.loads(path.with_name("config.json").read_text())["config"]
     if plain not in images.IMAGES:
         with tarfile.open(layers[1], "w") as file:
-            settings = servers.add_postgres(major, Layer(file))
+            settings = _add_old_postgres(Layer(file), major)
 
     with tarfile.open(layers[2], "w") as file:
         layer = Layer(file)
@@ -65,9 +65,9 @@ def _make(path: Path, name: str, script: Path) -> None:
         if variant == "alpine":  # a locale that sorts by bytes stands in for musl
             layer.copy(Path("/usr/lib/locale/C.utf8/LC_COLLATE"), "/usr/lib/locale/en_US.utf8/LC_COLLATE")
             settings["Env"] = [entry.partition("-1.pgdg")[0] for entry in settings["Env"]]
-        if variant == "pgaudit":
-            _add_pgaudit(layer, major)
-            layer.text("/usr/local/bin/start.sh", _WRITES_SETTINGS, 0o755)
+        if variant in ("pgaudit", "timescaledb"):
+            _add_extension(layer, major, variant)
+            layer.text("/usr/local/bin/start.sh", _WRITES_SETTINGS.replace("LIBRARY", variant), 0o755)
             settings |= {
                 "Entrypoint": ["start.sh"],
                 "Cmd": ["postgres", "-c", "config_file=/etc/generated.conf"],
@@ -75,11 +75,23 @@ def _make(path: Path, name: str, script: Path) -> None:
     write_archive(path, name, layers, settings)
 
 
-def _add_pgaudit(layer: Layer, major: str) -> None:
-    """This extension loads only through shared_preload_libraries. Debian has it for its own PostgreSQL."""
-    root = packages.from_debian(f"postgresql-{major}-pgaudit", {"15": "bookworm", "17": "trixie"}[major])
-    for file in (root / f"usr/lib/postgresql/{major}/lib").glob("pgaudit.so"):
+def _add_old_postgres(layer: Layer, major: str) -> dict[str, object]:
+    """Like `servers.add_postgres`, for a version that conda-forge has without pgvector."""
+    home = f"/usr/lib/postgresql/{major}"
+    root = packages.from_conda_forge([f"postgresql={major}"], home)
+    programs = [*root.glob("bin/pg_*"), *(root / "bin" / name for name in servers.POSTGRES_PROGRAMS)]
+    modules = [path for path in root.glob("lib/*.so") if not path.name.startswith("lib")]
+    servers._add_programs(layer, [*programs, *modules], root, home)
+    servers._add_postgres_share(layer, root / "share", f"{home}/share", "/var/run/postgresql, /tmp")
+    layer.link(f"{home}/share/zoneinfo", "/usr/share/zoneinfo")
+    return servers._finish_postgres(layer, major, root / "bin/postgres")
+
+
+def _add_extension(layer: Layer, major: str, name: str) -> None:
+    """Add an extension that loads only through shared_preload_libraries. Debian has it for its own PostgreSQL."""
+    root = packages.from_debian(f"postgresql-{major}-{name}", {"15": "bookworm", "17": "trixie"}[major])
+    for file in (root / f"usr/lib/postgresql/{major}/lib").glob(f"{name}*.so"):
         layer.copy(file, f"/{file.relative_to(root)}")
     share = f"/usr/share/postgresql/{major}" if major == "15" else f"/usr/lib/postgresql/{major}/share"
-    for file in (root / f"usr/share/postgresql/{major}/extension").glob("pgaudit*"):
+    for file in (root / f"usr/share/postgresql/{major}/extension").glob(f"{name}*"):
         layer.copy(file, f"{share}/extension/{file.name}")

@@ -129,6 +129,35 @@ def test_a_role_with_an_md5_password_logs_in_after_a_load(deploy, tmp_path):
     assert psql(new, "SELECT current_setting('timescaledb.restoring', true)") == ""
 
 
+def test_a_hypertable_is_loaded(deploy, tmp_path):
+    shop = deploy("series", "postgres:17-timescaledb")
+    days = "SELECT date '2026-01-01' + n FROM generate_series(1, 30) n"
+    psql(shop, "CREATE EXTENSION timescaledb; CREATE TABLE t (at timestamptz PRIMARY KEY)")
+    psql(shop, f"SELECT create_hypertable('t', 'at'); INSERT INTO t {days}")
+    shop.succeed("database", "dump", "series_db", "-o", str(tmp_path / "dump"))
+
+    shop.succeed("database", "load", "series_db", "-i", str(tmp_path / "dump"))
+
+    psql(shop, "INSERT INTO t VALUES ('2027-01-01')")
+    rows = "SELECT count(*), (SELECT count(*) FROM ONLY t), current_setting('timescaledb.restoring') FROM t"
+    assert psql(shop, rows) == "31|0|off"
+
+
+def test_mariadb_without_roots_password_is_dumped_only_for_the_app(deploy, tmp_path):
+    variables = {"DATABASE": "shop", "USER": "shop", "PASSWORD": "secret", "RANDOM_ROOT_PASSWORD": "1"}
+    shop = deploy("random", "mariadb:11.8", environment={f"MARIADB_{k}": v for k, v in variables.items()})
+    mariadb(shop, HISTORY)
+    dump = ("database", "dump", "random_db", "-o", str(tmp_path / "dump"))
+
+    assert "`--app-only`" in shop.fail(*dump)
+    assert not (tmp_path / "dump").exists()
+    shop.succeed(*dump, "--app-only")
+
+    mariadb(shop, "DROP TABLE prices")
+    shop.succeed("database", "load", "random_db", "-i", str(tmp_path / "dump"))
+    assert mariadb(shop, PRICES) == "20\t10,20"
+
+
 def test_mariadb_keeps_its_history_and_is_not_upgraded_to_a_failing_health_check(deploy, tmp_path):
     check = {"test": "mysqladmin ping -h 127.0.0.1 || exit 1", "interval": "1s", "retries": 99}
     shop = deploy("maria", "mariadb:10.11", "mariadb:11.8", healthcheck=check)
