@@ -1,0 +1,146 @@
+"""A stack with PostgreSQL on one node and uploads on another returns to earlier times, code and data together."""
+
+from __future__ import annotations
+
+import signal
+import subprocess
+import time
+from pathlib import Path
+
+import pytest
+
+from pyswarm.objects import NodeState
+from tests.databases import images
+from tests.e2e.cluster import busybox_context, until
+from tests.e2e.database_upgrades import DATA, Project
+from tests.e2e.lab_cluster import LabCluster
+
+pytestmark = [pytest.mark.e2e, pytest.mark.root, pytest.mark.extended, pytest.mark.timeout(1500)]
+
+ACCEPT = ("--accept", "writes-lost")
+
+
+class Site(Project):
+    """Each order is a row and a file. The app's image, variable and secret all name its release."""
+
+    def __init__(self, cluster: LabCluster, directory: Path) -> None:
+        db = {
+            "image": "postgres:15",
+            "environment": {"POSTGRES_USER": "shop", "POSTGRES_PASSWORD": "secret"},
+            "volumes": [f"data:{DATA}"],
+            "healthcheck": {"test": "pg_isready -h 127.0.0.1", "interval": "1s", "retries": 90},
+            "deploy": {"placement": {"constraints": ["node.labels.db == yes"]}},
+        }
+        super().__init__(cluster, directory, "shop", db)
+        self.app = {
+            "build": "busybox-image",
+            "stop_signal": "SIGKILL",
+            "environment": {"RELEASE": "${RELEASE}"},
+            "secrets": ["key"],
+            "volumes": ["uploads:/uploads"],
+            "depends_on": {"db": {"condition": "service_healthy"}},
+            "deploy": {"placement": {"constraints": ["node.role == manager"]}},
+        }
+        self.file["services"]["app"] = self.app
+        self.file["volumes"]["uploads"] = {}
+        self.file["secrets"] = {"key": {"file": "key.txt"}}
+
+    def release(self, name: str) -> None:
+        (self.directory / "busybox-image/release").write_text(f"{name}\n")
+        (self.directory / "key.txt").write_text(f"{name}\n")
+        self.succeed("stack", "env", "set", "shop", f"RELEASE={name}")
+        self.succeed("deploy")
+
+    def sql(self, statement: str) -> str:
+        return self.shell('psql -qAt -U shop -c "$1"', statement)
+
+    def order(self, name: str) -> None:
+        self.shell('touch "/uploads/$1"', name, service="app")
+        self.sql(f"CREATE TABLE IF NOT EXISTS orders (name text); INSERT INTO orders VALUES ('{name}')")
+
+    def state(self) -> tuple[str, str, str]:
+        """Return the release, the rows and the files."""
+        seen = self.shell("cat /release /run/secrets/key; echo $RELEASE; ls /uploads", service="app").split()
+        (release,) = set(seen[:3])
+        return release, self.sql("SELECT string_agg(name, '' ORDER BY name) FROM orders"), "".join(seen[3:])
+
+    def interrupt_restore(self, step: str, *arguments: str) -> str:
+        """Press Ctrl-C once a restore has announced the step, and return the rest of its output."""
+        machine = self.cluster.first
+        with subprocess.Popen(
+            machine.argv(["pyswarm", "stack", "restore", "shop", *ACCEPT, *arguments]),
+            env=machine.environment,
+            stdin=subprocess.DEVNULL,
+            stderr=subprocess.PIPE,
+            text=True,
+        ) as process:
+            assert any(step in line for line in process.stderr)
+            process.send_signal(signal.SIGINT)
+            return process.stderr.read()
+
+
+def set_up(swarm: LabCluster, directory: Path) -> Site:
+    site, secret = Site(swarm, directory), directory / "restic.env"
+    secret.write_text("RESTIC_PASSWORD=12345\n")
+    busybox_context(directory, "COPY release /release\n")
+    images.load(swarm, "postgres:15")
+    swarm.cli("node", "update", "--label-add", "db=yes", "w1")
+    site.release("one")
+    site.order("a")
+    site.succeed("backup", "--to", str(directory / "share"), "--secret-file", str(secret))
+    site.succeed("backup", "--now")
+    return site
+
+
+def restore_and_undo(site: Site) -> None:
+    site.order("b")
+    at = str(time.time())
+    site.release("two")
+    site.order("c")
+
+    assert "loses the writes after" in site.succeed("stack", "restore", "shop", "--at", at, "--dry-run")
+    assert "writes-lost" in site.fail("stack", "restore", "shop", "--at", at)
+    assert "the data of shop is unchanged" in site.interrupt_restore("Preparing", "--at", at)
+    assert site.state() == ("two", "abc", "abc")
+
+    assert "`pyswarm stack restore shop --undo`" in site.succeed("stack", "restore", "shop", "--at", at, *ACCEPT)
+    assert site.state() == ("one", "a", "a")
+    site.succeed("stack", "restore", "shop", "--undo", *ACCEPT)
+    assert site.state() == ("two", "abc", "abc")
+
+
+def roll_back_a_failed_migration(site: Site) -> None:
+    site.app["x-pyswarm"] = {"pre_deploy": ["sh", "-c", "rm /uploads/*; exit 3"]}
+    for _ in range(2):
+        site.fail("deploy")
+        site.sql("DELETE FROM orders")
+    site.succeed("stack", "rollback", "--with-data", "shop", *ACCEPT)
+    assert site.state() == ("two", "abc", "abc")
+
+
+def lose_the_server(site: Site) -> None:
+    swarm = site.cluster
+    site.succeed("backup", "--now")
+    swarm.lab.machine("w1").kill()
+    swarm.cli("node", "update", "--label-add", "db=yes", "m1")
+    swarm.wait_node("w1", NodeState.DOWN)
+    assert "goes to node m1" in site.succeed("stack", "restore", "shop", *ACCEPT)
+    assert site.state() == ("two", "abc", "abc")
+
+
+def remove_the_stack(site: Site) -> None:
+    site.succeed("stack", "rm", "--volumes", "--yes", "shop")
+    until(lambda: not site.volumes(), "the volumes are gone")
+    site.succeed("stack", "restore", "shop")
+    assert site.state() == ("two", "abc", "abc")
+
+
+def test_a_stack_returns_with_its_code_and_data(tmp_path: Path) -> None:
+    with LabCluster("k", 1, 1) as swarm:
+        swarm.init()
+        swarm.lab.join_all()
+        site = set_up(swarm, tmp_path)
+        restore_and_undo(site)
+        roll_back_a_failed_migration(site)
+        lose_the_server(site)
+        remove_the_stack(site)
