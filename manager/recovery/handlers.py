@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncGenerator, Mapping
+from collections.abc import AsyncGenerator
 from contextlib import AsyncExitStack, suppress
 from dataclasses import dataclass, replace
 from functools import partial
@@ -15,13 +15,15 @@ from manager.core.factory import ObjectFactory
 from manager.core.planner import Transaction
 from manager.core.writes import dry_run, when_free
 from manager.images.inventory import Inventory
+from manager.moments.recording import find_backed_up_volume
 from manager.recovery.catalog import MomentCatalog
+from manager.recovery.images import fetch_images
 from manager.recovery.restore_plans import plan_restore
 from manager.releases import restores
 from manager.releases.supervisor import RevisionSupervisor
 from manager.volumes.locks import Locks
 from manager.volumes.mover import REPOSITORY_WAIT
-from manager.volumes.transfer import Copy, ask_node, backup_of, data_repository
+from manager.volumes.transfer import Copy, ask_node, backup_of
 from pyswarm.api import (
     DownloadProgress,
     DownloadRequest,
@@ -30,15 +32,12 @@ from pyswarm.api import (
     RestoredCode,
     RestorePlan,
 )
-from pyswarm.api.node_commands import BackUpVolume, RestoreImage, SettleVolume, TransferProgress
+from pyswarm.api.node_commands import BackUpVolume, SettleVolume, TransferProgress
 from pyswarm.errors import Invalid, NoSuchObject, PermissionDenied, PyswarmError, reworded
 from pyswarm.identity.stack_names import stack_of
 from pyswarm.objects import Volume
 from pyswarm.plumbing.clock import Clock
 from pyswarm.plumbing.concurrency import run_concurrently, until_first, within
-from pyswarm.restic import image_snapshots
-from pyswarm.rules.backups.image_rules import snapshot_to_restore
-from pyswarm.rules.volumes.backup_rules import data_settings
 from pyswarm.status.phrases import join, phrase
 from pyswarm.transport.rpc import Peer
 
@@ -77,14 +76,13 @@ class RestoreService:
             plan = await when_free(self.controller, self.clock, partial(dry_run, try_out))
         except PyswarmError as error:
             raise reworded(error, join("\n", (phrase("{}", error), *listing.warnings))) from None
-        return replace(plan, images=tuple(await self._find_image_backups(plan.code, peer)))
+        return replace(plan, images=tuple(sorted(await self._fetch_images(plan.code, peer, dry_run=True))))
 
     async def download(self, request: DownloadRequest, peer: Peer) -> AsyncGenerator[DownloadProgress]:
         stack = request.code.stack
         await self.controller.read(lambda view: _require_operator(self.permissions.access(view, peer), stack))
         if not request.volume:
-            for command in (await self._find_image_backups(request.code, peer)).values():
-                await ask_node(self.broker, self.node_id, command)  # the other nodes get it from there
+            await self._fetch_images(request.code, peer, dry_run=False)
             return
         backup, scratch = await self.controller.submit(partial(dry_run, partial(self._locate, request, peer)))
         async with run_concurrently(self._fill(scratch, backup, request.snapshot)) as (filling,):
@@ -108,7 +106,11 @@ class RestoreService:
             # Only its definition still has a removed volume's own destination, and the secret for that.
             restores.restore(tx, self.factory, request.code, access)
             access.authorize(view, tx.changes)
-        return backup_of(view, view.get(Volume, volume.id) or volume, self.factory.unseal), scratch
+        stack, source = request.code.stack, view.get(Volume, volume.id) or volume
+        for entry in (entry for moment in view.stack(stack).moments for entry in moment.volumes):
+            if (entry.name, entry.snapshot) == (request.volume, request.snapshot):
+                source = find_backed_up_volume(view, stack, entry)  # its backups may have ended since
+        return backup_of(view, source, self.factory.unseal), scratch
 
     async def _fill(self, scratch: Volume, backup: BackUpVolume, snapshot: str) -> None:
         """Download a backup. The node renames it into place, and does not download it again for a repeated request."""
@@ -118,30 +120,20 @@ class RestoreService:
             await Copy(self.broker, name, node_id, node_id).restore(backup, snapshot, snapshot)
         await ask_node(self.broker, node_id, SettleVolume(name=name))
 
-    async def _find_image_backups(self, code: RestoredCode, peer: Peer) -> Mapping[str, RestoreImage]:
-        """Return the commands that bring back the images which no node or registry has. Raises Invalid if one has no
-        backup either."""
+    async def _fetch_images(self, code: RestoredCode, peer: Peer, *, dry_run: bool) -> set[str]:
+        """Bring back the images that no node or registry has, and return them. Raises Invalid if one has no backup."""
         lost = await self.inventory.lost_images(
             lambda tx: restores.restore(tx, self.factory, code, self.permissions.begin(tx, peer))
         )
-        if not lost:
-            return {}
-        commands: dict[str, RestoreImage] = {}
-        cluster = await self.controller.read(lambda view: view.cluster)
-        if cluster and data_settings(cluster.spec):
-            repository = await self.controller.read(lambda view: data_repository(view, self.factory.unseal))
-            snapshots = await image_snapshots.listed(repository)
-            for image in sorted(lost):
-                if snapshot := snapshot_to_restore(snapshots, image, cluster.series):
-                    commands[image] = RestoreImage(
-                        reference=image, to=repository.to, secret=repository.secret, snapshot=snapshot.id
-                    )
-        if missing := sorted(lost - commands.keys()):
+        saved = await fetch_images(
+            self.controller, self.inventory, self.factory.unseal, lost, self.node_id, dry_run=dry_run
+        )
+        if missing := sorted(lost - saved):
             raise Invalid(
                 f"stack {code.stack} cannot be restored to that time, because no ready node, registry or backup has "
                 f"the image {missing[0]}: bring back a node that has it, or choose another time"
             )
-        return commands
+        return saved
 
 
 def _require_operator(access: Access, stack: str) -> None:

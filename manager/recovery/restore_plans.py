@@ -79,7 +79,7 @@ def plan_restore(
     after, new_values = _read_specs(view, stack), inputs_of(view, factory, stack).variables
     sources, staying = _choose_data(view, past, goal, list(after.values()))
     if request.goal == "checkpoint":
-        warnings += _find_earlier_attempts(past, goal)
+        warnings += _describe_other_attempts(past, goal)
     return RestorePlan(
         code=replace(code, older_files=tuple(source.name for source in sources if source.is_too_old)),
         kind=goal.moment.kind if goal.moment else "log",
@@ -227,12 +227,15 @@ def _describe_variables(before: Mapping[str, str], after: Mapping[str, str]) -> 
             yield f"{'Set' if name in after else 'Removed'} stored variable {name}"
 
 
-def _find_earlier_attempts(past: Past, goal: Goal) -> list[str]:
-    checkpoints = (moment for moment in past.moments if moment.kind == "checkpoint" and moment.at < goal.at)
-    first = next((m for m in checkpoints if goal.moment and m.revision == goal.moment.revision), None)
-    if first is None:
+def _describe_other_attempts(past: Past, goal: Goal) -> list[str]:
+    """Name the other choice, if several deploys have each taken a checkpoint of the goal's revision."""
+    revision = goal.moment and goal.moment.revision
+    times = [m.at for m in past.moments if m.kind == "checkpoint" and m.revision == revision]
+    if times[0] < goal.at:
+        at, content = times[0], "from before an earlier, failed deploy, which may have changed the data"
+    elif times[-1] > goal.at:
+        at, content = times[-1], "with later writes, but also with what a failed deploy did to the data"
+    else:
         return []
-    return [
-        "this checkpoint has whatever an earlier, failed deploy did to the data. To go back before that one, run "
-        f"`pyswarm stack restore {past.stack} --at '{format_time(first.at, UTC)}'`"
-    ]
+    command = f"pyswarm stack restore {past.stack} --at '{format_time(at, UTC)}'"
+    return [f"`{command}` returns to another checkpoint, {content}"]

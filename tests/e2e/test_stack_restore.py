@@ -103,7 +103,9 @@ def restore_and_undo(site: Site) -> None:
     assert "the data of shop is unchanged" in site.interrupt_restore("Preparing", "--at", at)
     assert site.state() == ("two", "abc", "abc")
 
-    assert "`pyswarm stack restore shop --undo`" in site.succeed("stack", "restore", "shop", "--at", at, *ACCEPT)
+    assert "`pyswarm stack restore shop --undo`" in site.succeed(
+        "stack", "restore", "shop", "--at", at, *ACCEPT
+    )
     assert site.state() == ("one", "a", "a")
     site.succeed("stack", "restore", "shop", "--undo", *ACCEPT)
     assert site.state() == ("two", "abc", "abc")

@@ -99,19 +99,21 @@ def _last_replaced(past: Past) -> Goal:
 
 def _last_checkpoint(past: Past, revision: int) -> Goal:
     """Return the checkpoint from before the last deploy, or from before the deploy that ended `revision`."""
-    number = revision or _find_undone(past.revisions)
-    for moment in reversed(past.moments):
-        if moment.kind == "checkpoint" and moment.revision == number:
-            return Goal(moment.at, moment)
-    raise _not_found(past, f"has no checkpoint of revision {number}" if number else "has no deploy to undo")
-
-
-def _find_undone(revisions: Sequence[StackRevision]) -> int:
-    """Return the number of the revision that ran before the last deploy, or 0. That deploy may have failed, and its
-    code may have been rolled back since."""
-    deploys = [revision for revision in revisions if revision.trigger not in ("rollback", "service")]
-    earlier = (r for r in reversed(revisions) if deploys and r.number < deploys[-1].number and r.applied_at)
-    return next((revision.number for revision in earlier), 0)
+    deploys = [r for r in past.revisions if r.trigger not in ("rollback", "service")]
+    worked = [r.number for r in past.revisions if r.state == "succeeded" and not r.automatic]
+    last_good = max((number for number in worked if deploys and number < deploys[-1].number), default=0)
+    if not (revision or last_good):
+        raise _not_found(past, "has no deploy to undo")
+    number = revision or last_good
+    # An automatic rollback runs the same code under a new number.
+    numbers = {number, *(r.number for r in past.revisions if r.automatic and r.restores == number)}
+    checkpoints = [m for m in past.moments if m.kind == "checkpoint" and m.revision in numbers]
+    if not checkpoints:
+        raise _not_found(past, f"has no checkpoint of revision {number}")
+    # Each attempt at a failed release takes a checkpoint, and only the first lacks the damage of the others.
+    has_failed = number == last_good and deploys[-1].state == "failed"
+    chosen = checkpoints[0 if has_failed else -1]
+    return Goal(chosen.at, chosen)
 
 
 def _named(past: Past, moment_id: str) -> Goal:
@@ -125,8 +127,10 @@ def _latest_until(past: Past, at: float) -> Goal:
     if named := [moment for moment in past.moments if math.floor(moment.at) == at]:
         return Goal(named[-1].at, named[-1])
     # Replaced data is a state that the stack has left on purpose, so only its own time selects it.
-    saved = (m for m in past.moments if m.kind != "replaced" and m.at <= at and past.is_reachable(m))
-    goals = [Goal(moment.at, moment) for moment in saved]
+    saved = [m for m in past.moments if m.kind != "replaced" and m.at <= at and past.is_reachable(m)]
+    # A provisional backup is of a new volume that stands in for a lost one, and may be empty.
+    trusted = [moment for moment in saved if not moment.is_provisional]
+    goals = [Goal(moment.at, moment) for moment in trusted or saved]
     goals += [Goal(min(at, span.end)) for span in past.ranges if span.start <= at]
     if not goals:
         raise _not_found(
@@ -195,7 +199,9 @@ def _choose_files(past: Past, goal: Goal, files: Candidate, since: float) -> Res
 
     The restored databases may refer to any file from up to the time `since`."""
     if exact := _in_goal(goal, files.name):
-        return exact
+        # A recorded moment took its files after its databases. The backups of earlier releases had no order.
+        is_recorded = goal.moment is not None and bool(goal.moment.definition)
+        return replace(exact, is_too_old=exact.at < since and not is_recorded)
     copies = list(_list_copies(past, files.name))
     later = next((copy for copy in copies if copy.at >= goal.at), None)
     earlier = next((c for c in reversed(copies) if c.at < goal.at and c.kind != "replaced"), None)

@@ -1,0 +1,122 @@
+"""The time that a restore chooses, and the data that each volume gets for it."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+import pytest
+
+from pyswarm.api import LogBase, LogRange, PlanRestoreRequest
+from pyswarm.errors import Conflict, NotFound
+from pyswarm.objects import MomentVolume, StackMoment, StackRevision
+from pyswarm.rules.recovery.choice import Candidate, Past, choose_goal, choose_sources
+
+DB, FILES = Candidate(name="db", has_database=True), Candidate(name="files")
+
+
+def moment(at, kind="backup", *, files_after=1, **fields):
+    place = "snapshot" if kind == "backup" else "kept"
+    volumes = (
+        MomentVolume(name="db", at=at, has_database=True, **{place: f"db{at}"}),
+        MomentVolume(name="files", at=at + files_after, **{place: f"files{at}"}),
+    )
+    return StackMoment(id=f"m{at}", stack="shop", kind=kind, at=at, volumes=volumes, **fields)
+
+
+def log(start, end):
+    return LogRange(volume="db", start=start, end=end, bases=(LogBase(snapshot=f"db{start}", at=start),))
+
+
+def revision(number, state="succeeded", **fields):
+    return StackRevision(id=str(number), number=number, state=state, **{"applied_at": number, **fields})
+
+
+def past(*moments, **fields):
+    return Past(stack="shop", moments=moments, **{"revisions": [revision(1)], **fields})
+
+
+def goal(past, **request):
+    return choose_goal(past, PlanRestoreRequest(stack="shop", **request))
+
+
+def sources(past, *candidates, **request):
+    chosen = choose_sources(past, goal(past, **request), candidates or (DB, FILES))
+    return [(s.snapshot or s.kept, s.at, *["too old"] * s.is_too_old) for s in chosen]
+
+
+@pytest.mark.parametrize(
+    ("ranges", "at", "expected"),
+    [
+        ([], 0, [("db200", 200), ("files200", 201)]),
+        ([], 199, [("db100", 100), ("files100", 101)]),
+        ([log(100, 300)], 150, [("db100", 150), ("files200", 201)]),
+        ([log(100, 300)], 250, [("db100", 250)]),
+        ([log(100, 300)], 0, [("db100", 300)]),
+        ([log(100, 120)], 150, [("db100", 120), ("files200", 201)]),
+    ],
+    ids=["newest", "no log", "later files", "present files", "end of the log", "gap"],
+)
+def test_files_are_not_older_than_the_database(ranges, at, expected):
+    assert sources(past(moment(100), moment(200), ranges=ranges), at=at) == expected
+
+
+def test_older_files_are_marked_where_nothing_else_is_left():
+    logged = past(moment(100), ranges=[log(100, 300)])
+    assert sources(logged, DB, replace(FILES, has_data=False))[1] == ("files100", 101, "too old")
+    assert sources(past(moment(100, files_after=-50)))[1] == ("files100", 50, "too old")
+
+
+def test_another_engine_returns_to_its_last_copy():
+    cache = MomentVolume(name="maria", at=100, snapshot="maria100", has_database=True)
+    both = replace(moment(100), volumes=(*moment(100).volumes, cache))
+    chosen = sources(past(both, ranges=[log(100, 300)]), DB, Candidate(name="maria"), at=150)
+    assert chosen == [("db100", 150), ("maria100", 100)]
+
+
+@pytest.mark.parametrize(
+    "newest",
+    [moment(200, "replaced"), moment(200, is_provisional=True), moment(200, removed_at=250)],
+    ids=["replaced", "provisional", "removed"],
+)
+def test_some_moments_are_chosen_only_by_their_own_time(newest):
+    assert [goal(past(moment(100), newest), at=at).at for at in (0, 200)] == [100, 200]
+
+
+def test_kept_data_on_a_lost_node_is_passed_over_or_refused():
+    lost = past(moment(100), moment(200, "checkpoint"), moment(300, "replaced"), unreachable={"db200", "db300"})
+    assert goal(lost).at == 100
+    with pytest.raises(Conflict, match="node that is down"):
+        goal(lost, goal="undo")
+
+
+def test_a_time_before_all_backups_is_refused():
+    with pytest.raises(NotFound, match="has no backup from"):
+        goal(past(moment(100)), at=99)
+
+
+NEVER_APPLIED = {"state": "failed", "applied_at": 0}
+UNDONE = {"trigger": "rollback", "automatic": True, "restores": 1}
+
+
+@pytest.mark.parametrize(
+    ("later", "checkpoints", "expected"),
+    [
+        ([revision(2), revision(3)], [1, 2], 1),
+        ([revision(2, **NEVER_APPLIED), revision(3, **NEVER_APPLIED)], [1, 1], 0),
+        ([revision(2, "failed"), revision(3, "failed")], [1, 2], 0),
+        ([revision(2, "failed"), revision(3, **UNDONE), revision(4, "failed")], [1, 3], 0),
+        ([revision(2, "failed"), revision(3, **UNDONE), revision(4)], [1, 3], 1),
+        ([revision(2), revision(3, trigger="rollback", restores=1)], [1], 0),
+    ],
+    ids=["last deploy", "retried pre_deploy", "retried rollout", "retried atomic", "repaired", "code is back"],
+)
+def test_a_rollback_returns_to_before_the_release(later, checkpoints, expected):
+    moments = [moment(100 + index, "checkpoint", revision=number) for index, number in enumerate(checkpoints)]
+    assert goal(past(*moments, revisions=[revision(1), *later]), goal="checkpoint").moment == moments[expected]
+
+
+def test_a_rollback_never_takes_the_checkpoint_of_an_older_deploy():
+    history = past(moment(100, "checkpoint", revision=1), revisions=[revision(n) for n in (1, 2, 3)])
+    with pytest.raises(NotFound, match="no checkpoint of revision 2"):
+        goal(history, goal="checkpoint")
+    assert goal(history, goal="checkpoint", revision=1).at == 100
