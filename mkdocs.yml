@@ -180,4 +180,5 @@ nav:
           - adr/0320-database-upgrades.md
           - adr/0330-kept-logs.md
           - adr/0340-migrations.md
+          - adr/0350-stack-recovery.md
           - adr/0351-postgresql-log.md

@@ -48,6 +48,8 @@ _LINES = """
     stack plan --reveal
     stack ps shop
     stack restart -d shop
+    stack restore shop --dry-run
+    stack restore shop --undo --dry-run
     stack rm -d -y shop
     stack rollback shop 1 -d -y
     stack rollback shop 1 --dry-run

@@ -8,7 +8,7 @@ from dataclasses import replace
 import pytest
 
 from manager.mounts.volume_generations import kept_volume
-from pyswarm.objects import GitSource, Volume
+from pyswarm.objects import GitSettings, GitSource, Volume
 from pyswarm.rules.volumes.generations import generation_of
 from tests.unit.cli.releases.test_checkpoints import mark_stored, run
 from tests.unit.cli.releases.test_kept_protection import running_with_domains
@@ -83,7 +83,7 @@ def test_code_and_data_go_back_and_forth_together(shop, project):
 
 def test_a_later_guard_stays_and_git_pauses(shop, project):
     release(shop, project, allow="192.0.2.1")
-    shop._call(lambda tx: tx.put(GitSource(id="shop")))
+    shop._call(lambda tx: tx.put(GitSource(id="shop", settings=GitSettings(follow=True))))
     restore(shop)
     assert read_image(shop) == pinned(1) and specs(shop)["shop_web"].domains[0].allow
     assert shop.objects(lambda view: view.stack("shop").repository.paused)

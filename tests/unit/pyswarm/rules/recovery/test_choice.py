@@ -83,7 +83,9 @@ def test_some_moments_are_chosen_only_by_their_own_time(newest):
 
 
 def test_kept_data_on_a_lost_node_is_passed_over_or_refused():
-    lost = past(moment(100), moment(200, "checkpoint"), moment(300, "replaced"), unreachable={"db200", "db300"})
+    lost = past(
+        moment(100), moment(200, "checkpoint"), moment(300, "replaced"), unreachable={"db200", "db300"}
+    )
     assert goal(lost).at == 100
     with pytest.raises(Conflict, match="node that is down"):
         goal(lost, goal="undo")
@@ -108,11 +110,20 @@ UNDONE = {"trigger": "rollback", "automatic": True, "restores": 1}
         ([revision(2, "failed"), revision(3, **UNDONE), revision(4)], [1, 3], 1),
         ([revision(2), revision(3, trigger="rollback", restores=1)], [1], 0),
     ],
-    ids=["last deploy", "retried pre_deploy", "retried rollout", "retried atomic", "repaired", "code is back"],
+    ids=[
+        "last deploy",
+        "retried pre_deploy",
+        "retried rollout",
+        "retried atomic",
+        "repaired",
+        "code is back",
+    ],
 )
 def test_a_rollback_returns_to_before_the_release(later, checkpoints, expected):
     moments = [moment(100 + index, "checkpoint", revision=number) for index, number in enumerate(checkpoints)]
-    assert goal(past(*moments, revisions=[revision(1), *later]), goal="checkpoint").moment == moments[expected]
+    assert (
+        goal(past(*moments, revisions=[revision(1), *later]), goal="checkpoint").moment == moments[expected]
+    )
 
 
 def test_a_rollback_never_takes_the_checkpoint_of_an_older_deploy():
