@@ -100,7 +100,7 @@ def restore_and_undo(site: Site) -> None:
 
     assert "loses the writes after" in site.succeed("stack", "restore", "shop", "--at", at, "--dry-run")
     assert "writes-lost" in site.fail("stack", "restore", "shop", "--at", at)
-    assert "the data of shop is unchanged" in site.interrupt_restore("Preparing", "--at", at)
+    assert "the data of shop is unchanged" in site.interrupt_restore("downloading", "--at", at)
     assert site.state() == ("two", "abc", "abc")
 
     assert "`pyswarm stack restore shop --undo`" in site.succeed(
