@@ -24,6 +24,7 @@ from pathlib import Path
 from typing import IO
 
 from benchmarks.rounds import in_turn, report
+from pyswarm.host import syscalls
 from tests.databases import images
 from tests.databases.servers import SERVER_USER
 from tests.e2e.cluster import Cluster
@@ -103,7 +104,7 @@ def peak_memory(pid: int) -> float:
 def watch_memory(pid: int) -> float:
     """Wait until a child exits, and return its peak memory. `ru_maxrss` would include this process's own."""
     peak = 0.0
-    with os.fdopen(os.pidfd_open(pid)) as exited:
+    with os.fdopen(syscalls.pidfd_open(pid)) as exited:
         while not select.select([exited], [], [], 0.05)[0]:
             peak = max(peak, peak_memory(pid))
     return peak

@@ -10,11 +10,9 @@ import asyncio
 import contextlib
 import ipaddress
 import json
-import os
 import shutil
 import socket
 import subprocess
-import sys
 import time
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field, replace
@@ -183,11 +181,6 @@ def undo(config: NodeConfig, *, remove_all: bool) -> None:
 def check_machine() -> None:
     """Raise an error unless this process may run containers and all required programs and libraries are installed.
     The error names all that are missing."""
-    if sys.platform == "linux" and not hasattr(os, "pidfd_open"):
-        raise Fatal(
-            f"{sys.executable} was built without os.pidfd_open, as conda's Python is, and a node needs it: "
-            "install pyswarm with the distribution's Python"
-        )
     if problem := missing_privilege():
         raise Invalid(f"{problem}. {ALTERNATIVES}")
     missing = {package: name for name, package in PROGRAMS.items() if shutil.which(name) is None}

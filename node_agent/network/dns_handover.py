@@ -23,6 +23,7 @@ from pathlib import Path
 from node_agent.interfaces import Paths
 from node_agent.network import dns
 from node_agent.socket_paths import short_address
+from pyswarm.host import syscalls
 from pyswarm.host.descriptors import closing_fd
 from pyswarm.plumbing.concurrency import unbroken
 
@@ -185,7 +186,7 @@ class StandIn:
 
 def _start_shell(handover: Handover) -> subprocess.Popen[bytes]:
     sockets = [descriptor for client in handover.clients for descriptor in (client.udp, client.tcp)]
-    with os.fdopen(os.memfd_create("dns-handover"), "w") as file:
+    with os.fdopen(syscalls.memfd_create("dns-handover"), "w") as file:
         file.write(json.dumps(asdict(handover)))
         file.seek(0)
         stand_in = [sys.executable, "-m", "node_agent.dns_stand_in", str(file.fileno())]

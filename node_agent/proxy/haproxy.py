@@ -9,7 +9,6 @@ from __future__ import annotations
 
 import errno
 import grp
-import os
 import pwd
 import select
 import shutil
@@ -28,6 +27,7 @@ from node_agent.proxy.syntax import JAIL
 from node_agent.runtime.processes import read_pid, read_text
 from node_agent.socket_paths import short_address
 from pyswarm.errors import MissingProgram, Unavailable
+from pyswarm.host import syscalls
 from pyswarm.host.descriptors import closing_fd
 
 START_TIMEOUT = 120.0
@@ -228,8 +228,8 @@ def _run(argv: list[str], directory: Path, inherited: int) -> None:
 
 
 def _end(pid: int, stop_signal: signal.Signals, seconds: float) -> None:
-    with closing_fd(os.pidfd_open(pid)) as descriptor:
-        signal.pidfd_send_signal(descriptor, stop_signal)
+    with closing_fd(syscalls.pidfd_open(pid)) as descriptor:
+        syscalls.pidfd_send_signal(descriptor, stop_signal)
         exit_ = select.poll()
         exit_.register(descriptor, select.POLLIN)
         exit_.poll(seconds * 1000)

@@ -5,7 +5,6 @@ from __future__ import annotations
 
 import asyncio
 import logging
-import os
 import time
 from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Mapping
 from contextlib import suppress
@@ -17,7 +16,7 @@ from node_agent.proxy.driver import Driver
 from node_agent.proxy.haproxy import HAProxy
 from node_agent.proxy.layout import Endpoint, task_endpoints
 from pyswarm.errors import PyswarmError
-from pyswarm.host import supervisor
+from pyswarm.host import supervisor, syscalls
 from pyswarm.host.descriptors import closing_fd
 from pyswarm.objects import ProxyReport, ProxyTable
 from pyswarm.plumbing.clock import SystemClock, in_step
@@ -178,7 +177,7 @@ class Proxy:
         """Wait until HAProxy exits. Waits forever if none runs."""
         if not (pid := self._haproxy.pid):
             await asyncio.Event().wait()
-        with suppress(ProcessLookupError), closing_fd(os.pidfd_open(pid)) as descriptor:
+        with suppress(ProcessLookupError), closing_fd(syscalls.pidfd_open(pid)) as descriptor:
             await readable(descriptor)
         _log.warning("the proxy has exited: starting it again")
         await asyncio.sleep(RESTART_PAUSE)

@@ -20,6 +20,7 @@ from pathlib import Path
 
 from node_agent.runtime.processes import read_pid, read_text
 from pyswarm.errors import Fatal, Invalid, Unavailable
+from pyswarm.host import syscalls
 from pyswarm.host.deadline import IdleDeadline, any_busy
 from pyswarm.host.descriptors import closing_fd
 from pyswarm.plumbing.concurrency import readable
@@ -161,7 +162,7 @@ async def _read_first_line(reader: int, request: Start) -> bytes:
 
 
 async def _reap(process: subprocess.Popen[bytes]) -> None:
-    descriptor = os.pidfd_open(process.pid)
+    descriptor = syscalls.pidfd_open(process.pid)
     try:
         await readable(descriptor)
     finally:

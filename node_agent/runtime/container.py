@@ -22,6 +22,7 @@ from node_agent.runtime.listeners import OpenPorts
 from node_agent.runtime.oci_spec.context import Json
 from node_agent.runtime.processes import alive, exits_within, open_process, read_pid, read_text, start_time
 from pyswarm.errors import NotFound, Unavailable
+from pyswarm.host import syscalls
 from pyswarm.plumbing.clock import Clock
 
 log = logging.getLogger(__name__)
@@ -164,7 +165,7 @@ class Container:
         """Send a signal to the container's first process. Raises NotFound if it has exited."""
         if self.init is not None and not self.ended.done():
             with suppress(ProcessLookupError):
-                signal.pidfd_send_signal(self.init, number)
+                syscalls.pidfd_send_signal(self.init, number)
                 if number == signal.SIGKILL:
                     cgroups.thaw(self.layout, self.record.cgroup)  # a frozen process does not die
                 return
@@ -187,7 +188,7 @@ class Container:
         asyncio.get_running_loop().remove_reader(monitor)
         if not await exits_within(monitor, 2.0):
             with suppress(ProcessLookupError):
-                signal.pidfd_send_signal(monitor, signal.SIGKILL)
+                syscalls.pidfd_send_signal(monitor, signal.SIGKILL)
             await exits_within(monitor, 2.0)
 
     def _on_monitor_end(self) -> None:
@@ -275,7 +276,7 @@ def _open_monitor(pid: int, task_id: str) -> int | None:
     if not pid:
         return None
     try:
-        descriptor = os.pidfd_open(pid)
+        descriptor = syscalls.pidfd_open(pid)
     except ProcessLookupError:
         return None
     try:

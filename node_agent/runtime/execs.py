@@ -35,6 +35,7 @@ from pyswarm.api import FOLLOWED
 from pyswarm.docker.container_state import not_started
 from pyswarm.docker.time_parsing import seconds_text
 from pyswarm.errors import Invalid
+from pyswarm.host import syscalls
 from pyswarm.host.descriptors import closing_fd
 from pyswarm.plumbing.concurrency import first_result, run_concurrently, within, writable
 from pyswarm.status.codes import CHECK_TIMED_OUT
@@ -126,7 +127,7 @@ class Exec:
         except OSError:
             self._close_streams()
             raise
-        self._pidfd = os.pidfd_open(self._process.pid)
+        self._pidfd = syscalls.pidfd_open(self._process.pid)
         self._loop.add_reader(self._pidfd, self._on_end)
 
     # ------------------------------------------------------------------------------------ starting

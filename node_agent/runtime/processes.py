@@ -9,6 +9,7 @@ import subprocess
 from contextlib import suppress
 from pathlib import Path
 
+from pyswarm.host import syscalls
 from pyswarm.plumbing.concurrency import readable, within
 
 
@@ -41,7 +42,7 @@ def start_time(pid: int) -> int:
 def open_process(pid: int, started: int) -> int | None:
     """Return a pidfd of the process with this pid and start time, or None if it has exited."""
     try:
-        descriptor = os.pidfd_open(pid)
+        descriptor = syscalls.pidfd_open(pid)
     except ProcessLookupError:
         return None
     try:

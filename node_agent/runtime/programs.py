@@ -14,6 +14,7 @@ from node_agent.runtime import host
 from node_agent.runtime.container import Container
 from node_agent.runtime.processes import exits_within, kill_and_reap
 from pyswarm.errors import Fatal, Invalid, Unavailable
+from pyswarm.host import syscalls
 from pyswarm.host.limits import lacking
 from pyswarm.plumbing.concurrency import readable
 
@@ -91,7 +92,7 @@ class OciRuntimes:
         if self._systemd:
             argv.append("--systemd-cgroup")
         process, reader = _spawn([*argv, *arguments], self.environment, inherit)
-        descriptor = os.pidfd_open(process.pid)
+        descriptor = syscalls.pidfd_open(process.pid)
         try:
             await readable(descriptor)
             os.set_blocking(reader, False)

@@ -25,7 +25,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from types import FrameType
 
-from pyswarm.host import durable, tmpfs
+from pyswarm.host import durable, syscalls, tmpfs
 
 BACKOFF_MIN, BACKOFF_MAX = 0.1, 10.0
 STABLE = 10.0
@@ -73,7 +73,7 @@ class Daemon:
                 return
             self.pid = self.child.pid
         with contextlib.suppress(ProcessLookupError):
-            self.pidfd = os.pidfd_open(self.pid)
+            self.pidfd = syscalls.pidfd_open(self.pid)
 
     def ended(self) -> None:
         """Record that the process has exited, and when it may be restarted."""
@@ -89,7 +89,7 @@ class Daemon:
     def signal(self, number: int) -> None:
         if self.pidfd >= 0:
             with contextlib.suppress(ProcessLookupError):
-                signal.pidfd_send_signal(self.pidfd, number)
+                syscalls.pidfd_send_signal(self.pidfd, number)
 
 
 def send_signal(pid: int, number: int) -> None:
@@ -195,7 +195,7 @@ async def keep(state: Path, run: Path) -> None:
         await asyncio.to_thread(ensure, state, run)
         pid = holder(run / "supervisor.lock")
         try:
-            descriptor = os.pidfd_open(pid) if pid else -1
+            descriptor = syscalls.pidfd_open(pid) if pid else -1
         except ProcessLookupError:
             descriptor = -1
         if descriptor < 0:

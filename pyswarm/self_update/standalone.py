@@ -21,6 +21,7 @@ _FILES = (
     "pyswarm/host/json_records.py",
     "pyswarm/host/startup.py",
     "pyswarm/host/supervisor.py",
+    "pyswarm/host/syscalls.py",
     "pyswarm/host/tmpfs.py",
     "pyswarm/host/unit_files.py",
 )

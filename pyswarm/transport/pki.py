@@ -33,6 +33,7 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
 from pyswarm.errors import Invalid, PermissionDenied
+from pyswarm.host import syscalls
 from pyswarm.plumbing.clock import base36
 from pyswarm.plumbing.hostport import parse_ip
 
@@ -652,7 +653,7 @@ def bundle(certificates: Sequence[bytes | str]) -> str:
 
 def openssl_problem(pem: str) -> str | None:
     """Return why OpenSSL refuses to serve this chain and key, or None if it accepts them."""
-    with os.fdopen(os.memfd_create("certificate"), "w") as memory:
+    with os.fdopen(syscalls.memfd_create("certificate"), "w") as memory:
         memory.write(pem)
         memory.flush()
         try:

@@ -5,6 +5,8 @@ from __future__ import annotations
 import mmap
 import os
 
+from pyswarm.host import syscalls
+
 _SIZE = 8
 
 
@@ -19,7 +21,7 @@ class SharedRevision:
     def __init__(self, descriptor: int | None = None) -> None:
         """Create a new revision set to 0, or open the one whose `descriptor` this process inherited."""
         if descriptor is None:
-            descriptor = os.memfd_create("pyswarm-revision")
+            descriptor = syscalls.memfd_create("pyswarm-revision")
             os.ftruncate(descriptor, _SIZE)
         self.descriptor = descriptor
         self._number = memoryview(mmap.mmap(descriptor, _SIZE)).cast("Q")

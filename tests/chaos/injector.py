@@ -19,7 +19,7 @@ from contextlib import asynccontextmanager
 from cli.machine.lab import Lab, Machine
 from pyswarm.client import Client
 from pyswarm.errors import PyswarmError
-from pyswarm.host import supervisor
+from pyswarm.host import supervisor, syscalls
 from tests.chaos import clocks, disks
 from tests.chaos.members import Members, NoEffect
 from tests.chaos.plan import LEADER, Fault, Kind
@@ -148,8 +148,8 @@ class Injector:
         NoEffect if there is no such process."""
         for pid in sorted(self._pids(machine, part))[:1]:
             with contextlib.suppress(ProcessLookupError):
-                descriptor = os.pidfd_open(pid)
-                signal.pidfd_send_signal(descriptor, number)
+                descriptor = syscalls.pidfd_open(pid)
+                syscalls.pidfd_send_signal(descriptor, number)
                 return [descriptor]
         raise NoEffect(f"{machine.name} has no such process now")
 
@@ -159,7 +159,7 @@ class Injector:
         def resume() -> None:
             for descriptor in stopped:
                 with contextlib.suppress(ProcessLookupError):
-                    signal.pidfd_send_signal(descriptor, signal.SIGCONT)
+                    syscalls.pidfd_send_signal(descriptor, signal.SIGCONT)
                 os.close(descriptor)
 
         return resume

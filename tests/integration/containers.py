@@ -14,6 +14,7 @@ from node_agent.interfaces import Exit, ImageConfig, Launch, LogSelection, Paths
 from node_agent.logs.log_files import Logs
 from node_agent.runtime.container import Record
 from node_agent.runtime.oci import Conmon
+from pyswarm.host import syscalls
 from pyswarm.objects import Task
 from pyswarm.plumbing.concurrency import readable
 from pyswarm.specs import ContainerSpec, ResourceRequirements, TaskSpec
@@ -101,7 +102,7 @@ async def wait_for_output(runtime: Conmon, paths: Paths, task_id: str, word: str
 async def wait_for_process_exit(pid: int) -> None:
     """Wait until a process that is not our child has ended."""
     try:
-        descriptor = os.pidfd_open(pid)
+        descriptor = syscalls.pidfd_open(pid)
     except ProcessLookupError:
         return
     try:

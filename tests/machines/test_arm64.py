@@ -184,8 +184,9 @@ from node_agent.archive import archive_helper
 from node_agent.network import namespaces
 from node_agent.network.tunnel import device
 from node_agent.storage import confined, mounts
+from pyswarm.host import syscalls
 number = ctypes.CDLL("libseccomp.so.2").seccomp_syscall_resolve_name
-for module in (namespaces, confined, mounts):
+for module in (namespaces, confined, mounts, syscalls):
     names = [name for name in vars(module) if name.startswith("_SYS_")]
     assert names, module
     for name in names:

@@ -21,6 +21,7 @@ from node_agent.network import link_messages, namespaces, netlink
 from node_agent.network.namespaces import check_call
 from node_agent.network.tunnel.settings import DeviceState, parse_dump
 from pyswarm.errors import Conflict, MissingProgram, Unavailable
+from pyswarm.host import syscalls
 from pyswarm.host.descriptors import closing_fd
 
 _CONTROL = Path("/var/run/wireguard")
@@ -155,7 +156,7 @@ def enlarge_buffers(device: str) -> None:
 
 
 def _enlarge_buffers_of(pid: int) -> None:
-    with closing_fd(os.pidfd_open(pid)) as process:
+    with closing_fd(syscalls.pidfd_open(pid)) as process:
         for path in Path(f"/proc/{pid}/fd").iterdir():
             if str(path.readlink()).startswith("socket:"):
                 with _duplicate_socket(process, int(path.name)) as theirs:

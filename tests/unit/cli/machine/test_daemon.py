@@ -307,9 +307,3 @@ def test_starting_creates_the_socket_group(tmp_path: Path, monkeypatch: pytest.M
     monkeypatch.setattr(daemons, "SOCKET_GROUP", "root")
     daemons.start(config(tmp_path, service_manager="supervisor"))
     assert len(calls) == 1, "an existing group is not created again"
-
-
-def test_a_python_without_pidfds_cannot_run_a_node(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.delattr("os.pidfd_open")
-    with pytest.raises(Fatal, match="the distribution's Python"):
-        initializing.check_machine()
