@@ -580,9 +580,9 @@ class PyswarmVolume(Part, extensions=False):
     every = SPAN
     """The time between replica updates, at least `10s`. Default: `5m`."""
     before = maybe(HOOK)
-    """A command that runs before each copy or backup, in a container that writes to the volume. `[]` ends it."""
+    """Runs before each copy, backup or checkpoint, in a container that writes to the volume. `[]` ends it."""
     after = maybe(SCRIPT)
-    """A command that runs after the snapshot for a copy or backup is taken, in the same container as `before`."""
+    """Runs after each such snapshot, in the same container as `before`."""
     failover = maybe(FAILOVER)
     """How long the home node must be down before the newest replica takes over, at least `30s`. It extends, with
     `copies`, to the service's volumes that set no `copies`. `false` ends it. Default: never.

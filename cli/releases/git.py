@@ -223,7 +223,9 @@ async def _show_deploy(
 async def _wait_for_build(client: Client, name: str, quiet: bool, timeout: float | None) -> GitSource:
     """Show the fetch and the builds of the requested commit. Raises an error if they fail or take too long."""
     if any(revision.state == "pre_deploy" for revision in await client.revisions(name)):
-        warn(f"Waiting for an earlier deploy's pre_deploy command; `pyswarm stack cancel {name}` stops it")
+        warn(
+            f"Waiting for an earlier deploy's checkpoint or migration; `pyswarm stack cancel {name}` stops it"
+        )
     elif not quiet:
         warn("Fetching the repository")
     try:

@@ -116,7 +116,7 @@ def _protection_notes(view: View, volume: Volume, group: Sequence[Volume]) -> It
     if not _is_protected(volume):
         if (spec.before or spec.after) and not destination_of(view, volume):
             text = (
-                f"{describe_volume(volume)}: `before` and `after` run only for copies and backups, and it has "
+                f"{describe_volume(volume)}: `before` and `after` are meant for copies and backups, and it has "
                 "neither: set `copies: 2`, or run `pyswarm backup --to`"
             )
             yield lasting_note(NoteCode.VOLUME_HOOKS_UNUSED, text, volume=spec.name)

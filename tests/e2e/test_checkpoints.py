@@ -16,9 +16,11 @@ pytestmark = [pytest.mark.root, pytest.mark.e2e, pytest.mark.extended, pytest.ma
 
 def test_a_checkpoint_has_the_data_from_before_the_migration(own, tmp_path):
     images.load(own, "postgres:15")
-    shop = Shop(own, tmp_path, "saved", major=15)
+    project = tmp_path / "project"
+    project.mkdir()
+    shop = Shop(own, project, "saved", major=15)
     app = shop.file["services"]["app"]
-    (tmp_path / "Dockerfile").write_text("FROM postgres:15\nRUN touch /built\n")
+    (project / "Dockerfile").write_text("FROM postgres:15\nRUN touch /built\n")
     shop.file["volumes"]["data"] = {"x-pyswarm": {"before": "sleep 3"}}
     app["build"] = "."
     del app["image"]

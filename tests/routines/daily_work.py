@@ -144,8 +144,8 @@ def remove(project: Project) -> None:
 
 
 def _delete_stack(project: Project, stack: str) -> None:
-    remove_stack, remove_volumes = project.commands("Delete an app and its data", {"staging": stack})
-    kept = re.findall(r"^Kept volume (\S+)", project.run(remove_stack), re.MULTILINE)
-    project.run(remove_volumes.replace(f"{stack}_data {stack}_uploads", " ".join(kept)))
+    project.may_accept("stack-data-deleted")  # a terminal would ask
+    (remove_stack,) = project.commands("Delete an app and its data", {"staging": stack})
+    project.run(f"{remove_stack} --accept stack-data-deleted")
     assert f"{stack}_" not in project.run("pyswarm volume ls")
     assert not [task for task in project.lab.state().tasks if task.service_name.startswith(f"{stack}_")]

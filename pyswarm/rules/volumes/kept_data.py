@@ -32,7 +32,7 @@ def select_unmounted(volumes: Iterable[Volume], services: Iterable[Service]) -> 
 
 
 def without_spare_checkpoints(volumes: Iterable[Volume]) -> list[Volume]:
-    """Leave out the checkpoints of volumes that still exist, whose loss must not hold up a node's removal."""
+    """Leave out the checkpoints of volumes that still exist. They need no backup, and hold up no node's removal."""
     by_name = {volume.spec.name: volume for volume in volumes}
     return [
         volume

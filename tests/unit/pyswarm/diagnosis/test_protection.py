@@ -191,3 +191,10 @@ def test_a_problem_under_the_clusters_settings_is_shown_and_notified(tmp_path, v
             each.notice for each in pyswarm.objects(lambda view: problems.find(view, {}, NOW)).values()
         ]
         assert [notice.title for notice in notices] == [f"The backup of volume data {title}"]
+
+
+def test_a_checkpoint_is_not_listed_as_unprotected():
+    spec = VolumeSpec(name="data.kept", labels={"pyswarm.kept-of": "data"})
+    checkpoint = replace(NEVER, id="k", spec=spec, is_checkpoint=True)
+    entries = protection(ALL, None, [DATA, checkpoint], [], NOW)
+    assert [entry.name for entry in entries if entry.kind == "volume"] == ["data"]

@@ -89,3 +89,16 @@ def test_an_automatic_rollback_keeps_the_version_that_has_converted_the_files(sw
     report_content(swarm, "shop_db", "/db", DatabaseFiles(engine="mysql", version="9.7.1"))
     push_and_wait(swarm, repository, files(mysql("9.7") | CRASH, web=service(1)))
     assert "MySQL 8.4 cannot open" in history(swarm)[-1].rollback_refusal.text
+
+
+def test_a_commit_with_a_new_image_starts_with_a_checkpoint(swarm, repository):
+    repository.push("First", files(postgres(16), web=service(1)))
+    connect(swarm, repository)
+    report_content(swarm, "shop_db", DATA, POSTGRES_16)
+    (data,) = swarm.objects(lambda view: list(view.volumes()))
+    swarm.note(data, stored_on=data.node_id)
+    swarm.played.answers["volume.checkpoint"] = {}
+    push_and_wait(swarm, repository, files(postgres(16), web=service(2)))
+    revision = history(swarm)[-1]
+    assert (revision.state, revision.checkpoint.volumes) == ("succeeded", ("shop_data",))
+    assert 0 < revision.checkpoint.at <= revision.applied_at
