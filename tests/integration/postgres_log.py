@@ -104,7 +104,9 @@ class Node:
     async def exec(self, task_id, request, stdin):
         environment = ENVIRONMENT | dict(entry.split("=", 1) for entry in request.env)
         environment["PATH"] = f"{self.programs}:{environment['PATH']}"
-        argv = [word.replace("/var/tmp", str(self.programs)) for word in request.argv]
+        # A container has its own files, and sees no other server's entrypoint.
+        private = str(self.programs)
+        argv = [word.replace("/var/tmp", private).replace("/proc/", private) for word in request.argv]
         pipes = {"stdout": subprocess.PIPE, "stderr": subprocess.PIPE}
         process = await asyncio.create_subprocess_exec(*argv, env=environment, **pipes, **AS_POSTGRES)
         output, errors = await process.communicate()

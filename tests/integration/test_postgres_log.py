@@ -170,6 +170,16 @@ async def test_much_log_is_sent_in_parts_and_a_lost_part_ends_the_range(node: No
 
 
 @pytest.mark.extended
+async def test_a_damaged_record_is_not_taken_for_the_end_of_the_log(node: Node) -> None:
+    node.server.sql("INSERT INTO t VALUES (1, 'intact row')", "SELECT pg_switch_wal()")
+    segment = next(path for path in node.server.data.glob("pg_wal/0*") if b"intact row" in path.read_bytes())
+    segment.write_bytes(segment.read_bytes().replace(b"intact row", b"broken row"))
+    await node.ship()
+    with pytest.raises(Invalid, match="could replay its log only to"):
+        await node.restore(node.base, time.time())
+
+
+@pytest.mark.extended
 async def test_a_base_copy_may_be_ahead_of_the_log(node: Node) -> None:
     node.insert(9)
     node.server.sql("CHECKPOINT")

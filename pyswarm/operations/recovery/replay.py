@@ -24,9 +24,10 @@ if TYPE_CHECKING:
     from pyswarm.client import Client
 
 _VOLUME = "/pyswarm/replay"
-_PAGE_SIZE = 8192
+_PAGE_SIZE, _PAGE_HEADER = 8192, 24
 
-# Prints `ended POSITION` or `reached POSITION`, and then the time of the last commit, if there was one.
+# Prints `ended` or `reached`, the position after the last replayed record, and the length of the next one, if any. A
+# second line has the time of the last commit, if there was one.
 REPLAY = rf"""
 data=$1 target=$2 last=$3 segment_size=$4
 export LC_ALL=C LANGUAGE=
@@ -76,10 +77,17 @@ if [ "$(control 'Database cluster state')" != 'shut down' ]; then
     tail -n 3 $work/log >&2
     exit 1
 fi
+history=pg_wal/$(printf %08X "$(control "Latest checkpoint's TimeLineID")").history
+position=$(grep . "$history" | tail -n 1 | cut -f 2)
+
+# The next record begins with its length, after the header of its page or segment.
+low=$((0x${{position#*/}}))
+segment=$(printf %.8s%08X%08X "$last" "0x${{position%/*}}" $((low / segment_size)))
+offset=$((low % segment_size == 0 ? 40 : low % segment_size + (low % {_PAGE_SIZE} == 0 ? {_PAGE_HEADER} : 0)))
+echo "${{outcome:-ended}} $position $(od -A n -t u4 -j $offset -N 4 {FETCHED_LOG}/$segment 2> /dev/null)"
+
 rm -rf {FETCHED_LOG} pgsql_tmp.pyswarm postmaster.opts
 [ ! -f $work/postmaster.opts ] || cp $work/postmaster.opts .
-history=pg_wal/$(printf %08X "$(control "Latest checkpoint's TimeLineID")").history
-echo "${{outcome:-ended}} $(grep . "$history" | tail -n 1 | cut -f 2)"
 cat $work/log.first $work/log 2> /dev/null | sed -n 's/.*last completed transaction was at log time //p' | tail -n 1
 """
 
@@ -121,12 +129,13 @@ def replay_arguments(directory: str, fetched: FetchedLog, until: float | None) -
 def read_outcome(output: str, fetched: FetchedLog) -> float | None:
     """Return the time of the last commit. Raises Invalid if the server took a damaged record for the log's end."""
     first, _, last_commit = output.strip().partition("\n")
-    outcome, _, position = first.partition(" ")
+    outcome, position, *next_length = first.split()
     high, _, low = position.partition("/")
     replayed, end = (int(high, 16) << 32) + int(low, 16), fetched["end"]
-    # A server flushes a part of a record only up to the end of a page.
-    may_be_torn = end % _PAGE_SIZE == 0 and end - replayed <= fetched["segment_size"]
-    if outcome == "ended" and replayed < end and not may_be_torn:
+    # The log may end within a record, but only with a page. Each page adds a header to the record, of 40 bytes at most.
+    length = int(next_length[0]) if next_length else 0
+    is_torn = end % _PAGE_SIZE == 0 and replayed + length + 40 * ((end - replayed) // _PAGE_SIZE) > end
+    if outcome == "ended" and replayed < end and not is_torn:
         raise Invalid(
             f"PostgreSQL could replay its log only to {position} of {format_position(end)}: choose an earlier time"
         )
