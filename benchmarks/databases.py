@@ -110,6 +110,25 @@ def watch_memory(pid: int) -> float:
     return peak
 
 
+def run_in(cluster: Cluster, service: str, script: str, output: IO[bytes] | int = subprocess.PIPE) -> str:
+    """Run a script in the container of `bench_SERVICE` as the server's user, without pyswarm in between."""
+    (task,) = cluster.running(f"bench_{service}")
+    enter = ("nsenter", f"--target={task.status.pid}", "--mount", "--pid", "--ipc", "--net")
+    user = (f"--setuid={SERVER_USER}", f"--setgid={SERVER_USER}")
+    prelude = f'PATH="$PATH:$(echo /usr/lib/postgresql/*/bin)"; export PGDATA={DATA}/new\n'
+    done = subprocess.run(
+        [*enter, *user, "bash", "-eo", "pipefail", "-c", prelude + script],
+        env={"PATH": "/usr/bin:/bin", "LANG": "en_US.utf8"},
+        stdin=subprocess.DEVNULL,
+        stdout=output,
+        stderr=subprocess.PIPE,
+        text=True,
+        check=False,
+    )
+    assert done.returncode == 0, f"{script}\n{done.stderr}"
+    return done.stdout or ""
+
+
 class Database:
     """The stack `bench`, and the ways to dump and upgrade it. Each leaves the old version running on its data."""
 
@@ -126,8 +145,8 @@ class Database:
         self._cluster.cli("deploy", cwd=file.parent)
         file.write_text(compose_file(NEW))
         self._cluster.cli("service", "create", *TOOLS.split())
-        self._run_in("db", FILL.format(rows=self._rows))
-        return int(self._run_in("db", "psql -Atc \"SELECT pg_database_size('postgres')\"")) / 1e6
+        run_in(self._cluster, "db", FILL.format(rows=self._rows))
+        return int(run_in(self._cluster, "db", "psql -Atc \"SELECT pg_database_size('postgres')\"")) / 1e6
 
     def dump(self) -> Measurements:
         measured = self._measure_command("database", "dump", "bench_db", "--output", str(self._dump))
@@ -137,7 +156,7 @@ class Database:
     def dump_by_hand(self) -> Measurements:
         started = time.monotonic()
         with self._dump.open("wb") as file:
-            self._run_in("db", "pg_dumpall", output=file)
+            run_in(self._cluster, "db", "pg_dumpall", output=file)
             os.fsync(file.fileno())  # as both `pg_dumpall --file` and `pyswarm database dump --output` do
         seconds = time.monotonic() - started
         self._check_dump()
@@ -149,15 +168,17 @@ class Database:
         self._cluster.cli("database", "upgrade", "--revert", "bench_db")
         kept = [name for name in self._cluster.cli("volume", "ls", "--quiet").split() if ".kept-" in name]
         self._cluster.cli("volume", "rm", "--force", *kept)
-        self._run_in("db", "pg_dumpall > /dev/null")  # the copied files are then cached like the first ones
+        run_in(
+            self._cluster, "db", "pg_dumpall > /dev/null"
+        )  # the copied files are then cached like the first ones
         return measured
 
     def upgrade_by_hand(self, script: str) -> Measurements:
         started = time.monotonic()
-        self._run_in("tools", script)
+        run_in(self._cluster, "tools", script)
         seconds = time.monotonic() - started
         self._check_new_server("tools")
-        self._run_in("tools", 'pg_ctl stop --mode immediate; rm -r "$PGDATA"')
+        run_in(self._cluster, "tools", 'pg_ctl stop --mode immediate; rm -r "$PGDATA"')
         return {"seconds": seconds}
 
     def _check_dump(self) -> None:
@@ -166,25 +187,8 @@ class Database:
         self._dump.unlink()
 
     def _check_new_server(self, service: str) -> None:
-        assert self._run_in(service, "psql -Atc 'SHOW server_version'").startswith(f"{NEW}.")
-        assert int(self._run_in(service, COUNT)) == self._rows
-
-    def _run_in(self, service: str, script: str, output: IO[bytes] | int = subprocess.PIPE) -> str:
-        (task,) = self._cluster.running(f"bench_{service}")
-        enter = ("nsenter", f"--target={task.status.pid}", "--mount", "--pid", "--ipc", "--net")
-        user = (f"--setuid={SERVER_USER}", f"--setgid={SERVER_USER}")
-        prelude = f'PATH="$PATH:$(echo /usr/lib/postgresql/*/bin)"; export PGDATA={DATA}/new\n'
-        done = subprocess.run(
-            [*enter, *user, "bash", "-eo", "pipefail", "-c", prelude + script],
-            env={"PATH": "/usr/bin:/bin", "LANG": "en_US.utf8"},
-            stdin=subprocess.DEVNULL,
-            stdout=output,
-            stderr=subprocess.PIPE,
-            text=True,
-            check=False,
-        )
-        assert done.returncode == 0, f"{script}\n{done.stderr}"
-        return done.stdout or ""
+        assert run_in(self._cluster, service, "psql -Atc 'SHOW server_version'").startswith(f"{NEW}.")
+        assert int(run_in(self._cluster, service, COUNT)) == self._rows
 
     def _measure_command(self, *arguments: str) -> Measurements:
         """Return the seconds that `pyswarm ARGUMENTS` takes, and each program's peak memory meanwhile."""

@@ -25,8 +25,8 @@ BENCH_TARGETS := \
 	bench-address_change bench-build_steps bench-command bench-compose bench-compose_commands bench-databases \
 	bench-deploy bench-docker bench-docker_clients bench-floor bench-freeze bench-idle bench-ingress \
 	bench-lab bench-lab50 bench-largest_requests bench-load bench-many_files bench-network_speed \
-	bench-old_logs bench-page bench-project_files bench-recovery bench-releases bench-requests bench-restore \
-	bench-scale bench-scheduler bench-sign_in bench-sizes bench-slow_link bench-ssh bench-steadiness \
+	bench-old_logs bench-page bench-postgres_log bench-project_files bench-recovery bench-releases bench-requests \
+	bench-restore bench-scale bench-scheduler bench-sign_in bench-sizes bench-slow_link bench-ssh bench-steadiness \
 	bench-store bench-task bench-transfer_compression bench-update bench-update_downtime bench-volume_freeze \
 	bench-volumes bench-web-ui bench-web_ui
 
