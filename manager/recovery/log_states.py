@@ -26,7 +26,6 @@ from pyswarm.rules.volumes.backup_rules import (
     backup_settings,
     has_log_base,
     is_current_log,
-    keeps_all,
     log_location,
     log_retention,
 )
@@ -97,7 +96,6 @@ def ship_request(view: View, volume: Volume, server: Server, unseal: Unseal, new
             f"PostgreSQL {server.files.version} cannot limit the log that it keeps, which could fill the disk: "
             f"upgrade it to {OLDEST_VERSION} or later with `pyswarm database upgrade`"
         )
-    is_pruned = volume.spec.backup is not None or not keeps_all(view.settings)
     request = ShipLog(
         name=volume.spec.name,
         task=server.task.id,
@@ -106,7 +104,7 @@ def ship_request(view: View, volume: Volume, server: Server, unseal: Unseal, new
         generation=generation_of(volume).id,
         history=volume.log.history if is_current_log(volume, view.settings) else "",
         new_history=new_history,
-        retention=log_retention(volume, view.settings) if is_pruned and new_history else 0.0,
+        retention=log_retention(volume, view.settings) if new_history else 0.0,
     )
     return with_repositories(request, view, volume, unseal)
 

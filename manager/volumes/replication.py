@@ -178,7 +178,7 @@ def _backup_time(view: View, volume: Volume, now: float) -> float:
     if done.asked > done.tried:
         return now
     if backup is not None and log_retention(volume, view.settings):
-        if done.tried < volume.log.since:
+        if volume.log.history not in ("", done.tried_history):
             return now  # a new history of the log needs a base copy
         backup = replace(backup, every=backup.every or BASE_COPY_EVERY)
     if backup is None or not backup.every:
@@ -206,6 +206,7 @@ def next_backup(volume: Volume, now: float, *, requested: bool = False) -> Volum
         done,
         tried=now,
         tried_generation=generation_of(volume).id,
+        tried_history=volume.log.history,
         provisional_until=0.0 if requested else done.provisional_until,
     )
 

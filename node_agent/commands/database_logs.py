@@ -63,9 +63,8 @@ class DatabaseLogCommands:
     async def _ship(self, request: ask.ShipLog, exchange: Exchange) -> ask.Shipped | None:
         async with self._locks[request.name], self._shipper((request.name, request.log_to)) as shipper:
             shipped = await shipper.ship(request, self._server(request))
-            if not self._fetches[
-                request.name
-            ]:  # a fetch may be about to read a window that was just replaced
+            # A fetch may be about to read a window that was just replaced.
+            if not self._fetches[request.name]:
                 await shipper.prune(request)
             return shipped
 

@@ -9,7 +9,7 @@ from pathlib import Path
 
 from node_agent.storage import confined
 from pyswarm.errors import Invalid
-from pyswarm.rules.recovery.log_scripts import FETCHED_LOG
+from pyswarm.rules.recovery.log_scripts import FETCHED_LOG, SPOOL
 from pyswarm.rules.recovery.log_windows import LogSource, Window, format_position
 
 _PIECE = re.compile("[0-9A-F]{16}")
@@ -49,6 +49,7 @@ class Segments:
             status = data.stat()
             for path in (*self.directory.iterdir(), self.directory):
                 os.chown(path, status.st_uid, status.st_gid)
+            confined.remove(data / SPOOL)  # root's, in a base copy that was frozen during a round
             confined.remove(data / FETCHED_LOG)
             self.directory.rename(data / FETCHED_LOG)
         return f"{status.st_uid}:{status.st_gid}"

@@ -169,6 +169,8 @@ class VolumeBackups(Message):
     """The same for the last attempt, whatever its outcome."""
     ahead_of_failover: str = ""
     """The id of a backup that has later writes than the replica from which the last failover started."""
+    tried_history: str = ""
+    """The history of its database's log for which the last attempt was to be a base copy."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -178,7 +180,7 @@ class LogState(Message):
     history: str = ""
     """The id of the stretch of log that is being saved; "" before the first upload."""
     since: float = 0.0
-    """When the history was recorded. A backup that starts later is one of its base copies."""
+    """When the history was recorded."""
     generation: str = ""
     epoch: int = 0
     destination: str = ""

@@ -12,6 +12,7 @@ import pytest
 from node_agent.recovery import log_shipper
 from node_agent.recovery.log_repository import LogRepository
 from pyswarm.errors import Invalid, NotFound
+from pyswarm.rules.recovery.log_scripts import SPOOL
 from tests.integration.postgres_log import PROGRAMS, Node, make_directory
 
 pytestmark = [
@@ -80,7 +81,8 @@ async def test_the_log_continues_after_each_kind_of_failure(node: Node) -> None:
 
     node.insert(100)
     receiver = node.programs / "pg_receivewal"
-    receiver.write_text("#!/bin/sh\nkill -9 $$\n")
+    # Without its end position, the receiver runs until it is killed.
+    receiver.write_text(f'#!/bin/sh\nexec timeout -s KILL 1 {PROGRAMS}/pg_receivewal "$1" "$2" "$3" "$4"\n')
     receiver.chmod(0o755)
     with pytest.raises(Invalid):
         await node.ship()
@@ -183,6 +185,8 @@ async def test_a_damaged_record_is_not_taken_for_the_end_of_the_log(node: Node) 
 async def test_a_base_copy_may_be_ahead_of_the_log(node: Node) -> None:
     node.insert(9)
     node.server.sql("CHECKPOINT")
+    (node.server.data / SPOOL).mkdir(mode=0o700)  # as in a read-only container, during a round
+    (node.server.data / SPOOL / "segment.partial").touch()
     assert await node.query_at(await node.back_up(), None) == "9"
 
 

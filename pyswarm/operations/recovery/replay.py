@@ -86,7 +86,7 @@ segment=$(printf %.8s%08X%08X "$last" "0x${{position%/*}}" $((low / segment_size
 offset=$((low % segment_size == 0 ? 40 : low % segment_size + (low % {_PAGE_SIZE} == 0 ? {_PAGE_HEADER} : 0)))
 echo "${{outcome:-ended}} $position $(od -A n -t u4 -j $offset -N 4 {FETCHED_LOG}/$segment 2> /dev/null)"
 
-rm -rf {FETCHED_LOG} pgsql_tmp.pyswarm postmaster.opts
+rm -rf {FETCHED_LOG} postmaster.opts
 [ ! -f $work/postmaster.opts ] || cp $work/postmaster.opts .
 cat $work/log.first $work/log 2> /dev/null | sed -n 's/.*last completed transaction was at log time //p' | tail -n 1
 """

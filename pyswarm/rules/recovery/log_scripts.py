@@ -7,6 +7,8 @@ standby, even with `synchronous_standby_names = '*'`. The slot advances only ove
 from __future__ import annotations
 
 SLOT = "pyswarm_log"
+SPOOL = "pgsql_tmp.pyswarm"
+"""The receiver's directory. PostgreSQL's own tools skip names with this prefix."""
 OLDEST_VERSION = 13
 """The first with `max_slot_wal_keep_size`."""
 
@@ -69,9 +71,9 @@ SQL
 
 # Prints $5 bytes of the log, from byte $4 of the segment $2 on. $3 is the position of the last one.
 # pg_receivewal starts with the segment that its directory has in part. A read-only container has only its volume.
-RECEIVE = r"""
+RECEIVE = rf"""
 for parent in /var/tmp "$1"; do
-    spool=$parent/pgsql_tmp.pyswarm
+    spool=$parent/{SPOOL}
     if rm -rf "$spool" && mkdir -m 700 "$spool"; then break; fi 2> /dev/null
 done
 trap 'rm -rf "$spool"' EXIT

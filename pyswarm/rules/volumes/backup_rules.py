@@ -88,7 +88,8 @@ def is_current_log(volume: Volume, cluster: ClusterSpec) -> bool:
 
 def has_log_base(volume: Volume) -> bool:
     """Return whether the recorded history has a base copy."""
-    return bool(volume.log.history) and volume.backups.at >= volume.log.since
+    log, backups = volume.log, volume.backups
+    return bool(log.history) and backups.tried_history == log.history and backups.at >= log.since
 
 
 def holds_postgresql(volume: Volume) -> bool:

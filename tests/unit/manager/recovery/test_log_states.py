@@ -7,7 +7,7 @@ import pytest
 from manager.core.state import State
 from manager.recovery import log_states
 from manager.recovery.log_states import GAP_NOTICE, Server
-from manager.volumes.replication import backups_due
+from manager.volumes.replication import backups_due, next_backup
 from manager.volumes.transfer import backup_of
 from pyswarm.diagnosis.backup_protection import Status, protection
 from pyswarm.errors import Invalid
@@ -59,7 +59,7 @@ def upload(volume, history, now):
 
 
 def backed_up(volume, now):
-    return replace(volume, backups=replace(volume.backups, at=now, tried=now))
+    return replace(volume, backups=replace(next_backup(volume, now), at=now))
 
 
 def status(volume):
@@ -74,6 +74,11 @@ def test_a_history_is_protected_once_it_has_a_base_copy():
     volume = backed_up(volume, 101)
     assert status(volume) == Status.PROTECTED and not backups_due(view_of(volume), 102)[0]
     assert upload(volume, "a", 120) == volume, "each write of the record would cause a backup of the state"
+
+
+def test_a_backup_that_was_planned_before_a_history_is_not_its_base_copy():
+    volume = replace(upload(NEW, "a", 100), backups=backed_up(NEW, 101).backups)
+    assert status(volume) == Status.PENDING and backups_due(view_of(volume), 102)[0]
 
 
 def test_a_gap_is_a_problem_until_it_was_notified_and_has_a_base_copy():
