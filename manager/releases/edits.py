@@ -39,7 +39,11 @@ def record_changes(tx: Transaction, factory: ObjectFactory) -> None:
                 edited.add(stack)
             elif (old.mode.replicas, old.stopped) != (new.mode.replicas, new.stopped):
                 order.note_scaling(tx, stack, new.name)
-    for stack in sorted(edited):
+    # A restore records its own revision.
+    recorded = {
+        new.stack for old, new in (change.of(StackRevision) for change in tx.changes) if new and not old
+    }
+    for stack in sorted(edited - recorded):
         untouched = [
             service for service in contents.services_of(tx.view, stack) if service.id not in originals
         ]

@@ -30,9 +30,8 @@ def restore(tx: Transaction, factory: ObjectFactory, code: RestoredCode, access:
     definition = find_definition(view, code)
     if definition.removed_at and view.stack(stack).preview:
         raise Invalid(f"preview {stack} cannot get the secrets and the data of a removed stack of its name")
-    is_newest_release = any(
-        last.started_at == definition.revision.started_at for last in view.revisions(stack)[-1:]
-    )
+    later = (each for each in view.revisions(stack) if each.started_at > definition.revision.started_at)
+    undoes_release = any(revision.restores != definition.revision.number for revision in later)
     # The data of a service that was added since stays, and may still need its password.
     dependencies = find_dependencies(view, factory, stack)
     needed = dependencies.passwords if dependencies else ()
@@ -46,7 +45,7 @@ def restore(tx: Transaction, factory: ObjectFactory, code: RestoredCode, access:
             tx.put(replace(volume, spec=removed.spec, owner=removed.owner))
     adopt_moments(tx, stack, definition.removed_at)
     response = rollbacks.restore(tx, factory, definition.revision, code, access)
-    return response if is_newest_release else pause_after_rollback(tx, stack, response)
+    return pause_after_rollback(tx, stack, response) if undoes_release else response
 
 
 def find_definition(view: View, code: RestoredCode) -> StackDefinition:

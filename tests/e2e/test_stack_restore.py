@@ -68,7 +68,12 @@ class Site(Project):
         """Press Ctrl-C once a restore has announced the step, and return the rest of its output."""
         machine = self.cluster.first
         with subprocess.Popen(
-            machine.argv(["pyswarm", "stack", "restore", "shop", *ACCEPT, *arguments]),
+            # A shell starts its background jobs with SIGINT ignored.
+            [
+                "env",
+                "--default-signal=INT",
+                *machine.argv(["pyswarm", "stack", "restore", "shop", *ACCEPT, *arguments]),
+            ],
             env=machine.environment,
             stdin=subprocess.DEVNULL,
             stderr=subprocess.PIPE,
@@ -100,7 +105,7 @@ def restore_and_undo(site: Site) -> None:
 
     assert "loses the writes after" in site.succeed("stack", "restore", "shop", "--at", at, "--dry-run")
     assert "writes-lost" in site.fail("stack", "restore", "shop", "--at", at)
-    assert "the data of shop is unchanged" in site.interrupt_restore("downloading", "--at", at)
+    assert "the data of shop is unchanged" in site.interrupt_restore("preparing", "--at", at)
     assert site.state() == ("two", "abc", "abc")
 
     assert "`pyswarm stack restore shop --undo`" in site.succeed(

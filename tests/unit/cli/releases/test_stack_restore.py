@@ -79,6 +79,7 @@ def test_code_and_data_go_back_and_forth_together(shop, project):
     assert (read_image(shop), list_restored(shop)) == (pinned(1), ["shop_data", "shop_uploads"])
     restore(shop, "stack restore shop --undo")
     assert read_image(shop) == pinned(2)
+    assert [revision.restores for revision in history(shop)] == [0, 0, 1, 2]
 
 
 def test_a_later_guard_stays_and_git_pauses(shop, project):
