@@ -119,11 +119,18 @@ SELECT NOT EXISTS (SELECT FROM pg_roles WHERE rolname = :'new') AS is_free \gset
 \endif
 SQL
 }
+
+# TimescaleDB's hooks and its scheduler must rest during a load.
+alter_timescaledb() {
+    client --set=change="$1" --set=next="${2-}" > /dev/null <<'SQL'
+SELECT 'ALTER SYSTEM ' || :'change', nullif(:'next', '')
+WHERE current_setting('shared_preload_libraries') ~ 'timescaledb' \gexec
+SQL
+}
 """
 
-# TimescaleDB's hooks and its scheduler must rest during a load. Any other server ignores the setting.
 _PREPARE = r"""
-echo 'ALTER SYSTEM SET timescaledb.restoring = on; SELECT pg_reload_conf();' | client
+alter_timescaledb 'SET timescaledb.restoring = on' 'SELECT pg_reload_conf()'
 if [ "$format" = cluster ]; then
     [ "$database" = postgres ] || echo 'DROP DATABASE :"name"' | client --set=name="$database"
     rename_superuser "$user" "$owner"
@@ -161,7 +168,8 @@ FROM pg_extension WHERE extname = 'timescaledb' \gexec
 SQL
 done
 vacuumdb --all --analyze-only --quiet --no-password
-echo 'ALTER SYSTEM RESET timescaledb.restoring; CHECKPOINT;' | client
+alter_timescaledb 'RESET timescaledb.restoring'
+echo CHECKPOINT | client
 
 # The method scram-sha-256 rejects an MD5 hash. The method md5 takes both, and still uses SCRAM wherever it can.
 hashed=$(echo "SELECT 'locked out=' || rolname FROM pg_authid WHERE rolcanlogin AND rolpassword ~ '^md5'" | client)
