@@ -20,6 +20,7 @@ CREATE TABLE orders (id INT PRIMARY KEY); INSERT INTO orders VALUES (1), (2), (3
 CREATE TABLE `it's ``odd` (id INT) ENGINE = MyISAM; INSERT INTO `it's ``odd` VALUES (1);
 CREATE VIEW newest AS SELECT MAX(id) AS id FROM orders;
 """
+LEGACY = "CREATE USER legacy IDENTIFIED WITH mysql_native_password BY 'old';"
 
 
 @pytest.fixture
@@ -44,8 +45,8 @@ def deploy(shared, tmp_path):
         project.remove()
 
 
-def deploy_sql(deploy, old, new, client, script):
-    environment = {"RANDOM_ROOT_PASSWORD": "1", "DATABASE": "shop", "USER": "app", "PASSWORD": "secret"}
+def deploy_sql(deploy, old, new, client, script, root="RANDOM_ROOT_PASSWORD"):
+    environment = {root: "1", "DATABASE": "shop", "USER": "app", "PASSWORD": "secret"}
     login = f"MYSQL_PWD=secret {client} -h 127.0.0.1 -u app -N shop"
     project = deploy(
         old,
@@ -60,8 +61,7 @@ def deploy_sql(deploy, old, new, client, script):
 
 
 def test_mysql_is_upgraded_once_every_account_can_log_in(deploy):
-    legacy = "CREATE USER legacy IDENTIFIED WITH mysql_native_password BY 'old';"
-    project, sql = deploy_sql(deploy, "mysql:8.0", "mysql:8.4", "mysql", TABLES + legacy)
+    project, sql = deploy_sql(deploy, "mysql:8.0", "mysql:8.4", "mysql", TABLES + LEGACY)
 
     error = project.fail(*UPGRADE)
     assert "would lock out 'legacy'@'%'" in error and "its services run again" in error
@@ -75,6 +75,14 @@ def test_mysql_is_upgraded_once_every_account_can_log_in(deploy):
     assert "is newer than MySQL 8.0" in project.fail(*UPGRADE, "--image", "mysql:8.0")
     project.succeed(*UPGRADE, "--revert")
     assert sql("SELECT LEFT(VERSION(), 3), id FROM newest") == ["8.0", "3"]
+
+
+def test_with_roots_password_the_plan_finds_the_accounts_that_would_be_locked_out(deploy):
+    project, _ = deploy_sql(deploy, "mysql:8.0", "mysql:8.4", "mysql", LEGACY, root="ROOT_PASSWORD")
+
+    assert "would lock out 'legacy'@'%'" in project.fail(*UPGRADE, "--dry-run")
+    project.db["command"] += " --mysql-native-password=ON"
+    project.succeed(*UPGRADE, "--dry-run")
 
 
 def test_mariadb_gets_its_upgrade_program(deploy):

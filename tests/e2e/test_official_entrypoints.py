@@ -71,7 +71,9 @@ def test_postgres_is_upgraded_as_a_user_without_a_name(deploy):
     shop = deploy("nameless", "postgres:15", "postgres:17", user="1000:1000", environment=variables)
     psql(shop, "CREATE TABLE t AS SELECT 7")
 
-    shop.db["image"] = "postgres:17"
+    shop.db |= {"image": "postgres:17", "command": "-c old_snapshot_threshold=60"}
+    assert "has no setting old_snapshot_threshold" in shop.fail(*UPGRADE, "--dry-run")
+    shop.db["command"] = "-c max_connections=55"
     shop.succeed(*UPGRADE)
 
     assert psql(shop, "SELECT *, current_setting('server_version_num')::int / 10000 FROM t") == "7|17"

@@ -65,6 +65,17 @@ is_ready() { client --execute='DO 1'; }
 """
 )
 
+# The server gets none of the service's options, so it asks for no password. `storage.bson` has those that the files
+# depend on. Documents that expire must stay until both servers have counted them.
+_START_MONGODB = r"""directory=$1; shift
+has_setting() { tr '\000\001' 01 < "$directory/storage.bson" | grep -q "${1}01"; }
+! has_setting directoryPerDB || set -- "$@" --directoryperdb
+! has_setting directoryForIndexes || set -- "$@" --wiredTigerDirectoryForIndexes
+is_ready() { grep -qi 'waiting for connections' $work/log; }
+start_server TERM mongod "$@" --dbpath="$directory" --bind_ip=127.0.0.1 --nounixsocket \
+    --setParameter=ttlMonitorEnabled=false
+"""
+
 # An entrypoint need not replace itself with the server.
 _START = rf"""
 [ -d {SOCKETS} ] || mkdir -m 777 {SOCKETS}
@@ -187,6 +198,11 @@ async def prepare_mysql(job: Job, container: ContainerSpec, directory: str) -> T
         script=_MYSQL,
         private_options=options,
     )
+
+
+async def start_mongodb(job: Job, directory: str) -> None:
+    """Start a server for the files in `directory` as their owner, and return once it admits clients."""
+    await job.run(_START_MONGODB, directory, user=await _find_owner(job, directory))
 
 
 def describe_container(container: ContainerSpec, data: Mount, directory: str) -> ContainerSpec:

@@ -54,6 +54,11 @@ def find_server_command(
     return None
 
 
+def names_replica_set(container: ContainerSpec) -> bool:
+    """Return whether MongoDB's command, or a variable with further options, makes it a member of a replica set."""
+    return "--replSet" in " ".join((*container.env, *(container.command or ()), *(container.args or ())))
+
+
 def list_needed_programs(container: ContainerSpec, image: Struct) -> dict[str, str]:
     """Return the programs that the image must have for the container, each with the setting that names it."""
     entrypoint, arguments = _resolve_command(container, image)

@@ -26,6 +26,7 @@ from pyswarm.rules.databases.dumps import mysql
 from pyswarm.rules.databases.dumps.framing import DumpHeader
 from pyswarm.rules.databases.dumps.loading import check_fit, check_image, expect_server
 from pyswarm.rules.databases.dumps.recognition import Dump
+from pyswarm.rules.databases.server_commands import names_replica_set
 from pyswarm.rules.tasks.states import age_order
 from pyswarm.specs import Mount
 
@@ -115,8 +116,7 @@ def _can_swap(service: Service, volume: Volume) -> bool:
 def _require_one_place(target: Target) -> None:
     """A part of the old database that stayed in another place would corrupt the new one."""
     name, container = target.database.name, target.database.service.spec.task.container
-    words = " ".join((*container.env, *(container.command or ()), *(container.args or ())))
-    if target.database.files.engine == engines.MONGODB.name and "--replSet" in words:
+    if target.database.files.engine == engines.MONGODB.name and names_replica_set(container):
         raise Invalid(
             f"cannot load into {name}: new files would lack its replica set's configuration. Use `mongorestore` "
             "through `pyswarm exec -i`"

@@ -10,9 +10,9 @@ from pyswarm.errors import Invalid
 from pyswarm.objects import Service, Task
 from pyswarm.operations.databases.idle_jobs import Job
 from pyswarm.operations.volumes.events import OnEvent
-from pyswarm.rules.data.engines import MARIADB
+from pyswarm.rules.data.engines import MARIADB, SERVER_PROGRAMS
 from pyswarm.rules.data.versions import Server
-from pyswarm.rules.databases.server_commands import list_needed_programs
+from pyswarm.rules.databases.server_commands import find_server_command, list_needed_programs
 from pyswarm.specs import ContainerSpec, Mount, ServiceSpec, tag_of
 
 if TYPE_CHECKING:
@@ -73,12 +73,15 @@ class Needs:
 
 
 Convert = Callable[[Change, Job, Job, OnEvent], Awaitable[tuple[RowCounts, RowCounts]]]
+FindProblems = Callable[["Client", Change, Task | None], Awaitable[Sequence[str]]]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Method:
     probe: str
     """Prints `Facts`. It gets the path of the old files."""
+    probe_options: str = ""
+    """Prints more of them. It gets the options of the new server's command."""
     find_directory: Callable[[Facts, str], str | None]
     """Returns where the new image looks for its files, given where the old one has them. None if that is unknown."""
     check: Callable[[Client, Change, Task | None], Awaitable[Needs]]
@@ -90,15 +93,15 @@ class Method:
     """Whether both containers work on a copy of the old files. Otherwise the new one starts without any."""
 
 
-def in_place(convert: Convert, find_problems: Callable[[Change], Sequence[str]] = lambda _: ()) -> Method:
+def in_place(convert: Convert, find_problems: FindProblems, probe: str = "") -> Method:
     """Return the method of an engine whose new server converts a copy of the old files where they are."""
 
     async def check(client: Client, change: Change, task: Task | None) -> Needs:
-        refuse(change, find_problems(change))
+        refuse(change, await find_problems(client, change, task))
         return Needs(size=int(change.facts["size"][0]) * 1024 + _ROOM_TO_CONVERT)
 
     return Method(
-        probe="",
+        probe=probe,
         find_directory=lambda _, directory: directory,
         check=check,
         convert=convert,
@@ -106,11 +109,15 @@ def in_place(convert: Convert, find_problems: Callable[[Change], Sequence[str]] 
     )
 
 
-async def probe_programs(job: Job, container: ContainerSpec) -> str:
-    """Return a line of `Facts` for each program that the container needs, and the job's image lacks."""
-    needed = list_needed_programs(container, await job.read_image())
+async def probe_command(job: Job, container: ContainerSpec, method: Method) -> str:
+    """Return lines of `Facts` about the programs and options that the container needs, and the job's image lacks."""
+    image = await job.read_image()
+    needed = list_needed_programs(container, image)
     missing = (await job.run(_LIST_MISSING, *needed)).split()
-    return "".join(f"missing={program}, which its {needed[program]} runs\n" for program in missing)
+    facts = "".join(f"missing={program}, which its {needed[program]} runs\n" for program in missing)
+    if method.probe_options and (command := find_server_command(container, image, tuple(SERVER_PROGRAMS))):
+        facts += await job.run(method.probe_options, *command.options)
+    return facts
 
 
 def require_programs(change: Change) -> None:

@@ -6,21 +6,22 @@ to its own version, which an earlier change of the image may have left out, and 
 from __future__ import annotations
 
 import json
+from typing import TYPE_CHECKING
 
+from pyswarm.objects import Task
 from pyswarm.operations.databases.idle_jobs import Job
+from pyswarm.operations.databases.servers import start_mongodb
 from pyswarm.operations.databases.upgrade.methods import Change, RowCounts, in_place, refuse
 from pyswarm.operations.volumes.events import OnEvent, Step, StepBegun
+from pyswarm.rules.databases.server_commands import names_replica_set
 
-# The server gets none of the service's options, so it asks for no password. `storage.bson` has those that the files
-# depend on. Documents that expire must stay until both servers have counted them.
-_START = r"""directory=$1; shift
-has_setting() { tr '\000\001' 01 < "$directory/storage.bson" | grep -q "${1}01"; }
-! has_setting directoryPerDB || set -- "$@" --directoryperdb
-! has_setting directoryForIndexes || set -- "$@" --wiredTigerDirectoryForIndexes
-is_ready() { grep -qi 'waiting for connections' $work/log; }
-start_server TERM mongod "$@" --dbpath="$directory" --bind_ip=127.0.0.1 --nounixsocket \
-    --setParameter=ttlMonitorEnabled=false
-"""
+if TYPE_CHECKING:
+    from pyswarm.client import Client
+
+_REPLICATED = (
+    "it is in a replica set. Run `setFeatureCompatibilityVersion` with the old version on the primary, deploy "
+    "the new tag to one member after another with the primary last, and run it again with the new version"
+)
 
 # Images before 6.0 have the older shell, which prints its errors to its output.
 _EVALUATE = r"""
@@ -52,11 +53,16 @@ print(JSON.stringify(answer));
 """
 
 
+async def _find_problems(client: Client, change: Change, task: Task | None) -> list[str]:
+    """If only a configuration file names the replica set, the conversion finds it."""
+    return [_REPLICATED] if names_replica_set(change.old.container) else []
+
+
 async def _convert(change: Change, old: Job, new: Job, on_event: OnEvent) -> tuple[RowCounts, RowCounts]:
-    await old.run(_START, change.old.directory, user=change.owner)
+    await start_mongodb(old, change.old.directory)
     before = await _raise_and_count(change, old)
     on_event(StepBegun(Step.CONVERTING))
-    await new.run(_START, change.new.directory, user=change.owner)
+    await start_mongodb(new, change.new.directory)
     on_event(StepBegun(Step.COUNTING))
     return before, await _raise_and_count(change, new)
 
@@ -65,13 +71,9 @@ async def _raise_and_count(change: Change, job: Job) -> RowCounts:
     """Raise the featureCompatibilityVersion to the server's own, count the documents, and stop the server."""
     answer = json.loads(await job.run(_EVALUATE, _RAISE_AND_COUNT, user=change.owner))
     if answer["is_replicated"]:
-        problem = (
-            "it is in a replica set. Run `setFeatureCompatibilityVersion` with the old version on the primary, deploy "
-            "the new tag to one member after another with the primary last, and run it again with the new version"
-        )
-        refuse(change, [problem])
+        refuse(change, [_REPLICATED])
     await job.run("stop_server", user=change.owner)
     return answer["rows"]
 
 
-METHOD = in_place(_convert)
+METHOD = in_place(_convert, _find_problems)

@@ -5,13 +5,26 @@ MariaDB and older versions of MySQL need their upgrade program too."""
 
 from __future__ import annotations
 
+import re
+from collections.abc import Sequence
+from contextlib import suppress
+from typing import TYPE_CHECKING
+
+from pyswarm.objects import Task
+from pyswarm.objects.anonymous_volumes import is_within
+from pyswarm.operations.databases import tools
 from pyswarm.operations.databases.idle_jobs import Job
 from pyswarm.operations.databases.servers import MYSQL_CLIENT, SOCKETS, prepare_mysql
+from pyswarm.operations.databases.tools import ToolFailed
 from pyswarm.operations.databases.upgrade.methods import Change, RowCounts, in_place, refuse
 from pyswarm.operations.volumes.events import OnEvent, Step, StepBegun
 from pyswarm.rules.data.engines import MYSQL, version_numbers
 from pyswarm.rules.data.versions import Server
+from pyswarm.rules.databases.dumps.mysql import MYSQL_TOOLS
 from pyswarm.specs import ContainerSpec
+
+if TYPE_CHECKING:
+    from pyswarm.client import Client
 
 _CONVERTS_ITSELF = (8, 0, 16)
 
@@ -40,17 +53,47 @@ client < $work/counts.sql
 )
 
 # MySQL 8.4 has turned this plugin off, and 9.0 has removed it.
-_LIST_LOCKED_OUT = (
-    MYSQL_CLIENT
-    + r"""
-client <<'SQL'
-SELECT CONCAT(QUOTE(user), '@', QUOTE(host)) FROM mysql.user
-WHERE plugin = 'mysql_native_password' AND account_locked = 'N' AND NOT EXISTS (
-    SELECT 1 FROM information_schema.plugins WHERE plugin_name = 'mysql_native_password' AND plugin_status = 'ACTIVE'
-) ORDER BY 1;
-SQL
-"""
+_NATIVE_ACCOUNTS = (
+    "SELECT CONCAT(QUOTE(user), '@', QUOTE(host)) FROM mysql.user "
+    "WHERE plugin = 'mysql_native_password' AND account_locked = 'N'"
 )
+_LOCKED_OUT = f"""{_NATIVE_ACCOUNTS} AND NOT EXISTS (
+    SELECT 1 FROM information_schema.plugins WHERE plugin_name = 'mysql_native_password' AND plugin_status = 'ACTIVE'
+)"""
+_MAY_LOAD_PLUGIN = "mysql.native.password|defaults.*file"
+_PROBE = f"""
+! grep -RqsiE '^[^#]*({_MAY_LOAD_PLUGIN})' /etc/my.cnf /etc/my.cnf.d /etc/mysql || echo may_load_plugin=yes
+"""
+
+
+async def _find_problems(client: Client, change: Change, task: Task | None) -> list[str]:
+    problems = find_removed_options(change.new.server, change.new.container)
+    if task is not None and _surely_lacks_plugin(change):
+        with suppress(ToolFailed):  # without root's password, only the conversion can ask
+            accounts = await tools.query(client, task, MYSQL_TOOLS, _NATIVE_ACCOUNTS)
+            problems += _describe_locked_out(change.new.server, accounts)
+    return problems
+
+
+def _surely_lacks_plugin(change: Change) -> bool:
+    """Return whether the new server cannot have mysql_native_password. The probe does not see mounted settings."""
+    server, container = change.new.server, change.new.container
+    if server.engine != MYSQL.name or version_numbers(server.version) < (8, 4):
+        return False
+    words = " ".join((*(container.command or ()), *(container.args or ())))
+    is_asked_for = re.search(_MAY_LOAD_PLUGIN, words) or change.facts.get("may_load_plugin")
+    has_unseen_settings = any(is_within(mount.target, "/etc") for mount in container.mounts)
+    return version_numbers(server.version) >= (9,) or not (is_asked_for or has_unseen_settings)
+
+
+def _describe_locked_out(server: Server, accounts: Sequence[str]) -> list[str]:
+    if not accounts:
+        return []
+    return [
+        f"{server} would lock out {', '.join(sorted(accounts))}, because it does not load mysql_native_password: run "
+        "`ALTER USER ... IDENTIFIED WITH caching_sha2_password BY ...` first, or on 8.4 add "
+        "`--mysql-native-password=ON` to the command"
+    ]
 
 
 def find_removed_options(server: Server, container: ContainerSpec) -> list[str]:
@@ -82,13 +125,9 @@ async def _convert(change: Change, old: Job, new: Job, on_event: OnEvent) -> tup
         # The program ends by reading the grant tables, so the server has to start again before it can be asked.
         await new_server.stop()
         await new_server.start()
-    if is_mysql and (accounts := (await new.run(_LIST_LOCKED_OUT)).splitlines()):
-        problem = (
-            f"{server} would lock out {', '.join(accounts)}, because it does not load mysql_native_password: run "
-            "`ALTER USER ... IDENTIFIED WITH caching_sha2_password BY ...` first, or on 8.4 add "
-            "`--mysql-native-password=ON` to the command"
-        )
-        refuse(change, [problem])
+    if is_mysql:
+        accounts = await new.run(MYSQL_CLIENT + "client", source=_LOCKED_OUT)
+        refuse(change, _describe_locked_out(server, accounts.splitlines()))
 
     on_event(StepBegun(Step.COUNTING))
     after = _parse_counts(await new.run(_COUNT_ROWS))
@@ -102,4 +141,4 @@ def _parse_counts(output: str) -> RowCounts:
     return {table: int(count) for table, _, count in rows}
 
 
-METHOD = in_place(_convert, lambda change: find_removed_options(change.new.server, change.new.container))
+METHOD = in_place(_convert, _find_problems, _PROBE)

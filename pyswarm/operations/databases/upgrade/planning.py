@@ -31,7 +31,7 @@ from pyswarm.operations.databases.upgrade.methods import (
     Facts,
     Method,
     Side,
-    probe_programs,
+    probe_command,
     require_programs,
 )
 from pyswarm.operations.databases.upgrade.writers import find_writers, require_one_replica
@@ -316,7 +316,7 @@ async def _probe(client: Client, spec: ServiceSpec, data: _Data, old_files: str)
         client, spec, mounts, role="check", lifetime=PROBE_LIFETIME, resolve_image="always"
     ) as job:
         output = await job.run(_PROBE + METHODS[data.files.engine].probe, old_files)
-        output += await probe_programs(job, spec.task.container)
+        output += await probe_command(job, spec.task.container, METHODS[data.files.engine])
     lines = group_by((line.partition("=") for line in output.splitlines()), lambda line: line[0])
     facts = {name: [value for _, _, value in group] for name, group in lines.items()}
     return with_image_of(spec, job.task.spec), facts

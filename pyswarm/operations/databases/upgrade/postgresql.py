@@ -115,6 +115,8 @@ def _find_layout_problems(change: Change) -> Iterator[str]:
             f"{tag_of(change.new.spec)} has neither a name for user {change.facts['uid'][0]} nor nss_wrapper, and "
             "initdb needs one: choose an official image, or mount an /etc/passwd with that user"
         )
+    if unknown := ", ".join(change.facts.get("unknown_setting", ())):
+        yield f"{change.new.server} has no setting {unknown}: remove it from the command or the configuration"
     # The official entrypoint stands in for the image's own: the service's options are all that matters here.
     command = find_server_command(
         change.new.container, {"Entrypoint": ["entrypoint.sh"]}, POSTGRESQL.programs
@@ -139,9 +141,8 @@ def _find_problems(change: Change, survey: Survey) -> Iterator[str]:
                 )
     for database, extensions in survey.extensions.items():
         installed, (offered, *_) = extensions.get("timescaledb"), change.facts.get("timescaledb", [""])
-        if (
-            installed and offered and installed != offered
-        ):  # a dump has its catalog, which differs between versions
+        # A dump has the extension's catalog, which differs between its versions.
+        if installed and offered and installed != offered:
             yield (
                 f"database {database} has TimescaleDB {installed}, and {image} has {offered}: choose an image with "
                 "the same version, or first run `ALTER EXTENSION timescaledb UPDATE` with the old PostgreSQL"
@@ -283,6 +284,7 @@ def _initdb_options(superuser: str, survey: Survey) -> Iterator[str]:
 
 METHOD = Method(
     probe=scripts.PROBE,
+    probe_options=scripts.PROBE_OPTIONS,
     find_directory=_find_directory,
     check=_check,
     convert=lambda change, old, new, on_event: _Conversion(change, old, new, on_event).run(),

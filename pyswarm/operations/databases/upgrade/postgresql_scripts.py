@@ -24,6 +24,12 @@ log=$(du -sk "$old/pg_wal" 2> /dev/null | cut -f1)
 echo "data_size=$((total - ${log:-0}))"
 """
 
+# The server reads its options, and a configuration file that they name, before it looks for its data.
+PROBE_OPTIONS = r"""
+LC_ALL=C postgres -C port "$@" 2>&1 |
+    sed -n 's/.*unrecognized configuration parameter "\([^"]*\)".*/unknown_setting=\1/p'
+"""
+
 MAKE_DIRECTORIES = r"""
 umask 022
 for path; do
