@@ -16,7 +16,7 @@ from pathlib import Path
 import pytest
 
 from tests.databases import images, packages, servers
-from tests.databases.layers import Layer, write_archive
+from tests.databases.layers import Layer, find_libraries, write_archive
 
 VARIABLE = "PYSWARM_OFFICIAL_ENTRYPOINTS"
 needs_entrypoints = pytest.mark.skipif(VARIABLE not in os.environ, reason=f"needs {VARIABLE}: see {__name__}")
@@ -62,6 +62,7 @@ def _make(path: Path, name: str, script: Path) -> None:
             layer.copy(wrapper, "/usr/lib/libnss_wrapper.so")
         else:
             settings["Env"].append("MARIADB_INITDB_SKIP_TZINFO=1")
+            _add_mariadb_programs(layer)
         if variant == "alpine":  # a locale that sorts by bytes stands in for musl
             layer.copy(Path("/usr/lib/locale/C.utf8/LC_COLLATE"), "/usr/lib/locale/en_US.utf8/LC_COLLATE")
             settings["Env"] = [entry.partition("-1.pgdg")[0] for entry in settings["Env"]]
@@ -73,6 +74,16 @@ def _make(path: Path, name: str, script: Path) -> None:
                 "Cmd": ["postgres", "-c", "config_file=/etc/generated.conf"],
             }
     write_archive(path, name, layers, settings)
+
+
+def _add_mariadb_programs(layer: Layer) -> None:
+    """MariaDB's entrypoint needs pwgen, and options that busybox's programs lack."""
+    programs = [Path("/usr/bin/find"), packages.from_debian("pwgen", "bookworm") / "usr/bin/pwgen"]
+    for program in programs:
+        layer.copy(program, f"/usr/local/bin/{program.name}")
+    for library in find_libraries(programs):
+        if library.name.startswith(("libselinux", "libpcre")):
+            layer.copy(library, f"/usr/lib/{library.name}")
 
 
 def _add_old_postgres(layer: Layer, major: str) -> dict[str, object]:
