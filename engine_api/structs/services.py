@@ -77,6 +77,8 @@ _SERVICE_EXTRA = (
     ("auto_update", "AutoUpdate"),
     ("canary", "Canary"),
     ("dump", "Dump"),
+    ("dump_app_only", "DumpAppOnly"),
+    ("ended", "Ended"),
     ("stopped", "Stopped"),
     ("standalone", "Standalone"),
 )

@@ -7,7 +7,7 @@ from pyswarm.plumbing.message import Message, own_fields
 from pyswarm.rules.stacks.preview_fields import KEPT, keep_listed
 
 DROPPED = {
-    specs.ServiceSpec: "cron autoscale auto_update canary dump",
+    specs.ServiceSpec: "cron autoscale auto_update canary dump dump_app_only ended",
     specs.EndpointSpec: "ports",
     specs.Route: "certificate key take_from allows_nobody wider_prefix",
     specs.ContainerSpec: "device_requests mac_address cloud_metadata",
