@@ -14,6 +14,7 @@ from tests.databases import images
 from tests.e2e.cluster import busybox_context, until
 from tests.e2e.database_upgrades import DATA, Project
 from tests.e2e.lab_cluster import LabCluster
+from tests.e2e.test_backup_round_trip import FIXTURES, PASSWORD, destroy_and_restore, lab
 
 pytestmark = [pytest.mark.e2e, pytest.mark.root, pytest.mark.extended, pytest.mark.timeout(1500)]
 
@@ -64,16 +65,23 @@ class Site(Project):
         (release,) = set(seen[:3])
         return release, self.sql("SELECT string_agg(name, '' ORDER BY name) FROM orders"), "".join(seen[3:])
 
+    def run_as_operator(self, *arguments: str) -> None:
+        """Run a command as a user who has only the operator role, for this stack."""
+        machine, file = self.cluster.first, str(self.directory / "ann.context")
+        user = ("user", "create", "ann", "--role", "operator=shop", "--password-stdin")
+        self.cluster.cli(*user, input="a long enough password\n")
+        self.cluster.cli("context", "export", "ann", file, "--user", "ann")
+        environment = {**machine.environment, "PYSWARM_CONFIG": str(self.directory / "ann")}
+        for command in (("context", "import", "ann", file), ("--context", "ann", *arguments)):
+            subprocess.run(machine.argv(["pyswarm", *command]), env=environment, check=True)
+
     def interrupt_restore(self, step: str, *arguments: str) -> str:
         """Press Ctrl-C once a restore has announced the step, and return the rest of its output."""
         machine = self.cluster.first
+        command = machine.argv(["pyswarm", "stack", "restore", "shop", *ACCEPT, *arguments])
         with subprocess.Popen(
             # A shell starts its background jobs with SIGINT ignored.
-            [
-                "env",
-                "--default-signal=INT",
-                *machine.argv(["pyswarm", "stack", "restore", "shop", *ACCEPT, *arguments]),
-            ],
+            ["env", "--default-signal=INT", *command],
             env=machine.environment,
             stdin=subprocess.DEVNULL,
             stderr=subprocess.PIPE,
@@ -86,7 +94,7 @@ class Site(Project):
 
 def set_up(swarm: LabCluster, directory: Path) -> Site:
     site, secret = Site(swarm, directory), directory / "restic.env"
-    secret.write_text("RESTIC_PASSWORD=12345\n")
+    secret.write_text(PASSWORD)
     busybox_context(directory, "COPY release /release\n")
     images.load(swarm, "postgres:15")
     swarm.cli("node", "update", "--label-add", "db=yes", "w1")
@@ -138,7 +146,7 @@ def lose_the_server(site: Site) -> None:
 def remove_the_stack(site: Site) -> None:
     site.succeed("stack", "rm", "--volumes", "--yes", "shop")
     until(lambda: not site.volumes(), "the volumes are gone")
-    site.succeed("stack", "restore", "shop")
+    site.run_as_operator("stack", "restore", "shop")
     assert site.state() == ("two", "abc", "abc")
 
 
@@ -151,3 +159,16 @@ def test_a_stack_returns_with_its_code_and_data(tmp_path: Path) -> None:
         roll_back_a_failed_migration(site)
         lose_the_server(site)
         remove_the_stack(site)
+
+
+def test_a_backup_that_0_5_0_made_is_a_moment(tmp_path: Path) -> None:
+    subprocess.run(["tar", "-xf", FIXTURES / "destination-0.5.0.tar.xz", "-C", tmp_path], check=True)
+    secret, files = tmp_path / "restic.env", ("/rows/kind", "/log/kind")
+    secret.write_text(PASSWORD)
+    with lab(0) as swarm:
+        destroy_and_restore(swarm, str(tmp_path / "backups"), secret)
+        swarm.cli("exec", "shop_db.1", "rm", *files)
+        listing = swarm.cli("stack", "backups", "shop")
+        oldest = " ".join(listing.splitlines()[-1].split()[:3])
+        print(listing, swarm.cli("stack", "restore", "shop", "--at", oldest, *ACCEPT))
+        assert swarm.cli("exec", "shop_db.1", "cat", *files).split() == ["named", "anonymous"]

@@ -157,10 +157,9 @@ class _Filling:
         async with aclosing(self._client.download(request)) as reports:
             async for progress in reports:
                 self._downloads[request.volume] = progress.done, progress.total
-                done, total = (
-                    human.decimal_size(sum(sizes)) for sizes in zip(*self._downloads.values(), strict=True)
-                )
-                self._on_event(StepBegun(Step.DOWNLOADING, amount=f"{done} of {total}"))
+                done, total = map(sum, zip(*self._downloads.values(), strict=True))
+                amount = f"{human.decimal_size(done)} of {human.decimal_size(total)}" if total else ""
+                self._on_event(StepBegun(Step.DOWNLOADING, amount=amount))
 
 
 async def _run_all(*works: Coroutine[None, None, None]) -> None:

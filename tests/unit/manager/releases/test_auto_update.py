@@ -18,6 +18,7 @@ from pyswarm.objects import GitSource, ImageWatch, NodeState
 from pyswarm.specs import with_container
 from pyswarm.transport.rpc import Peer
 from tests.unit import stack_releases
+from tests.unit.cli.releases.test_stack_restore import restore
 from tests.unit.leader_parts import call, part
 from tests.unit.service_data import DATA, POSTGRES_16, report_content
 from tests.unit.stack_releases import history, pinned, service, specs, write
@@ -82,6 +83,10 @@ def test_an_update_beside_a_database_starts_with_a_checkpoint(swarm, project):
     update = history(swarm)[-1]
     assert (update.trigger, update.state, update.checkpoint.volumes) == ("image", "succeeded", ("shop_data",))
     assert update.checkpoint.at <= update.applied_at
+
+    swarm.played.answers |= {"volume.seed": {}, "volume.copies": []}
+    restore(swarm)
+    assert check(swarm) == [pinned(1)] * 3, "the undone image is not deployed again"
 
 
 def test_a_migration_step_moves_with_its_app_but_a_database_or_privileged_service_stays(swarm, project):
