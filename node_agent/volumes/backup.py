@@ -56,6 +56,7 @@ _SERIES = "pyswarm:series="
 distinguishes its backups from those of an earlier volume with the same name. The colon in the tag prevents confusion
 with a volume name, which never contains one.
 """
+_FULL_ID = 64
 _CHECKSUM = "pyswarm:checksum="
 """Prefix of the tag that holds the checksum of the content passed to restic."""
 _STACK = "pyswarm:stack="
@@ -223,7 +224,12 @@ class VolumeBackups:
         meter.phase = "uploading"
         paths = (MIRROR, DUMPS) if job.write_dumps else (MIRROR,)
         output = await self._run(repository, directory, "backup", *options, *paths, meter=meter)
-        return str(json.loads(output.strip().splitlines()[-1])["snapshot_id"])
+        id = str(json.loads(output.strip().splitlines()[-1])["snapshot_id"])
+        if len(id) == _FULL_ID:
+            return id
+        # restic 0.14 reports only the start of the id, which would match no listed backup.
+        found = await self._run(repository, directory, "snapshots", "--no-lock", "--json", id)
+        return str(json.loads(found)[0]["id"])
 
     async def prune(self, *jobs: BackupJob, spared: Collection[str] = ()) -> Mapping[str, Sequence[str]]:
         """Delete the expired backups of a group's volumes, except those with the ids `spared`. Returns the ids that

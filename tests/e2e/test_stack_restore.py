@@ -133,6 +133,30 @@ def roll_back_a_failed_migration(site: Site) -> None:
     assert site.state() == ("two", "abc", "abc")
 
 
+def undo_a_delete(site: Site) -> None:
+    def has_base() -> bool:
+        return (
+            "log protected"
+            in site.cluster.run_cli("backup", "--status", "--format", "{{.Kind}} {{.Status}}").stdout
+        )
+
+    site.succeed(
+        "backup",
+        "--to",
+        str(site.directory / "share"),
+        "--secret-file",
+        str(site.directory / "restic.env"),
+        "--point-in-time",
+    )
+    until(has_base, "the log has a base copy", 300)
+    site.order("d")
+    at = str(time.time())
+    site.sql("DELETE FROM orders")
+    site.order("e")
+    site.succeed("stack", "restore", "shop", "--at", at, *ACCEPT)
+    assert site.state() == ("two", "abcd", "abcde")
+
+
 def lose_the_server(site: Site) -> None:
     swarm = site.cluster
     site.succeed("backup", "--now")
@@ -140,14 +164,14 @@ def lose_the_server(site: Site) -> None:
     swarm.cli("node", "update", "--label-add", "db=yes", "m1")
     swarm.wait_node("w1", NodeState.DOWN)
     assert "goes to node m1" in site.succeed("stack", "restore", "shop", *ACCEPT)
-    assert site.state() == ("two", "abc", "abc")
+    assert site.state() == ("two", "abcd", "abcde")
 
 
 def remove_the_stack(site: Site) -> None:
     site.succeed("stack", "rm", "--volumes", "--yes", "shop")
     until(lambda: not site.volumes(), "the volumes are gone")
     site.run_as_operator("stack", "restore", "shop")
-    assert site.state() == ("two", "abc", "abc")
+    assert site.state() == ("two", "abcd", "abcde")
 
 
 def test_a_stack_returns_with_its_code_and_data(tmp_path: Path) -> None:
@@ -157,6 +181,7 @@ def test_a_stack_returns_with_its_code_and_data(tmp_path: Path) -> None:
         site = set_up(swarm, tmp_path)
         restore_and_undo(site)
         roll_back_a_failed_migration(site)
+        undo_a_delete(site)
         lose_the_server(site)
         remove_the_stack(site)
 
