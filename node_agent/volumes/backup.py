@@ -56,7 +56,6 @@ _SERIES = "pyswarm:series="
 distinguishes its backups from those of an earlier volume with the same name. The colon in the tag prevents confusion
 with a volume name, which never contains one.
 """
-_FULL_ID = 64
 _CHECKSUM = "pyswarm:checksum="
 """Prefix of the tag that holds the checksum of the content passed to restic."""
 _STACK = "pyswarm:stack="
@@ -225,7 +224,7 @@ class VolumeBackups:
         paths = (MIRROR, DUMPS) if job.write_dumps else (MIRROR,)
         output = await self._run(repository, directory, "backup", *options, *paths, meter=meter)
         id = str(json.loads(output.strip().splitlines()[-1])["snapshot_id"])
-        if len(id) == _FULL_ID:
+        if _FULL_ID.fullmatch(id):
             return id
         # restic 0.14 reports only the start of the id, which would match no listed backup.
         found = await self._run(repository, directory, "snapshots", "--no-lock", "--json", id)

@@ -134,21 +134,10 @@ def roll_back_a_failed_migration(site: Site) -> None:
 
 
 def undo_a_delete(site: Site) -> None:
-    def has_base() -> bool:
-        return (
-            "log protected"
-            in site.cluster.run_cli("backup", "--status", "--format", "{{.Kind}} {{.Status}}").stdout
-        )
-
-    site.succeed(
-        "backup",
-        "--to",
-        str(site.directory / "share"),
-        "--secret-file",
-        str(site.directory / "restic.env"),
-        "--point-in-time",
-    )
-    until(has_base, "the log has a base copy", 300)
+    share, secret = str(site.directory / "share"), str(site.directory / "restic.env")
+    site.succeed("backup", "--to", share, "--secret-file", secret, "--point-in-time")
+    status = ("backup", "--status", "--format", "{{.Kind}} {{.Status}}")
+    until(lambda: "log protected" in site.cluster.run_cli(*status).stdout, "the log has a base copy", 300)
     site.order("d")
     at = str(time.time())
     site.sql("DELETE FROM orders")
