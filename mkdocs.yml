@@ -57,6 +57,7 @@ nav:
           - guides/releases.md
           - guides/git.md
           - guides/previews.md
+          - guides/staging.md
           - guides/secrets.md
           - guides/volumes.md
           - guides/images.md

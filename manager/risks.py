@@ -10,7 +10,7 @@ from dataclasses import replace
 
 from manager.auth.readers import Reader
 from manager.core.staged import Staged
-from manager.databases import arrival_risks, password_risks, project_risks, version_risks
+from manager.databases import arrival_risks, password_risks, project_risks, refreshes, version_risks
 from manager.domains import openings
 from manager.domains import risks as domain_risks
 from manager.images import risks as image_risks
@@ -60,6 +60,7 @@ ROWS: Sequence[Callable[[Staged], Iterable[Reason]]] = (
     operation_risks.find_unrestored_members,
     operation_risks.find_split_groups,
     restore_risks.find_restore_risks,
+    refreshes.find_refreshed_stacks,
     password_risks.find_replaced_passwords,
     password_risks.find_outdated_data,
     left_variables.find_inherited,

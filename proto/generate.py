@@ -73,6 +73,7 @@ FILES = {
         api.previews,
         api.moments,
         api.restores,
+        api.refreshes,
         api.risks,
         api.drains,
     ),

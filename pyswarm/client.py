@@ -610,6 +610,13 @@ class Client:
         """Have a node download a part of a restore. The stream ends when that is complete."""
         return self._stub.stream(methods.DOWNLOAD, request)
 
+    async def plan_refresh(self, request: api.PlanRefreshRequest) -> api.RefreshPlan:
+        return await self._stub.unary(methods.PLAN_REFRESH, request, timeout=300)
+
+    def copy_volumes(self, request: api.CopyVolumesRequest) -> AsyncGenerator[api.DownloadProgress]:
+        """The stream ends when the copies are complete."""
+        return self._stub.stream(methods.COPY_VOLUMES, request)
+
     async def moments(self, stack: str, *, only_recorded: bool = False) -> api.MomentsResponse:
         """Return the times to which a stack can return, even if it has been removed. See MomentsRequest."""
         request = api.MomentsRequest(stack=stack, only_recorded=only_recorded)

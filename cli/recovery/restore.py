@@ -12,7 +12,8 @@ from cli.consent import risk_options
 from cli.output.outcome import show_outcome
 from cli.output.replacing import showing_steps
 from cli.project import stack_argument
-from pyswarm.api import PlanRestoreRequest, RestorePlan
+from cli.recovery.refresh import plan_and_refresh
+from pyswarm.api import PlanRefreshRequest, PlanRestoreRequest, RestorePlan
 from pyswarm.docker import human
 from pyswarm.operations.recovery import wording
 from pyswarm.operations.recovery.restore import find_restore_risks, plan_restore, restore_stack
@@ -32,18 +33,34 @@ if TYPE_CHECKING:
     help="Return to this time or the latest before it, such as 14:32, 'yesterday 18:00' or '10 minutes ago'.",
 )
 @click.option("--undo", is_flag=True, help="Return to what the last restore, load, upgrade or copy replaced.")
+@click.option(
+    "--from",
+    "source",
+    metavar="STACK",
+    help="Take a copy of this other stack's data instead, by default as it is now.",
+)
 @click.option("--dry-run", is_flag=True, help="Show the plan without changing anything.")
 @risk_options
 @connected
-async def restore(client: Client, name: str, at: str | None, undo: bool, dry_run: bool) -> None:
+async def restore(
+    client: Client, name: str, at: str | None, undo: bool, source: str | None, dry_run: bool
+) -> None:
     """Return a stack's code and data to an earlier time, by default the newest that can be reached.
 
     `pyswarm stack backups` lists the times. The stack runs until its data is ready, and then pauses for the switch.
     What it replaces is kept."""
     if at is not None and undo:
         raise click.UsageError("specify either --at or --undo")
+    if source is not None and undo:
+        raise click.UsageError("specify either --from or --undo")
     check_name(name)
     until = 0.0 if at is None else parse_time(at)
+    if source is not None:
+        check_name(source)
+        await plan_and_refresh(
+            client, PlanRefreshRequest(stack=name, source=source, at=until), dry_run=dry_run
+        )
+        return
     request = PlanRestoreRequest(stack=name, goal="undo" if undo else "time", at=until)
     await plan_and_restore(client, request, dry_run=dry_run)
 

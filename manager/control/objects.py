@@ -22,6 +22,7 @@ from manager.core.planner import Transaction
 from manager.core.state import View
 from manager.core.writes import dry_run, when_free
 from manager.databases.refill_requests import Subject, stage_refill
+from manager.databases.refreshes import authorize_refresh
 from manager.images.inventory import Inventory
 from manager.mounts import one_offs
 from manager.mounts.backup_series import end_restore, request_state_backup
@@ -253,6 +254,9 @@ class ObjectService:
                     f"{access.name} may not replace the data of stack {request.stack}: this requires the operator "
                     "role for it"
                 )
+            if request.source_stack:
+                authorize_refresh(tx.view, access, request.stack, request.source_stack)
+                return Subject(request.stack, source_stack=request.source_stack)
             if request.code is None:
                 return Subject(request.stack)
             code = replace(request.code, stack=request.stack)

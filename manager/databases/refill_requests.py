@@ -9,6 +9,7 @@ from dataclasses import dataclass, replace
 from manager import query
 from manager.core.planner import Transaction
 from manager.core.state import View
+from manager.databases.migration_holds import hold_for_migration
 from manager.databases.refill_targets import choose_nodes, is_on_one_node
 from manager.databases.refills import (
     abandoned,
@@ -18,6 +19,7 @@ from manager.databases.refills import (
     volumes_of_refill,
     with_refill,
 )
+from manager.databases.refreshes import pause_jobs
 from manager.mounts import replica_volumes
 from manager.services.desired import update_service
 from manager.volumes import copies as volume_copies
@@ -50,6 +52,7 @@ class Subject:
     service: Service | None = None
     apply_definition: Callable[[], object] = tuple
     """Stages the specs that a stack gets with its new data. `begin` tries this out, and `commit` keeps it."""
+    source_stack: str = ""
 
     @property
     def name(self) -> str:
@@ -114,6 +117,8 @@ def _begin(tx: Transaction, subject: Subject, request: RefillRequest) -> list[Vo
         expires_at=tx.now + LEASE,
         volumes=tuple(volume.spec.name for volume in volumes),
         created=created,
+        source_stack=subject.source_stack,
+        is_loan=bool(stack and request.node) and len(created) == len(names),
     )
     paused = {_find_neighbour(tx, subject, name).id for name in request.paused}
     started: list[Volume] = []
@@ -189,6 +194,9 @@ def _commit(tx: Transaction, subject: Subject, refill: Refill, request: RefillRe
         raise Invalid(f"the refill of {subject.name} cannot be committed before it is open")
     replaced = [v for v in volumes_of_refill(tx.view, refill.id) if v.spec.name not in refill.created]
     begin_replaced_moment(tx.view, tx.put, replaced, plain(request.cause)[:_MAX_CAUSE], tx.now)
+    if refill.source_stack:
+        pause_jobs(tx, refill.stack)
+        hold_for_migration(tx, refill.stack)
     mark = len(tx.changes)
     if subject.service:
         _change_service(tx, subject.service, replaced, request)

@@ -22,6 +22,7 @@ from manager.notifications.handlers import ChannelService
 from manager.raft.role_manager import RoleManager
 from manager.recovery.catalog import MomentCatalog
 from manager.recovery.handlers import RestoreService
+from manager.recovery.refresh_handlers import RefreshService
 from manager.releases.git.handlers import GitService
 from manager.releases.handlers.deploys import DeployService
 from manager.releases.handlers.pinning import ImagePinning
@@ -95,6 +96,7 @@ def control_handlers(parts: LeaderParts) -> Handlers:
         parts.locks,
         parts.info.node_id,
     )
+    refreshes = RefreshService(controller, clock, permissions, factory, dispatcher.broker, catalog)
     previews = PreviewService(controller, permissions)
     channels = ChannelService(controller, factory)
     usage = UsageService(controller, permissions, dispatcher.stats, dispatcher.usage_history)
@@ -126,6 +128,8 @@ def control_handlers(parts: LeaderParts) -> Handlers:
         bind(methods.MOMENTS, catalog.moments),
         bind(methods.PLAN_RESTORE, restores.plan),
         bind(methods.DOWNLOAD, restores.download),
+        bind(methods.PLAN_REFRESH, refreshes.plan),
+        bind(methods.COPY_VOLUMES, refreshes.copy),
         bind(methods.ROLLBACK_STACK, revisions.rollback_stack),
         bind(methods.CANCEL_RELEASE, revisions.cancel_release),
         bind(methods.GET_RELEASE_LOG, release_logs.read),

@@ -6,6 +6,7 @@ from collections.abc import Mapping
 
 from manager.core.clock_skew import ClockSkewReconciler
 from manager.core.state import Reconciler
+from manager.databases.migration_holds import MigrationHolds
 from manager.databases.refills import Refills
 from manager.domains.certificates.reconciler import CertificateReconciler
 from manager.domains.dns_records.reconciler import DnsReconciler
@@ -68,6 +69,7 @@ def reconcilers(
         Refills(),
         VolumeMoves(),
         Replacements(),
+        MigrationHolds(),
         GroupSettings(),
         VolumeFailover(),
         ConstraintEnforcer(),

@@ -156,6 +156,7 @@ def _same_for_planning(one: Service, other: Service) -> bool:
         and one.in_canary == other.in_canary
         and one.job_status == other.job_status
         and one.replicas == other.replicas
+        and one.held_until == other.held_until
         and one.pending_delete == other.pending_delete
     )
 

@@ -88,7 +88,7 @@ def find_pause(view: View, service: Service) -> Reason | None:
         if (refill := volume.refill) and service.id in refill.held_services:
             refilled = view.get(Service, refill.service_id) or service
             return reason(Code.WAITING_FOR_NEW_DATA, service=refilled.spec.name)
-    return None
+    return reason(Code.WAITING_FOR_NEW_DATA, service=service.spec.name) if service.held_until else None
 
 
 def unmet(view: View, service: Service, task: Task | None = None) -> Reason | None:

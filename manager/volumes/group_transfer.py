@@ -3,9 +3,9 @@ other."""
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from manager.core.broker import LogBroker
 from manager.core.state import View
@@ -13,6 +13,7 @@ from manager.mounts.volume_generations import copy_on
 from manager.volumes.replication import DueReplication
 from manager.volumes.stored_data import protect_replica, require_data
 from manager.volumes.transfer import (
+    Copy,
     ask_node,
     copy_between,
     first_data,
@@ -24,7 +25,7 @@ from manager.volumes.work import KeptData
 from pyswarm.api import AnswerInput, NodeCommand
 from pyswarm.api.node_commands import SettleVolumes, SnapshotVolumes
 from pyswarm.errors import PyswarmError
-from pyswarm.objects import VolumeCopy
+from pyswarm.objects import Volume, VolumeCopy
 from pyswarm.plumbing.clock import Clock, IdSource
 from pyswarm.plumbing.concurrency import within
 from pyswarm.rules.volumes.generations import generation_of, to_json
@@ -46,12 +47,41 @@ class Replicated:
     kept: KeptData
 
 
+async def send_group(
+    broker: LogBroker,
+    clock: Clock,
+    ids: IdSource,
+    volumes: Sequence[Volume],
+    copies: Sequence[Copy],
+    *,
+    known: Mapping[str, str],
+) -> VolumeCopy:
+    """Carry out the copies of one node's volumes, so that all show the same point in time. Their targets must still
+    settle them. `known` has the last transfer that a target has of a volume. The result has no `node_id`.
+
+    Each volume is first copied while its containers keep running. Then one snapshot of all the volumes is taken, and
+    the changes since the first copy are sent."""
+    for _ in range(2):
+        started_at = clock.monotonic()
+        known = {copy.name: await copy.transfer(ids.new_id(), known.get(copy.name, "")) for copy in copies}
+        if clock.monotonic() - started_at < LONG_PASS:
+            break
+    at, number = clock.now(), ids.new_id()
+    hooks = {volume.spec.name: freeze_hooks_of(volume.spec) for volume in volumes}
+    request = SnapshotVolumes(number=number, since=known, hooks=hooks, blocks=True)
+    async with open_command(broker, volumes[0].node_id, request, eof=False) as snapshot:
+        freeze = float(await first_data(snapshot))
+        for copy in copies:
+            await copy.send_staged(number, known[copy.name])
+        await snapshot.send(AnswerInput(command=NodeCommand(eof=True)))
+        await result_of(snapshot)
+    return VolumeCopy(node_id="", at=at, known=number, freeze=freeze)
+
+
 class GroupCopy:
     """Replicates a group of volumes to one target node, so that all replicas show the same point in time.
 
-    Each volume is first copied while its containers keep running. Then one snapshot of all the volumes is taken, and
-    the changes since the first copy are sent. Finally, the target switches to all the new replicas together.
-    """
+    After `send_group`, the target switches to all the new replicas together."""
 
     def __init__(self, view: View, broker: LogBroker, due: DueReplication) -> None:
         self._broker = broker
@@ -67,50 +97,21 @@ class GroupCopy:
         """
         await require_data(self._broker, self._source_node, list(self._volumes.values()))
         try:
-            known = await self._live_passes(clock, ids)
-            at, number = clock.now(), ids.new_id()
-            freeze = await self._snapshot(number, known)
-            kept_names = await self._settle(at)
+            volumes, copies = list(self._volumes.values()), list(self._copies.values())
+            known = {v.spec.name: replica.known for v in volumes if (replica := copy_on(v, self._target))}
+            sent = await send_group(self._broker, clock, ids, volumes, copies, known=known)
+            kept_names = await self._settle(sent.at)
         except BaseException:  # also when cancelled: the volume may be about to be removed
             await within(CLEANUP_TIMEOUT, self._discard_incoming())
             raise
         # The node answers "" for a volume of which it had no other data.
         kept = KeptData(self._target, {volume: name for volume, name in kept_names.items() if name})
-        return Replicated(
-            copy=VolumeCopy(node_id=self._target, at=at, known=number, freeze=freeze), kept=kept
-        )
+        return Replicated(copy=replace(sent, node_id=self._target), kept=kept)
 
     async def _discard_incoming(self) -> None:
         with suppress(PyswarmError):  # an unreachable target cleans up at its next transfer
             for copy in self._copies.values():
                 await copy.discard_incoming()
-
-    async def _live_passes(self, clock: Clock, ids: IdSource) -> Mapping[str, str]:
-        replicas = {name: copy_on(volume, self._target) for name, volume in self._volumes.items()}
-        known = {name: "" if replica is None else replica.known for name, replica in replicas.items()}
-        for _ in range(2):
-            started_at = clock.monotonic()
-            known = {
-                name: await copy.transfer(ids.new_id(), known[name]) for name, copy in self._copies.items()
-            }
-            if clock.monotonic() - started_at < LONG_PASS:
-                break
-        return known
-
-    async def _snapshot(self, number: str, known: Mapping[str, str]) -> float:
-        """Take one snapshot of all the volumes, and send the target node the changes since the previous transfer.
-
-        Returns the number of seconds for which the volumes' containers were paused.
-        """
-        hooks = {name: freeze_hooks_of(volume.spec) for name, volume in self._volumes.items()}
-        request = SnapshotVolumes(number=number, since=known, hooks=hooks, blocks=True)
-        async with open_command(self._broker, self._source, request, eof=False) as snapshot:
-            freeze = float(await first_data(snapshot))
-            for name, copy in self._copies.items():
-                await copy.send_staged(number, known[name])
-            await snapshot.send(AnswerInput(command=NodeCommand(eof=True)))
-            await result_of(snapshot)
-        return freeze
 
     async def _settle(self, at: float) -> Mapping[str, str]:
         labels = {name: dict(volume.spec.labels) for name, volume in self._volumes.items()}

@@ -155,13 +155,16 @@ class Copy:
         at: str = "",
         *,
         moving: bool = False,
+        into: str = "",
     ) -> None:
         """Set up a copy of the volume `name` from the node `source` to the node `target`.
 
         `at` is the address at which the source reaches the target. Set `moving` if the volume is leaving the source.
+        With `into`, the transfers fill the volume of that name instead, which rules out `at`.
         """
         self._moving = moving
         self.name = name
+        self._into = into or name
         self._at = at
         self._broker = broker
         self.source = source
@@ -201,7 +204,7 @@ class Copy:
     async def _transfer(self, number: str, since: str, *, staged: bool = False) -> None:
         if not since:
             size = await ask_node(self._broker, self.source, MeasureVolume(name=self.name))
-            await ask_node(self._broker, self._target, MakeSpace(name=self.name, size=size))
+            await ask_node(self._broker, self._target, MakeSpace(name=self._into, size=size))
         send = SendVolume(
             name=self.name,
             number=number,
@@ -213,7 +216,7 @@ class Copy:
             compress=True,
             moving=self._moving,
         )
-        receive = ReceiveVolume(name=self.name, number=number, since=since, source=self.source, blocks=True)
+        receive = ReceiveVolume(name=self._into, number=number, since=since, source=self.source, blocks=True)
         async with (
             open_command(self._broker, self._target, receive, eof=False) as receiving,
             open_command(self._broker, self.source, send) as sending,
@@ -245,7 +248,7 @@ class Copy:
         return await self._digests_match(DigestVolume(name=self.name, links=links), links=links)
 
     async def _digests_match(self, source_request: DigestVolume, *, links: bool) -> bool:
-        arrived = DigestVolume(name=self.name, arriving=True, links=links)
+        arrived = DigestVolume(name=self._into, arriving=True, links=links)
         source_digest, target_digest = await asyncio.gather(
             ask_node(self._broker, self.source, source_request), ask_node(self._broker, self._target, arrived)
         )

@@ -26,6 +26,7 @@ from pyswarm.api.paths import *
 from pyswarm.api.previews import *
 from pyswarm.api.reboots import *
 from pyswarm.api.refills import *
+from pyswarm.api.refreshes import *
 from pyswarm.api.releases import *
 from pyswarm.api.restores import *
 from pyswarm.api.risks import *

@@ -86,6 +86,7 @@ from pyswarm.api.paths import PathsRequest, PathsResponse
 from pyswarm.api.previews import AllowInPreviewsRequest, PreviewRequest, PreviewsResponse
 from pyswarm.api.reboots import RebootNodesRequest
 from pyswarm.api.refills import RefillRequest, RefillResponse
+from pyswarm.api.refreshes import CopyVolumesRequest, PlanRefreshRequest, RefreshPlan
 from pyswarm.api.releases import (
     AbandonDeployRequest,
     CancelReleaseRequest,
@@ -331,6 +332,10 @@ MOMENTS = _repeatable("Moments", MomentsRequest, MomentsResponse, "viewer")
 PLAN_RESTORE = _repeatable("PlanRestore", PlanRestoreRequest, RestorePlan, "operator")
 DOWNLOAD = ServerStream(
     "Control", "Download", DownloadRequest, DownloadProgress, _CONTROL, user_role="operator"
+)
+PLAN_REFRESH = _repeatable("PlanRefresh", PlanRefreshRequest, RefreshPlan, "operator")
+COPY_VOLUMES = ServerStream(
+    "Control", "CopyVolumes", CopyVolumesRequest, DownloadProgress, _CONTROL, user_role="operator"
 )
 GET_REVISION = _repeatable("GetRevision", GetRevisionRequest, GetRevisionResponse, "viewer")
 """The revision's files need the operator role."""

@@ -44,6 +44,8 @@ class RefillRequest(Message):
     carry the new files, which the client then copies."""
     kept_in: str = ""
     """For `commit`: see `DatabaseUpgrade.kept_in`."""
+    source_stack: str = ""
+    """For `begin`: see `Refill.source_stack`. It needs `stack`, and excludes `code`."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -179,6 +179,8 @@ class Service(Message):
     """The last time at which some of those logs were lost with their node."""
     data_replaced_at: float = 0.0
     """Set while its `pre_deploy` command is due, because data of its stack was replaced at this time."""
+    held_until: float = 0.0
+    """Set while its tasks wait for that command. See `manager.databases.migration_holds`."""
 
     @property
     def is_pre_deploy_due(self) -> bool:

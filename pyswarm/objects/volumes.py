@@ -54,6 +54,10 @@ class Refill(Message):
     """The names of all its volumes. It is abandoned if one of them leaves it."""
     created: tuple[str, ...] = ()
     """Those of `volumes` that did not exist before it."""
+    source_stack: str = ""
+    """The other stack whose data `stack` gets a copy of. The commit then pauses the schedules of `stack`."""
+    is_loan: bool = False
+    """Whether its client only needs a scratch volume for a while, and replaces no data."""
 
     @property
     def held_services(self) -> tuple[str, ...]:

@@ -44,6 +44,7 @@ class RiskCode(StrEnum):
     MEMBER_NOT_RESTORED = "member-not-restored"
     GROUP_SPLIT = "group-split"
     WRITES_LOST = "writes-lost"
+    DATA_REPLACED = "data-replaced"
     FILES_OLDER_THAN_DATABASE = "files-older-than-database"
     LAST_NODE_DRAINED = "last-node-drained"
     DEPENDENCY_STRANDED = "dependency-stranded"
@@ -98,6 +99,7 @@ VERDICTS: Mapping[str, Verdict] = {
     RiskCode.LIVE_DATA_PASSED_OVER: Verdict.REFUSE,
     RiskCode.VOLUME_STARTS_EMPTY: Verdict.REFUSE,
     RiskCode.WRITES_LOST: Verdict.REFUSE,
+    RiskCode.DATA_REPLACED: Verdict.REFUSE,
     # Data would get two writers.
     Code.SECOND_DATABASE_SERVER: Verdict.REFUSE,
     RiskCode.FOREIGN_VOLUME_WRITTEN: Verdict.REFUSE,

@@ -154,7 +154,7 @@ _OWN = """
     port-closed volume-starts-empty database-port-published other-files-read old-password-needed
     data-has-other-password data-lacks-migration replica-passed-over live-data-passed-over
     variables-inherited preview-gets-values stack-data-deleted
-    writes-lost files-older-than-database
+    writes-lost data-replaced files-older-than-database
     home-may-still-write replicas-end failover-ends backups-end backup-schedule-ends backup-hook-removed
     protection-lost retention-shortened setting-ignored syntax-outdated project-renamed static-address-shared
     override-file-unused dotenv-overridden variables-unused variables-not-generated build-node-chosen

@@ -1595,7 +1595,7 @@ class RebootNodesRequest(_message.Message):
     def __init__(self, node_ids: _Optional[_Iterable[str]] = ..., cancel: _Optional[bool] = ..., accepted_risks: _Optional[_Union[_objects_pb2.StringList, _Mapping]] = ...) -> None: ...
 
 class RefillRequest(_message.Message):
-    __slots__ = ("action", "id", "service", "volumes", "paused", "spec", "upgraded_from", "is_revert", "accepted_risks", "stack", "fills_first", "code", "cause", "node", "kept_in")
+    __slots__ = ("action", "id", "service", "volumes", "paused", "spec", "upgraded_from", "is_revert", "accepted_risks", "stack", "fills_first", "code", "cause", "node", "kept_in", "source_stack")
     ACTION_FIELD_NUMBER: _ClassVar[int]
     ID_FIELD_NUMBER: _ClassVar[int]
     SERVICE_FIELD_NUMBER: _ClassVar[int]
@@ -1611,6 +1611,7 @@ class RefillRequest(_message.Message):
     CAUSE_FIELD_NUMBER: _ClassVar[int]
     NODE_FIELD_NUMBER: _ClassVar[int]
     KEPT_IN_FIELD_NUMBER: _ClassVar[int]
+    SOURCE_STACK_FIELD_NUMBER: _ClassVar[int]
     action: str
     id: str
     service: str
@@ -1626,7 +1627,8 @@ class RefillRequest(_message.Message):
     cause: str
     node: str
     kept_in: str
-    def __init__(self, action: _Optional[str] = ..., id: _Optional[str] = ..., service: _Optional[str] = ..., volumes: _Optional[_Iterable[str]] = ..., paused: _Optional[_Iterable[str]] = ..., spec: _Optional[_Union[_objects_pb2.ServiceSpec, _Mapping]] = ..., upgraded_from: _Optional[_Union[_objects_pb2.ServiceSpec, _Mapping]] = ..., is_revert: _Optional[bool] = ..., accepted_risks: _Optional[_Iterable[str]] = ..., stack: _Optional[str] = ..., fills_first: _Optional[bool] = ..., code: _Optional[_Union[RestoredCode, _Mapping]] = ..., cause: _Optional[str] = ..., node: _Optional[str] = ..., kept_in: _Optional[str] = ...) -> None: ...
+    source_stack: str
+    def __init__(self, action: _Optional[str] = ..., id: _Optional[str] = ..., service: _Optional[str] = ..., volumes: _Optional[_Iterable[str]] = ..., paused: _Optional[_Iterable[str]] = ..., spec: _Optional[_Union[_objects_pb2.ServiceSpec, _Mapping]] = ..., upgraded_from: _Optional[_Union[_objects_pb2.ServiceSpec, _Mapping]] = ..., is_revert: _Optional[bool] = ..., accepted_risks: _Optional[_Iterable[str]] = ..., stack: _Optional[str] = ..., fills_first: _Optional[bool] = ..., code: _Optional[_Union[RestoredCode, _Mapping]] = ..., cause: _Optional[str] = ..., node: _Optional[str] = ..., kept_in: _Optional[str] = ..., source_stack: _Optional[str] = ...) -> None: ...
 
 class RefillResponse(_message.Message):
     __slots__ = ("volumes", "risks")
@@ -2207,6 +2209,81 @@ class DownloadProgress(_message.Message):
     done: int
     total: int
     def __init__(self, done: _Optional[int] = ..., total: _Optional[int] = ...) -> None: ...
+
+class PlanRefreshRequest(_message.Message):
+    __slots__ = ("stack", "source", "at")
+    STACK_FIELD_NUMBER: _ClassVar[int]
+    SOURCE_FIELD_NUMBER: _ClassVar[int]
+    AT_FIELD_NUMBER: _ClassVar[int]
+    stack: str
+    source: str
+    at: float
+    def __init__(self, stack: _Optional[str] = ..., source: _Optional[str] = ..., at: _Optional[float] = ...) -> None: ...
+
+class CopiedDatabase(_message.Message):
+    __slots__ = ("service", "source_service", "content")
+    SERVICE_FIELD_NUMBER: _ClassVar[int]
+    SOURCE_SERVICE_FIELD_NUMBER: _ClassVar[int]
+    CONTENT_FIELD_NUMBER: _ClassVar[int]
+    service: str
+    source_service: str
+    content: _objects_pb2.MountContent
+    def __init__(self, service: _Optional[str] = ..., source_service: _Optional[str] = ..., content: _Optional[_Union[_objects_pb2.MountContent, _Mapping]] = ...) -> None: ...
+
+class RefreshedVolume(_message.Message):
+    __slots__ = ("name", "title", "source", "database")
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    TITLE_FIELD_NUMBER: _ClassVar[int]
+    SOURCE_FIELD_NUMBER: _ClassVar[int]
+    DATABASE_FIELD_NUMBER: _ClassVar[int]
+    name: str
+    title: str
+    source: RestoredVolume
+    database: CopiedDatabase
+    def __init__(self, name: _Optional[str] = ..., title: _Optional[str] = ..., source: _Optional[_Union[RestoredVolume, _Mapping]] = ..., database: _Optional[_Union[CopiedDatabase, _Mapping]] = ...) -> None: ...
+
+class UnmatchedData(_message.Message):
+    __slots__ = ("title", "cause")
+    TITLE_FIELD_NUMBER: _ClassVar[int]
+    CAUSE_FIELD_NUMBER: _ClassVar[int]
+    title: str
+    cause: str
+    def __init__(self, title: _Optional[str] = ..., cause: _Optional[str] = ...) -> None: ...
+
+class RefreshPlan(_message.Message):
+    __slots__ = ("stack", "source", "past", "volumes", "unmatched", "stopped", "migrating", "jobs", "warnings")
+    STACK_FIELD_NUMBER: _ClassVar[int]
+    SOURCE_FIELD_NUMBER: _ClassVar[int]
+    PAST_FIELD_NUMBER: _ClassVar[int]
+    VOLUMES_FIELD_NUMBER: _ClassVar[int]
+    UNMATCHED_FIELD_NUMBER: _ClassVar[int]
+    STOPPED_FIELD_NUMBER: _ClassVar[int]
+    MIGRATING_FIELD_NUMBER: _ClassVar[int]
+    JOBS_FIELD_NUMBER: _ClassVar[int]
+    WARNINGS_FIELD_NUMBER: _ClassVar[int]
+    stack: str
+    source: str
+    past: RestorePlan
+    volumes: _containers.RepeatedCompositeFieldContainer[RefreshedVolume]
+    unmatched: _containers.RepeatedCompositeFieldContainer[UnmatchedData]
+    stopped: _containers.RepeatedScalarFieldContainer[str]
+    migrating: _containers.RepeatedScalarFieldContainer[str]
+    jobs: _containers.RepeatedScalarFieldContainer[str]
+    warnings: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, stack: _Optional[str] = ..., source: _Optional[str] = ..., past: _Optional[_Union[RestorePlan, _Mapping]] = ..., volumes: _Optional[_Iterable[_Union[RefreshedVolume, _Mapping]]] = ..., unmatched: _Optional[_Iterable[_Union[UnmatchedData, _Mapping]]] = ..., stopped: _Optional[_Iterable[str]] = ..., migrating: _Optional[_Iterable[str]] = ..., jobs: _Optional[_Iterable[str]] = ..., warnings: _Optional[_Iterable[str]] = ...) -> None: ...
+
+class CopyVolumesRequest(_message.Message):
+    __slots__ = ("scratch",)
+    class ScratchEntry(_message.Message):
+        __slots__ = ("key", "value")
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        VALUE_FIELD_NUMBER: _ClassVar[int]
+        key: str
+        value: str
+        def __init__(self, key: _Optional[str] = ..., value: _Optional[str] = ...) -> None: ...
+    SCRATCH_FIELD_NUMBER: _ClassVar[int]
+    scratch: _containers.ScalarMap[str, str]
+    def __init__(self, scratch: _Optional[_Mapping[str, str]] = ...) -> None: ...
 
 class WriteBox(_message.Message):
     __slots__ = ("create", "update", "remove", "deploy", "remove_stack", "rollback_stack", "change_variables", "reboot_nodes", "set_up_backups", "save_user", "remove_user", "refill", "node_command")

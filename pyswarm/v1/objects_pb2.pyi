@@ -1626,7 +1626,7 @@ class DatabaseUpgrade(_message.Message):
     def __init__(self, previous: _Optional[_Union[ServiceSpec, _Mapping]] = ..., volumes: _Optional[_Iterable[str]] = ..., kept_moment: _Optional[float] = ..., at: _Optional[float] = ..., kept_in: _Optional[str] = ...) -> None: ...
 
 class Service(_message.Message):
-    __slots__ = ("id", "meta", "spec", "spec_version", "previous_spec", "previous_spec_version", "endpoint", "update_status", "job_status", "autoscale_status", "pending_delete", "same_updates", "in_canary", "replaces", "outgoing_routes", "retiring", "path_nodes", "preview_of", "canary_requests", "canary_errors", "split_addresses", "contents", "dumped_at", "last_upgrade", "log_nodes", "logs_lost_at", "data_replaced_at")
+    __slots__ = ("id", "meta", "spec", "spec_version", "previous_spec", "previous_spec_version", "endpoint", "update_status", "job_status", "autoscale_status", "pending_delete", "same_updates", "in_canary", "replaces", "outgoing_routes", "retiring", "path_nodes", "preview_of", "canary_requests", "canary_errors", "split_addresses", "contents", "dumped_at", "last_upgrade", "log_nodes", "logs_lost_at", "data_replaced_at", "held_until")
     class PathNodesEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -1661,6 +1661,7 @@ class Service(_message.Message):
     LOG_NODES_FIELD_NUMBER: _ClassVar[int]
     LOGS_LOST_AT_FIELD_NUMBER: _ClassVar[int]
     DATA_REPLACED_AT_FIELD_NUMBER: _ClassVar[int]
+    HELD_UNTIL_FIELD_NUMBER: _ClassVar[int]
     id: str
     meta: Meta
     spec: ServiceSpec
@@ -1688,7 +1689,8 @@ class Service(_message.Message):
     log_nodes: _containers.RepeatedScalarFieldContainer[str]
     logs_lost_at: float
     data_replaced_at: float
-    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., spec: _Optional[_Union[ServiceSpec, _Mapping]] = ..., spec_version: _Optional[int] = ..., previous_spec: _Optional[_Union[ServiceSpec, _Mapping]] = ..., previous_spec_version: _Optional[int] = ..., endpoint: _Optional[_Union[Endpoint, _Mapping]] = ..., update_status: _Optional[_Union[UpdateStatus, _Mapping]] = ..., job_status: _Optional[_Union[JobStatus, _Mapping]] = ..., autoscale_status: _Optional[_Union[AutoscaleStatus, _Mapping]] = ..., pending_delete: _Optional[bool] = ..., same_updates: _Optional[int] = ..., in_canary: _Optional[bool] = ..., replaces: _Optional[_Iterable[str]] = ..., outgoing_routes: _Optional[_Iterable[_Union[Route, _Mapping]]] = ..., retiring: _Optional[bool] = ..., path_nodes: _Optional[_Mapping[str, str]] = ..., preview_of: _Optional[str] = ..., canary_requests: _Optional[int] = ..., canary_errors: _Optional[int] = ..., split_addresses: _Optional[_Iterable[str]] = ..., contents: _Optional[_Iterable[_Union[MountContent, _Mapping]]] = ..., dumped_at: _Optional[float] = ..., last_upgrade: _Optional[_Union[DatabaseUpgrade, _Mapping]] = ..., log_nodes: _Optional[_Iterable[str]] = ..., logs_lost_at: _Optional[float] = ..., data_replaced_at: _Optional[float] = ...) -> None: ...
+    held_until: float
+    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., spec: _Optional[_Union[ServiceSpec, _Mapping]] = ..., spec_version: _Optional[int] = ..., previous_spec: _Optional[_Union[ServiceSpec, _Mapping]] = ..., previous_spec_version: _Optional[int] = ..., endpoint: _Optional[_Union[Endpoint, _Mapping]] = ..., update_status: _Optional[_Union[UpdateStatus, _Mapping]] = ..., job_status: _Optional[_Union[JobStatus, _Mapping]] = ..., autoscale_status: _Optional[_Union[AutoscaleStatus, _Mapping]] = ..., pending_delete: _Optional[bool] = ..., same_updates: _Optional[int] = ..., in_canary: _Optional[bool] = ..., replaces: _Optional[_Iterable[str]] = ..., outgoing_routes: _Optional[_Iterable[_Union[Route, _Mapping]]] = ..., retiring: _Optional[bool] = ..., path_nodes: _Optional[_Mapping[str, str]] = ..., preview_of: _Optional[str] = ..., canary_requests: _Optional[int] = ..., canary_errors: _Optional[int] = ..., split_addresses: _Optional[_Iterable[str]] = ..., contents: _Optional[_Iterable[_Union[MountContent, _Mapping]]] = ..., dumped_at: _Optional[float] = ..., last_upgrade: _Optional[_Union[DatabaseUpgrade, _Mapping]] = ..., log_nodes: _Optional[_Iterable[str]] = ..., logs_lost_at: _Optional[float] = ..., data_replaced_at: _Optional[float] = ..., held_until: _Optional[float] = ...) -> None: ...
 
 class NetworkAttachment(_message.Message):
     __slots__ = ("network_id", "addresses", "aliases", "mac_address")
@@ -2303,7 +2305,7 @@ class Generation(_message.Message):
     def __init__(self, id: _Optional[str] = ..., epoch: _Optional[int] = ..., origin: _Optional[str] = ..., source: _Optional[str] = ..., parent: _Optional[str] = ..., parent_at: _Optional[float] = ..., volume_id: _Optional[str] = ...) -> None: ...
 
 class Refill(_message.Message):
-    __slots__ = ("id", "service_id", "state", "paused", "expires_at", "stack", "fills_first", "volumes", "created")
+    __slots__ = ("id", "service_id", "state", "paused", "expires_at", "stack", "fills_first", "volumes", "created", "source_stack", "is_loan")
     ID_FIELD_NUMBER: _ClassVar[int]
     SERVICE_ID_FIELD_NUMBER: _ClassVar[int]
     STATE_FIELD_NUMBER: _ClassVar[int]
@@ -2313,6 +2315,8 @@ class Refill(_message.Message):
     FILLS_FIRST_FIELD_NUMBER: _ClassVar[int]
     VOLUMES_FIELD_NUMBER: _ClassVar[int]
     CREATED_FIELD_NUMBER: _ClassVar[int]
+    SOURCE_STACK_FIELD_NUMBER: _ClassVar[int]
+    IS_LOAN_FIELD_NUMBER: _ClassVar[int]
     id: str
     service_id: str
     state: str
@@ -2322,7 +2326,9 @@ class Refill(_message.Message):
     fills_first: bool
     volumes: _containers.RepeatedScalarFieldContainer[str]
     created: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, id: _Optional[str] = ..., service_id: _Optional[str] = ..., state: _Optional[str] = ..., paused: _Optional[_Iterable[str]] = ..., expires_at: _Optional[float] = ..., stack: _Optional[str] = ..., fills_first: _Optional[bool] = ..., volumes: _Optional[_Iterable[str]] = ..., created: _Optional[_Iterable[str]] = ...) -> None: ...
+    source_stack: str
+    is_loan: bool
+    def __init__(self, id: _Optional[str] = ..., service_id: _Optional[str] = ..., state: _Optional[str] = ..., paused: _Optional[_Iterable[str]] = ..., expires_at: _Optional[float] = ..., stack: _Optional[str] = ..., fills_first: _Optional[bool] = ..., volumes: _Optional[_Iterable[str]] = ..., created: _Optional[_Iterable[str]] = ..., source_stack: _Optional[str] = ..., is_loan: _Optional[bool] = ...) -> None: ...
 
 class VolumeMove(_message.Message):
     __slots__ = ("to", "group", "phase", "since", "known", "error", "snapshot", "backup", "series", "any_stack", "source", "backup_time", "backup_group", "refill")

@@ -129,6 +129,7 @@ def change_password(shop: Project) -> None:
 def copy_to_staging(shop: Project) -> None:
     """Staging has a password of its own, which must still work after the load."""
     shop.may_warn(*_FIRST_NOTES, _CLUSTER_CA)
+    shop.may_accept("data-replaced")
     records = shop.stored_records()
     shop.follow("Make a staging copy", {"8081": "8083"})
     browser, orders = shop.lab.browser, "https://staging.test/orders"

@@ -68,7 +68,7 @@ async def restore_stack(client: Client, plan: RestorePlan, on_event: OnEvent = i
         client.consent.announce(risks)
     else:
         require_accepted(risks, ())
-    replaced = await replace_data(client, replacement, _Filling(client, plan, on_event).run, on_event)
+    replaced = await replace_data(client, replacement, Filling(client, plan, on_event).run, on_event)
     kept = {data.kept_in for data in replaced} - {""}
     moments = (await client.moments(plan.stack, only_recorded=True)).moments
     can_undo = any(volume.kept in kept for moment in moments for volume in moment.volumes)
@@ -94,7 +94,7 @@ async def _describe_replacement(client: Client, plan: RestorePlan) -> Replacemen
     )
 
 
-class _Filling:
+class Filling:
     """Fills a plan's scratch volumes side by side, and reports their downloads as one step."""
 
     def __init__(self, client: Client, plan: RestorePlan, on_event: OnEvent) -> None:

@@ -16,6 +16,7 @@ class Step(Enum):
     PREPARING = "preparing the new data"
     DOWNLOADING = "downloading"
     REPLAYING = "replaying the log"
+    OPENING = "starting a server on the copy of"
     INITIALIZING = "starting an empty server"
     LOADING = "loading the dump"
     COPYING = "copying"

@@ -64,6 +64,8 @@ class Replacement:
     upgraded_from: ServiceSpec | None = None
     is_revert: bool = False
     delivery: Delivery | None = None
+    source_stack: str = ""
+    """See `Refill.source_stack`."""
 
     @property
     def name(self) -> str:
@@ -150,6 +152,7 @@ class _Refill:
             volumes=tuple(replacement.volumes),
             paused=tuple(service.spec.name for service in replacement.paused),
             fills_first=replacement.fills_first,
+            source_stack=replacement.source_stack,
             code=replacement.code,
             node=delivery.node_id if delivery else "",
         )
@@ -319,6 +322,6 @@ async def wait_for_refills(client: Client, subject: Service | str, on_event: OnE
 
 
 def _is_refilled_for(volume: Volume, subject: Service | str) -> bool:
-    if volume.refill is None:
+    if volume.refill is None or volume.refill.is_loan:
         return False
     return stack_of(volume) == subject if isinstance(subject, str) else volume.refill.service_id == subject.id

@@ -50,6 +50,7 @@ _LINES = """
     stack restart -d shop
     stack restore shop --dry-run
     stack restore shop --undo --dry-run
+    stack restore shop--x --from shop --dry-run
     stack rm -d -y shop
     stack rollback shop 1 -d -y
     stack rollback shop 1 --dry-run

@@ -62,6 +62,8 @@ class LoadPlan:
     server: DumpHeader | None
     """None if the server does not run, or refuses the credentials in its variables."""
     warnings: Sequence[str]
+    revokes_passwords: bool = False
+    """Whether the accounts that only the dump has lose their passwords."""
 
 
 async def find_target(client: Client, name: str) -> Target:

@@ -17,7 +17,7 @@ from pyswarm.operations.databases.directories import Directory, describe_return,
 from pyswarm.operations.databases.idle_jobs import plain_mount
 from pyswarm.operations.databases.load.planning import LoadPlan, Target
 from pyswarm.operations.databases.load.reading import DumpReader
-from pyswarm.operations.databases.load.server import make_files, read_carried
+from pyswarm.operations.databases.load.server import Carried, make_files, read_carried
 from pyswarm.operations.events import ignore
 from pyswarm.operations.volumes.copies import ReplacedData
 from pyswarm.operations.volumes.events import OnEvent
@@ -52,20 +52,28 @@ async def load_database(
     target, carried = plan.target, await read_carried(client, plan)
 
     async def fill(scratch: Scratch) -> None:
-        [(original, name)] = scratch.names.items()
-        mount = Mount(source=name, target=target.mount.target)
-        if target.volume:
-            emptied = clean_path(f"{target.mount.volume_subpath}/{target.database.files.path}")
-            seed = SeedVolume(name=name, source=original, emptied=(emptied,))
-            await node_client.ask(client, seed, node=target.node_id)
-            mount = plain_mount(target.mount, source=name)
-        await make_files(client, plan, carried, reader, mount, on_event)
+        [name] = scratch.names.values()
+        await fill_with_dump(client, plan, carried, reader, name, on_event)
 
     if target.volume is None:
         return await _replace_files(client, target, fill, on_event)
     replacement = replace(_describe(target), was_serving=plan.server is not None)
     replaced = await replace_data(client, replacement, fill, on_event)
     return next((Kept(data.kept_in, replacement.way_back([data])) for data in replaced if data.kept_in), None)
+
+
+async def fill_with_dump(
+    client: Client, plan: LoadPlan, carried: Carried, reader: DumpReader, scratch_name: str, on_event: OnEvent
+) -> None:
+    """Make the new files in a scratch volume. It also gets what the target's volume has besides the database."""
+    target = plan.target
+    mount = Mount(source=scratch_name, target=target.mount.target)
+    if target.volume:
+        emptied = clean_path(f"{target.mount.volume_subpath}/{target.database.files.path}")
+        seed = SeedVolume(name=scratch_name, source=target.volume.spec.name, emptied=(emptied,))
+        await node_client.ask(client, seed, node=target.node_id)
+        mount = plain_mount(target.mount, source=scratch_name)
+    await make_files(client, plan, carried, reader, mount, on_event)
 
 
 def _describe(target: Target) -> Replacement:

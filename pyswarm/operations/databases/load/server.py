@@ -77,7 +77,9 @@ async def make_files(
         database.service.spec, replace(container, env=mysql.with_root_login(container.env)), "load"
     )
     async with running_job(client, on_node(spec, target.node_id), await_end=True) as task:
-        server = await _await_server(client, task, target)
+        server = await await_server(
+            client, task, database.files.engine, f"a new, empty server for {database.name}"
+        )
         check_fit(reader.dump.header, server, database.name)
         can_restrict = server.engine == engines.POSTGRESQL.name and bool(
             await tools.run(client, task, scripts.command(postgresql.ASK_FOR_RESTRICT))
@@ -91,6 +93,8 @@ async def make_files(
             on_event(StepBegun(Step.LOADING))
             await _load(client, task, target, load, reader, on_event)
             on_event(StepBegun(Step.FINISHING))
+            if plan.revokes_passwords:
+                await tools.run(client, task, scripts.command(scripts.revoke, *load.arguments), accounts)
             await _report_missing_database(client, task, load, on_event)
             if carried.settings:
                 await tools.run(client, task, ("tar", "-C", target.directory, "-xf", "-"), carried.settings)
@@ -154,11 +158,12 @@ async def _report_missing_database(client: Client, task: Task, load: Load, on_ev
         on_event(Notice(f"warning: database {wanted} is empty, because the dump has only others: {names}"))
 
 
-async def _await_server(client: Client, task: Task, target: Target) -> DumpHeader:
+async def await_server(client: Client, task: Task, engine: str, title: str) -> DumpHeader:
+    """Wait until a temporary server admits its user, and describe it. Raises Conflict with its `title`."""
     deadline = asyncio.get_running_loop().time() + START_TIMEOUT
     while True:
         try:
-            return await describe_server(client, task, target.database.files.engine)
+            return await describe_server(client, task, engine)
         except (ToolFailed, Conflict, NotFound, Unavailable) as error:
             cause = str(error)
         has_ended = True
@@ -166,5 +171,5 @@ async def _await_server(client: Client, task: Task, target: Target) -> DumpHeade
             has_ended = not running(await client.get(Task, task.id))
         if has_ended or asyncio.get_running_loop().time() > deadline:
             log = "".join(f"\n  {line}" for line in await last_lines(client, task.id))
-            raise Conflict(f"a new, empty server for {target.database.name} did not start: {log or cause}")
+            raise Conflict(f"{title} did not start: {log or cause}")
         await asyncio.sleep(RETRY_DELAY)

@@ -52,6 +52,7 @@ TOOLS = Tools(
     accounts="connect mongodump --db=admin --archive",
     prepare=_PREPARE,
     load=_LOAD,
+    revoke=_PREPARE + " --drop",  # the users are then exactly the server's own
     finish="",
     make_edit=lambda load: None,
 )

@@ -160,6 +160,17 @@ _LOAD = r"""
 unlogged --binary-mode --comments ${database:+"--database=$database"} > /dev/null
 """
 
+# An account without a password would admit anyone, so each gets one that nobody knows.
+_REVOKE = r"""
+cat > /dev/null
+statements=$(list_accounts create "user != 'root'")
+unknown=Aa1-$(head -c 18 /dev/urandom | base64)
+printf '%s\n' "$statements" | while IFS= read -r line; do
+    account=${line#SHOW CREATE USER }
+    [ "$account" = "$line" ] || printf "ALTER USER %s IDENTIFIED BY '%s';\n" "${account%;}" "$unknown"
+done | unlogged
+"""
+
 # A grant may name a table that the loaded data lacks. MariaDB's grants have passwords, so those come last.
 _FINISH = r"""
 accounts=$(cat)
@@ -278,6 +289,7 @@ _tools = partial(
     accounts=_ACCOUNTS,
     prepare=_UNLOGGED + _PREPARE,
     load=_UNLOGGED + _LOAD,
+    revoke=_UNLOGGED + _REVOKE,
     finish=_UNLOGGED + _FINISH,
     make_edit=_make_edit,
     app_login=_APP_LOGIN,

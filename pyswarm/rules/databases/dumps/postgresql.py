@@ -150,6 +150,14 @@ else
 fi
 """
 
+_REVOKE = r"""
+cat > /dev/null
+PGUSER=$owner client <<'SQL'
+SELECT format('ALTER ROLE %I PASSWORD NULL', rolname) FROM pg_authid
+WHERE rolpassword IS NOT NULL AND rolname != current_user \gexec
+SQL
+"""
+
 _FINISH = r"""
 PGUSER=$(rename_superuser "$owner" "$user")
 PGDATABASE=template1 client --set=name="$database" --set=renamed="$renamed" <<'SQL'
@@ -268,6 +276,7 @@ TOOLS = Tools(
     accounts=_ACCOUNTS,
     prepare=_LOADING + _PREPARE,
     load=_LOADING + _LOAD,
+    revoke=_LOADING + _REVOKE,
     finish=_LOADING + _FINISH,
     make_edit=_make_edit,
     settings="*.conf conf.d *.crt *.key *.pem",

@@ -64,6 +64,8 @@ class Tools:
     """Readies a new server for a dump. Like `load` and `finish`, it gets `Load.arguments`."""
     load: str
     """Loads the dump on its input."""
+    revoke: str
+    """May run between `load` and `finish`, and like the latter. No password from the dump works afterwards."""
     finish: str
     make_edit: Callable[[Load], Edit | None]
     """Returns what adapts the dump's text to the server."""

@@ -1,0 +1,64 @@
+"""The rules for a refill that gives a stack a copy of another's data: who may ask, its risk, and its jobs' pause."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import replace
+
+from manager.auth.rbac import Access
+from manager.core.planner import Transaction
+from manager.core.staged import Staged
+from manager.core.state import View
+from manager.services.schedules import set_paused
+from pyswarm.errors import Invalid, NoSuchObject, PermissionDenied
+from pyswarm.objects import Reason, Service, Volume
+from pyswarm.plumbing.grouping import group_by
+from pyswarm.rules.tasks.states import live
+from pyswarm.rules.volumes.volume_owners import display_name
+from pyswarm.status.risks import RiskCode, new_risk
+
+
+def authorize_refresh(view: View, access: Access, stack: str, source: str) -> None:
+    """Raise unless these are two deployed stacks, and the user is an operator of both."""
+    for name in (stack, source):
+        if not name or not access.may("operator", name):
+            raise PermissionDenied(
+                f"{access.name} may not copy the data of stack {source} to stack {stack}: this requires the operator "
+                "role for both"
+            )
+    if stack == source:
+        raise Invalid(
+            f"stack {stack} cannot be refreshed from itself: name another stack, or leave out --from"
+        )
+    for name in (stack, source):
+        if not view.revisions(name):
+            raise NoSuchObject("stack", name)
+
+
+def pause_jobs(tx: Transaction, stack: str) -> None:
+    """Pause the stack's schedules, and end the runs that have begun or wait to: they would act on the copied data."""
+    for service in list(tx.view.stack(stack).members(Service)):
+        if service.spec.cron is None or service.job_status is None:
+            continue
+        service = set_paused(tx, service, True)
+        if (job := service.job_status) and any(map(live, tx.view.tasks_of_service(service.id))):
+            ended = replace(job, timed_out=job.iteration, ended_iteration=job.iteration, ended_at=tx.now)
+            tx.put(replace(service, job_status=ended))
+
+
+def find_refreshed_stacks(staged: Staged) -> Iterator[Reason]:
+    committed = [
+        (after.refill, after)
+        for before, after in staged.changed(Volume)
+        if after and after.refill and after.refill.source_stack and after.refill.state == "committed"
+        if before is None or before.refill is None or before.refill.state != "committed"
+    ]
+    for (stack, source), pairs in group_by(
+        committed, lambda pair: (pair[0].stack, pair[0].source_stack)
+    ).items():
+        services = staged.view.stack(stack).members(Service)
+        hosts = sorted({route.host for service in services for route in service.spec.domains})
+        serving = f", which serves {', '.join(hosts[:3])}," if hosts else ""
+        names = ", ".join(sorted(display_name(volume) for _, volume in pairs))
+        text = f"stack {stack}{serving} loses its data in {names}, and gets a copy of the data of {source}"
+        yield new_risk(RiskCode.DATA_REPLACED, text, stack=stack, source=source)

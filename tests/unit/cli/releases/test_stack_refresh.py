@@ -1,0 +1,98 @@
+"""Which volumes a refresh matches, what it refuses, and how it names the stack that loses its data."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+import pytest
+
+from manager.recovery.refresh_plans import plan_refresh
+from pyswarm.errors import Invalid
+from pyswarm.objects import DatabaseFiles, Volume
+from tests.unit.cli.releases.test_checkpoints import mark_stored, run
+from tests.unit.cli.releases.test_kept_protection import running_with_domains
+from tests.unit.service_data import DATA, POSTGRES_16, image, report_content
+from tests.unit.stack_releases import service, write
+
+POSTGRES_15 = replace(POSTGRES_16, version="15")
+MYSQL = DatabaseFiles(engine="mysql", version="8.4")
+IMAGES = {POSTGRES_15: "postgres:15", POSTGRES_16: "postgres:16", MYSQL: "mysql:8.4", None: ""}
+
+
+@pytest.fixture
+def swarm(tmp_path):
+    with running_with_domains(tmp_path / "run") as swarm:
+        yield swarm
+
+
+def deploy(swarm, project, stack, *mounts, database=None, name="", volumes=None):
+    web = service(volumes=list(mounts), **{"x-pyswarm": {"domains": [{"host": f"{stack}.test", "port": 80}]}})
+    if name:
+        web["image"] = image(name)
+    declared = {mount.partition(":")[0]: {} for mount in mounts if not mount.startswith("/")}
+    write(project, {"web": web}, name=stack, volumes=declared | (volumes or {}))
+    run(swarm, "deploy -d --yes")
+    swarm.wait_for(lambda view: view.revisions(stack)[-1].state == "succeeded" or None)
+    if database:
+        report_content(swarm, f"{stack}_web", DATA, database)
+    mark_stored(swarm)
+
+
+def test_the_plan_names_the_partners_and_what_has_none(swarm, project):
+    deploy(swarm, project, "shop", "uploads:/uploads", "invoices:/invoices", "/srv/files:/files")
+    deploy(swarm, project, "staging", "uploads:/uploads", "traces:/traces")
+    output = run(swarm, "stack restore staging --from shop --dry-run")
+    for text in (
+        "Replacing the data of staging",
+        "staging_uploads is replaced by a copy of shop_uploads",
+        "staging_traces stays as it is: shop has no data under that name",
+        "shop_invoices is not copied",
+        "/srv/files is neither copied nor replaced",
+    ):
+        assert text in output
+
+
+def test_swapped_arguments_are_refused_with_the_stack_that_would_lose_its_data(swarm, project):
+    for stack in "shop", "staging":
+        deploy(swarm, project, stack, "uploads:/uploads")
+    output = run(swarm, "stack restore shop --from staging", 1)
+    assert "stack shop, which serves shop.test, loses its data in shop_uploads" in output
+    assert "--accept data-replaced" in output
+    assert not swarm.objects(lambda view: [volume for volume in view.all(Volume) if volume.move])
+    assert "from itself" in run(swarm, "stack restore shop --from shop", 1)
+    assert "no such stack" in run(swarm, "stack restore shop --from shoe", 1).lower()
+
+
+def test_a_volume_that_the_source_mounts_too_stays(swarm, project):
+    deploy(swarm, project, "staging", "uploads:/uploads", "files:/files")
+    lent = {"theirs": {"external": True, "name": "staging_uploads"}}
+    deploy(swarm, project, "shop", "uploads:/uploads", "files:/files", "theirs:/theirs:ro", volumes=lent)
+    plan = swarm.objects(lambda view: plan_refresh(view, "staging", "shop", None))
+    assert [volume.name for volume in plan.volumes] == ["staging_files"]
+    assert ("staging_uploads", "shared") in [(data.title, data.cause) for data in plan.unmatched]
+
+
+@pytest.mark.parametrize(
+    ("source", "target", "volume", "problem"),
+    [
+        (POSTGRES_16, POSTGRES_15, "data", "the same version or a later one"),
+        (POSTGRES_16, MYSQL, "data", "the same engine"),
+        (POSTGRES_16, None, "data", "no service is known to run such a server on staging_data"),
+        (None, POSTGRES_16, "data", "shop_data has no such database"),
+        (POSTGRES_16, POSTGRES_16, "other", "not in volumes of the same name"),
+        (POSTGRES_15, POSTGRES_16, "data", ""),
+    ],
+)
+def test_a_database_is_dumped_if_it_fits(swarm, project, source, target, volume, problem):
+    for stack, files, name in (("shop", source, "data"), ("staging", target, volume)):
+        server = IMAGES[files]
+        deploy(swarm, project, stack, f"{name}:{DATA}", "uploads:/uploads", database=files, name=server)
+
+    def plan():
+        return swarm.objects(lambda view: plan_refresh(view, "staging", "shop", None))
+
+    if problem:
+        with pytest.raises(Invalid, match=problem):
+            plan()
+    else:
+        assert [each.database and each.database.service for each in plan().volumes] == ["staging_web", None]
