@@ -493,11 +493,21 @@ class Client:
                 obj = newer
 
     async def back_up(
-        self, volume: Volume, *, take_over: bool = False, new_repository: bool = False
+        self,
+        volume: Volume,
+        *,
+        take_over: bool = False,
+        new_repository: bool = False,
+        whole_stack: bool = False,
     ) -> Volume:
         """Request a backup of the volume. `Volume.backups` reports the result."""
         request = api.UpdateRequest(
-            kind="volume", id=volume.id, back_up=True, take_over=take_over, new_repository=new_repository
+            kind="volume",
+            id=volume.id,
+            back_up=True,
+            take_over=take_over,
+            new_repository=new_repository,
+            whole_stack=whole_stack,
         )
         return cast("Volume", unbox(await self._send_write(methods.UPDATE, request)))
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+from collections.abc import Mapping
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING
 
@@ -22,6 +23,8 @@ from pyswarm.plumbing.printable import escaped
 from pyswarm.rules.recovery.omissions import describe_omission
 from pyswarm.rules.recovery.times import format_time
 from pyswarm.rules.stacks.names import check_name
+from pyswarm.rules.volumes.volume_owners import display_name
+from pyswarm.rules.volumes.volume_titles import bound_path
 
 if TYPE_CHECKING:
     from pyswarm.client import Client
@@ -46,10 +49,12 @@ async def backups(client: Client, name: str, format: str, quiet: bool) -> None:
     """
     check_name(name)
     listing = await client.moments(name)
-    rows = [(moment.at, _moment_row(moment)) for moment in listing.moments]
-    if not quiet:
-        rows += [(log.end, _range_row(log)) for log in listing.ranges]
-    if not rows and not await _exists(client, name):
+    volumes = [volume for volume in await client.volumes() if stack_of(volume) == name]
+    titles = {volume.spec.name: bound_path(volume) or display_name(volume) for volume in volumes}
+    rows = [(moment.at, _moment_row(moment, titles)) for moment in listing.moments]
+    # A range without a whole second has only its base copy, which is listed.
+    rows += [(log.end, _range_row(log, titles)) for log in listing.ranges if math.ceil(log.start) <= log.end]
+    if not (rows or volumes or await client.revisions(name)):
         raise NoSuchObject("stack", name, await suggestion(client, name))
     rows.sort(key=lambda timed: timed[0], reverse=True)
     click.echo(formatted([cells for _, cells in rows], BACKUPS, format, quiet), nl=False)
@@ -61,11 +66,7 @@ async def backups(client: Client, name: str, format: str, quiet: bool) -> None:
         warn(f"Stack {name} has no backups yet: see `pyswarm backup --status`.")
 
 
-async def _exists(client: Client, name: str) -> bool:
-    return bool(await client.revisions(name)) or name in map(stack_of, await client.volumes())
-
-
-def _moment_row(moment: StackMoment) -> Row:
+def _moment_row(moment: StackMoment, titles: Mapping[str, str]) -> Row:
     # The warning below the table names what no backup covers.
     gaps = [omission for omission in moment.omitted if omission.cause in ("failed", "other-schedule")]
     notes = {
@@ -82,14 +83,14 @@ def _moment_row(moment: StackMoment) -> Row:
         Until="",
         Kind=moment.kind,
         Revision=str(moment.revision or "-"),
-        Volumes=", ".join(volume.name for volume in moment.volumes),
+        Volumes=", ".join(titles.get(volume.name, volume.name) for volume in moment.volumes),
         Notes="; ".join(note for note, applies in notes.items() if applies),
         Cause=moment.cause,
         Omitted=", ".join(map(describe_omission, moment.omitted)),
     )
 
 
-def _range_row(log: LogRange) -> Row:
+def _range_row(log: LogRange, titles: Mapping[str, str]) -> Row:
     start = math.ceil(log.start)  # the first whole second that can be reached
     return row(
         ID="",
@@ -98,7 +99,7 @@ def _range_row(log: LogRange) -> Row:
         Until=_rfc3339(log.end),
         Kind="log",
         Revision="-",
-        Volumes=log.volume,
+        Volumes=titles.get(log.volume, log.volume),
         Notes=f"any second since {format_time(start)}",
         Cause="",
         Omitted="",

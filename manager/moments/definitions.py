@@ -5,6 +5,7 @@ Sealed parts are copied as they are, so that a reconciler can do it without the 
 from __future__ import annotations
 
 import hashlib
+import math
 from collections.abc import Callable
 from dataclasses import replace
 
@@ -42,6 +43,8 @@ def store_definition(view: View, put: Put, stack: str, now: float) -> StackDefin
     for file in _list_own_files(view, revision):
         if view.get(DefinitionFile, file.id) is None:
             put(_copy_file(file))
+    if stored and not stored[-1].until:
+        put(replace(stored[-1], until=now))
     put(definition)
     return definition
 
@@ -79,9 +82,10 @@ def _copy_file(file: Secret | Config) -> DefinitionFile:
 
 
 def find_definition_at(view: View, stack: str, time: float) -> StackDefinition | None:
-    """Return the definition that was live at a time within the range of one of the stack's database logs."""
+    """Return the definition that was live at a time within the range of one of the stack's database logs, or None if
+    it is no longer stored."""
     earlier = [definition for definition in view.stack(stack).definitions if definition.since <= time]
-    return earlier[-1] if earlier else None
+    return next((last for last in earlier[-1:] if time < (last.until or math.inf)), None)
 
 
 def find_definition_of(view: View, moment: StackMoment) -> StackDefinition | None:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Collection, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
@@ -26,7 +27,10 @@ def derive_moments(view: View, stack: str, listed: Mapping[str, Sequence[Backup]
     if not (volumes := [volume for volume in members if own[volume.id]]):
         return []
     moments: list[StackMoment] = []
-    for first in (backup for backup in own[volumes[0].id] if backup["id"] not in recorded):
+    # A backup that is running, or was interrupted, may have its database without its files.
+    pending = (m.at for m in view.stack(stack).moments if m.kind == "backup" and m.is_pending)
+    end = min(pending, default=math.inf)
+    for first in (b for b in own[volumes[0].id] if b["id"] not in recorded and b["time"] < end):
         entries = [_describe(volumes[0], first)]
         omitted: list[Omission] = []
         for volume in volumes[1:]:
@@ -54,7 +58,7 @@ def _select_own(volume: Volume, backups: Sequence[Backup]) -> list[Backup]:
     latest: Collection[Backup] = ()
     with suppress(NotFound):  # only a user can choose among several originals
         latest = latest_candidates(backups, series)
-    start = min((b["time"] for b in backups if same_writer(b["series"], series)), default=float("inf"))
+    start = min((b["time"] for b in backups if same_writer(b["series"], series)), default=math.inf)
     return [b for b in backups if b in latest or (descends_from(series, b["series"]) and b["time"] < start)]
 
 

@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-import math
-from collections.abc import Collection, Iterable, Iterator, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 
 from manager.core.planner import Transaction
 from manager.core.state import Changed, Key, Plan, View
@@ -13,6 +12,7 @@ from pyswarm.objects import (
     Cluster,
     DefinitionFile,
     GitSource,
+    MomentVolume,
     Object,
     StackDefinition,
     StackMoment,
@@ -20,13 +20,11 @@ from pyswarm.objects import (
     StackVariables,
     Volume,
 )
-from pyswarm.rules.backups.retention import Keep, Snapshot, combine_keeps, select_kept_times
+from pyswarm.rules.backups.retention import Keep, Snapshot, select_kept_times
 from pyswarm.rules.backups.series import same_writer
 from pyswarm.rules.volumes.backup_rules import backup_settings, log_retention
 
 _WATCHED = (StackMoment, StackDefinition, StackRevision, StackVariables, GitSource, Volume)
-REQUESTED = "requested"
-"""The `cause` of a backup that a user has asked for."""
 DAY = 86_400.0
 LONGEST_RUN = 7 * DAY
 """Seconds after which a pending backup counts as interrupted."""
@@ -34,38 +32,34 @@ MOST_RECORDS: Keep = {"last": "1000", "daily": "10000"}
 """Bounds the records of backups that are never pruned. The others are listed like those of earlier releases."""
 
 
-def select_spared(view: View, moments: Sequence[StackMoment], now: float) -> set[str]:
-    """Return the snapshots of the stack's backups that any of its volumes keeps, so that they all expire together."""
-    spared: set[str] = set()
-    for volume in view.stack(moments[0].stack).members(Volume) if moments else ():
-        settings = backup_settings(volume, view.settings)
-        if settings is None or not settings.keep:  # one append-only destination does not end all pruning
-            continue
-        keep = settings.keep
-        if seconds := log_retention(volume, view.settings):  # a time in the log needs the files of its day
-            keep = combine_keeps(keep, {"daily": str(math.ceil(seconds / DAY) + 1)})
-        snapshots = [
-            Snapshot(id=m.id, time=m.at, requested=m.cause == REQUESTED, generation=entry.generation)
-            for m in moments
-            for entry in m.volumes
-            if entry.name == volume.spec.name
-            and same_writer(entry.series, volume.backups.series or volume.id)
-        ]
-        times = select_kept_times(snapshots, keep, now)
-        spared.update(entry.snapshot for moment in moments if moment.at in times for entry in moment.volumes)
-    return spared
+def select_spared(view: View, stack: str, wanted: Mapping[str, Collection[str]]) -> set[str]:
+    """Return the snapshots of the stack's backups that any of its volumes keeps, so that they all expire together.
+
+    `wanted` has, by name, what each volume that is being pruned keeps. Any other volume keeps all that it has."""
+
+    def is_wanted(entry: MomentVolume) -> bool:
+        if entry.name in wanted:
+            return entry.snapshot in wanted[entry.name]
+        volume = view.by_name(Volume, entry.name)
+        if volume is None or (settings := backup_settings(volume, view.settings)) is None:
+            return False
+        # A volume that is never pruned must not end the pruning of the others.
+        return bool(settings.keep) and _is_in_series(entry, volume)
+
+    kept = (moment for moment in list_backups(view, stack) if any(map(is_wanted, moment.volumes)))
+    return {entry.snapshot for moment in kept for entry in moment.volumes}
+
+
+def _is_in_series(entry: MomentVolume, volume: Volume) -> bool:
+    """Return whether pruning the volume can delete this backup."""
+    is_same_place = (entry.name, entry.destination) == (volume.spec.name, volume.backups.destination)
+    return is_same_place and same_writer(entry.series, volume.backups.series)
 
 
 def forget_pruned(tx: Transaction, volume: Volume, remaining: Collection[str]) -> None:
     """Delete the moments that need a backup which is gone. `remaining` are all that the volume's series still has."""
     for moment in list_backups(tx.view, stack_of(volume)):
-        if any(
-            entry.snapshot not in remaining
-            for entry in moment.volumes
-            if entry.name == volume.spec.name
-            and entry.destination == volume.backups.destination
-            and same_writer(entry.series, volume.backups.series)
-        ):
+        if any(entry.snapshot not in remaining for entry in moment.volumes if _is_in_series(entry, volume)):
             tx.delete(moment)
 
 

@@ -8,7 +8,7 @@ from dataclasses import dataclass, field, replace
 from manager.core.planner import Transaction
 from manager.core.state import View
 from manager.moments.recording import describe_volume, record_moment
-from manager.moments.retention import REQUESTED, forget_pruned, list_backups, select_spared
+from manager.moments.retention import forget_pruned, select_spared
 from manager.volumes.backup_dumps import DumpPlan
 from manager.volumes.backup_runs import BackupRun, list_omitted
 from manager.volumes.backup_steps import Part
@@ -48,7 +48,7 @@ class Attempt:
 
     def begin_moments(self, tx: Transaction) -> list[StackMoment]:
         """Record the stacks' code just before the freeze, because a deploy may follow during the upload."""
-        cause = REQUESTED if self.run.is_requested else "scheduled"
+        cause = "requested" if self.run.is_requested else "scheduled"
         moments: list[StackMoment] = []
         for stack in sorted(set(filter(None, map(stack_of, self.run.volumes)))):
             for moment in tx.view.stack(stack).moments:
@@ -59,13 +59,11 @@ class Attempt:
             )
         return moments
 
-    def spare(self, view: View, parts: Iterable[Part], now: float) -> list[str]:
+    def spare(self, view: View, parts: Iterable[Part]) -> list[str]:
         """Return the backups that the nodes must keep for the sake of their stacks' other volumes."""
-        spared: set[str] = set()
-        for stack in set(filter(None, map(stack_of, self.run.volumes))):
-            new = [self._complete(view, moment, parts) for moment in self.moments if moment.stack == stack]
-            spared |= select_spared(view, [*list_backups(view, stack), *new], now)
-        return sorted(spared)
+        wanted = {name: ids for part in parts for name, ids in part.report.get("wanted", {}).items()}
+        stacks = set(filter(None, map(stack_of, self.run.volumes)))
+        return sorted(snapshot for stack in stacks for snapshot in select_spared(view, stack, wanted))
 
     def record(self, tx: Transaction, failures: Mapping[Part, Reason | None]) -> None:
         """Store the outcome of each part. One transaction has it all, so that a backup of the state does too."""
@@ -105,9 +103,8 @@ class Attempt:
         entries: list[MomentVolume] = []
         at = 0.0
         for part in (part for part in parts if part.is_saved):
-            at = max(
-                at, part.report.get("at", self.at)
-            )  # the order is certain, and the nodes' clocks are not
+            # The order is certain, and the nodes' clocks are not.
+            at = max(at, part.report.get("at", self.at))
             own = (volume for volume in self._with_outcome(part) if stack_of(volume) == pending.stack)
             entries += (describe_volume(volume, at, snapshot=volume.backups.snapshot) for volume in own)
         omitted = list_omitted(view, pending.stack, self.run, (entry.name for entry in entries))

@@ -80,7 +80,7 @@ class BackupScheduler(ScheduledWork):
         repositories = await self._controller.read(lambda view: [destination_of(view, v) for v in volumes])
         attempt = Attempt(
             run,
-            status={v.id: next_backup(v, started_at, requested=run.is_requested) for v in volumes},
+            status={v.id: next_backup(v, started_at, requested=v.id in run.requested) for v in volumes},
             repositories={volume.id: to for volume, to in zip(volumes, repositories, strict=True)},
         )
         # Two processes that create a repository at the same time corrupt it, and pruning needs exclusive access.
@@ -88,11 +88,11 @@ class BackupScheduler(ScheduledWork):
         async with self._queued(volumes, repositories, locked, self._concurrency_slot()):
             async with AsyncExitStack() as commands:
                 parts = await self._save(commands, attempt)
-                spared = await self._controller.read(
-                    lambda view: attempt.spare(view, parts, self._clock.now())
-                )
                 for part in parts:
-                    await part.advance(spared)
+                    await part.advance()  # find the expired backups
+                spared = await self._controller.read(lambda view: attempt.spare(view, parts))
+                for part in parts:
+                    await part.advance(spared)  # delete them
             failures = {part: await self._explain(part, attempt) for part in parts}
         with suppress(Conflict, Unavailable):  # the next leader does the work again
             await self._controller.submit(lambda tx: attempt.record(tx, failures))
@@ -135,9 +135,9 @@ class BackupScheduler(ScheduledWork):
                 attempt.moments = await self._controller.submit(attempt.begin_moments)
         for part in parts:
             await part.advance()  # freeze
-        if attempt.is_pointless(parts):
-            return [part for part in parts if part.error]
-        for part in parts:
+        for part in (*retried, *(part for part in parts if part not in retried)):
+            if attempt.is_pointless(parts):
+                return [part for part in parts if part.error or part.is_saved]
             await part.advance()  # upload
         return parts
 

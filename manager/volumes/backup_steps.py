@@ -1,6 +1,7 @@
 """Leads the nodes through the steps of one backup run, so that their snapshots are close together and in order.
 
-A node reports after each step, and waits: it copies most of the data, freezes, uploads, and prunes."""
+A node reports after each step, and waits: it copies most of the data, freezes, uploads, finds the expired backups,
+and deletes them."""
 
 from __future__ import annotations
 

@@ -36,6 +36,7 @@ from manager.volumes.users import (
     users,
 )
 from pyswarm.errors import Conflict, Invalid
+from pyswarm.identity.stack_names import stack_of
 from pyswarm.objects import Node, OtherData, Volume, VolumeMove
 from pyswarm.rules import validate
 from pyswarm.rules.backups.reference import LATEST, BackupReference
@@ -183,7 +184,12 @@ def move_volume(tx: Transaction, volume: Volume, node: str) -> Volume:
 
 
 def request_backup(
-    tx: Transaction, volume: Volume, *, take_over: bool = False, new_repository: bool = False
+    tx: Transaction,
+    volume: Volume,
+    *,
+    take_over: bool = False,
+    new_repository: bool = False,
+    whole_stack: bool = False,
 ) -> Volume:
     """Request an immediate backup. Raises Conflict if no backup is configured or the home node is unreachable.
 
@@ -197,6 +203,10 @@ def request_backup(
         )
     if not tx.view.is_ready(volume.node_id):
         raise Conflict(f"volume {volume.spec.name} cannot be backed up: no reachable node has its data")
+    stack = stack_of(volume) if whole_stack else ""
+    for member in list(tx.view.stack(stack).members(Volume)) if stack else ():
+        if destination_of(tx.view, member) and tx.view.is_ready(member.node_id):
+            tx.put(replace(member, backups=replace(member.backups, asked=tx.now)))
     for each in staged_group(tx.view, volume):
         if each.id == volume.id or (destination_of(tx.view, each) and (take_over or new_repository)):
             if take_over and (each.id == volume.id or is_copy(each.backups.series)):

@@ -20,7 +20,11 @@ def stage_update(tx: Transaction, volume: Volume, request: UpdateRequest, access
         return copy_volume(tx, volume, request.copy_to, access.sees)
     if request.back_up:
         return changes.request_backup(
-            tx, volume, take_over=request.take_over, new_repository=request.new_repository
+            tx,
+            volume,
+            take_over=request.take_over,
+            new_repository=request.new_repository,
+            whole_stack=request.whole_stack,
         )
     is_sent_elsewhere = (
         not request.move and request.node is not None and not _is_target(tx, volume, request.node)

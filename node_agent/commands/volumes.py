@@ -268,10 +268,10 @@ class VolumeCommands:
             "dump_errors": dumps.errors,
         }
         await pace.report(done)
-        spared = set(await pace.wait())
+        await pace.wait()
         try:  # Prune last: the previous backups must stay until all volumes have a newer one.
             if not dumps.errors:  # the older backups have the last good dumps
-                done["remaining"] = await self._moves.backups.prune(*jobs, spared=spared)
+                done["remaining"] = await self._moves.backups.prune(*jobs, pace=pace)
         except Invalid as error:
             done["prune_error"] = str(error)
         return done

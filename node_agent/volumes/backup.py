@@ -10,7 +10,7 @@ from __future__ import annotations
 import asyncio
 import json
 import re
-from collections.abc import AsyncGenerator, Awaitable, Callable, Collection, Generator, Mapping, Sequence
+from collections.abc import AsyncGenerator, Awaitable, Callable, Generator, Mapping, Sequence
 from contextlib import AsyncExitStack, aclosing, asynccontextmanager, contextmanager
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
@@ -230,23 +230,27 @@ class VolumeBackups:
         found = await self._run(repository, directory, "snapshots", "--no-lock", "--json", id)
         return str(json.loads(found)[0]["id"])
 
-    async def prune(self, *jobs: BackupJob, spared: Collection[str] = ()) -> Mapping[str, Sequence[str]]:
-        """Delete the expired backups of a group's volumes, except those with the ids `spared`. Returns the ids that
-        remain, by volume. Raises Invalid.
+    async def prune(self, *jobs: BackupJob, pace: Pace | None = None) -> Mapping[str, Sequence[str]]:
+        """Delete the expired backups of a group's volumes, except those that the leader spares through `pace`. Returns
+        the ids that remain, by volume. Raises Invalid.
 
         A moment that one volume keeps is kept for all, because they are restored together. Backups of other volumes
         with the same names are not touched.
         """
         if not any(job.keep for job in jobs):
             return {}
-        now = datetime.now(UTC).timestamp()
+        pace, now = pace or Pace(), datetime.now(UTC).timestamp()
         listed = [(job, await self._list_own(job.repository)) for job in jobs]
         kept = {time for job, snapshots in listed for time in select_kept_times(snapshots, job.keep, now)}
         for job, snapshots in listed:
             kept |= select_log_bases(snapshots, job.log_retention, now)
-        kept.update(
-            snapshot.time for _, snapshots in listed for snapshot in snapshots if snapshot.id in spared
-        )
+
+        def list_kept() -> Mapping[str, Sequence[str]]:
+            return {job.repository.volume: [s.id for s in own if s.time in kept] for job, own in listed}
+
+        await pace.report({"wanted": list_kept()})
+        spared = set(await pace.wait())
+        kept.update(s.time for _, snapshots in listed for s in snapshots if s.id in spared)
         errors: list[Invalid] = []
         for job, snapshots in listed:
             if expired := [snapshot.id for snapshot in snapshots if snapshot.time not in kept]:
@@ -256,9 +260,7 @@ class VolumeBackups:
                     errors.append(error)
         if errors:
             raise errors[0]
-        return {
-            job.repository.volume: [s.id for s in snapshots if s.time in kept] for job, snapshots in listed
-        }
+        return list_kept()
 
     async def _list_own(self, repository: Repository) -> Sequence[Snapshot]:
         chosen = _selection(repository.volume, own_ids(repository.series))

@@ -197,6 +197,8 @@ class UpdateRequest(Message):
     """For the cluster, and for volumes with `back_up`: succeed the backup series that the data was restored from."""
     new_repository: bool = False
     """For the cluster, and for volumes with `back_up`: let the next backup create a repository that has vanished."""
+    whole_stack: bool = False
+    """With `back_up`: the request is for the stack's other volumes too. Otherwise they only join the backup."""
     hold_task: str = ""
     """For services: stop the slot (replica) of the task with this id, and keep it stopped. `spec` is ignored."""
     release_task: str = ""

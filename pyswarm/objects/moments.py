@@ -96,6 +96,8 @@ class StackDefinition(Message):
     """The ids of its `DefinitionFile` records."""
     since: float = 0.0
     """A time at which it was live. For a stack with a database log, that is when it became live."""
+    until: float = 0.0
+    """The `since` of the next definition, which may have been deleted. 0 for the last."""
     removed_at: float = 0.0
     """As in `StackMoment`."""
     digest: str = ""

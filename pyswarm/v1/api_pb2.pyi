@@ -140,7 +140,7 @@ class CreateRequest(_message.Message):
     def __init__(self, spec: _Optional[_Union[SpecBox, _Mapping]] = ..., idempotency_key: _Optional[str] = ..., resolve_image: _Optional[str] = ..., accepted_risks: _Optional[_Union[_objects_pb2.StringList, _Mapping]] = ...) -> None: ...
 
 class UpdateRequest(_message.Message):
-    __slots__ = ("kind", "id", "version", "spec", "rollback", "node", "move", "back_up", "snapshot", "only", "force", "resolve_image", "previous_login", "promote", "external_addrs", "take_over", "new_repository", "hold_task", "release_task", "copy_to", "schedule_paused", "restored_services", "accepted_risks", "backup_time", "backup_group", "loaded", "commanded")
+    __slots__ = ("kind", "id", "version", "spec", "rollback", "node", "move", "back_up", "snapshot", "only", "force", "resolve_image", "previous_login", "promote", "external_addrs", "take_over", "new_repository", "whole_stack", "hold_task", "release_task", "copy_to", "schedule_paused", "restored_services", "accepted_risks", "backup_time", "backup_group", "loaded", "commanded")
     KIND_FIELD_NUMBER: _ClassVar[int]
     ID_FIELD_NUMBER: _ClassVar[int]
     VERSION_FIELD_NUMBER: _ClassVar[int]
@@ -158,6 +158,7 @@ class UpdateRequest(_message.Message):
     EXTERNAL_ADDRS_FIELD_NUMBER: _ClassVar[int]
     TAKE_OVER_FIELD_NUMBER: _ClassVar[int]
     NEW_REPOSITORY_FIELD_NUMBER: _ClassVar[int]
+    WHOLE_STACK_FIELD_NUMBER: _ClassVar[int]
     HOLD_TASK_FIELD_NUMBER: _ClassVar[int]
     RELEASE_TASK_FIELD_NUMBER: _ClassVar[int]
     COPY_TO_FIELD_NUMBER: _ClassVar[int]
@@ -185,6 +186,7 @@ class UpdateRequest(_message.Message):
     external_addrs: _objects_pb2.StringList
     take_over: bool
     new_repository: bool
+    whole_stack: bool
     hold_task: str
     release_task: str
     copy_to: str
@@ -195,7 +197,7 @@ class UpdateRequest(_message.Message):
     backup_group: _containers.RepeatedScalarFieldContainer[str]
     loaded: bool
     commanded: bool
-    def __init__(self, kind: _Optional[str] = ..., id: _Optional[str] = ..., version: _Optional[int] = ..., spec: _Optional[_Union[SpecBox, _Mapping]] = ..., rollback: _Optional[bool] = ..., node: _Optional[str] = ..., move: _Optional[bool] = ..., back_up: _Optional[bool] = ..., snapshot: _Optional[str] = ..., only: _Optional[bool] = ..., force: _Optional[bool] = ..., resolve_image: _Optional[str] = ..., previous_login: _Optional[bool] = ..., promote: _Optional[bool] = ..., external_addrs: _Optional[_Union[_objects_pb2.StringList, _Mapping]] = ..., take_over: _Optional[bool] = ..., new_repository: _Optional[bool] = ..., hold_task: _Optional[str] = ..., release_task: _Optional[str] = ..., copy_to: _Optional[str] = ..., schedule_paused: _Optional[bool] = ..., restored_services: _Optional[_Union[_objects_pb2.StringList, _Mapping]] = ..., accepted_risks: _Optional[_Union[_objects_pb2.StringList, _Mapping]] = ..., backup_time: _Optional[float] = ..., backup_group: _Optional[_Iterable[str]] = ..., loaded: _Optional[bool] = ..., commanded: _Optional[bool] = ...) -> None: ...
+    def __init__(self, kind: _Optional[str] = ..., id: _Optional[str] = ..., version: _Optional[int] = ..., spec: _Optional[_Union[SpecBox, _Mapping]] = ..., rollback: _Optional[bool] = ..., node: _Optional[str] = ..., move: _Optional[bool] = ..., back_up: _Optional[bool] = ..., snapshot: _Optional[str] = ..., only: _Optional[bool] = ..., force: _Optional[bool] = ..., resolve_image: _Optional[str] = ..., previous_login: _Optional[bool] = ..., promote: _Optional[bool] = ..., external_addrs: _Optional[_Union[_objects_pb2.StringList, _Mapping]] = ..., take_over: _Optional[bool] = ..., new_repository: _Optional[bool] = ..., whole_stack: _Optional[bool] = ..., hold_task: _Optional[str] = ..., release_task: _Optional[str] = ..., copy_to: _Optional[str] = ..., schedule_paused: _Optional[bool] = ..., restored_services: _Optional[_Union[_objects_pb2.StringList, _Mapping]] = ..., accepted_risks: _Optional[_Union[_objects_pb2.StringList, _Mapping]] = ..., backup_time: _Optional[float] = ..., backup_group: _Optional[_Iterable[str]] = ..., loaded: _Optional[bool] = ..., commanded: _Optional[bool] = ...) -> None: ...
 
 class RemoveRequest(_message.Message):
     __slots__ = ("kind", "ref", "force", "accepted_risks")

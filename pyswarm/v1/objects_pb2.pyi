@@ -3844,7 +3844,7 @@ class StackMoment(_message.Message):
     def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., stack: _Optional[str] = ..., kind: _Optional[str] = ..., at: _Optional[float] = ..., revision: _Optional[int] = ..., cause: _Optional[str] = ..., definition: _Optional[str] = ..., volumes: _Optional[_Iterable[_Union[MomentVolume, _Mapping]]] = ..., omitted: _Optional[_Iterable[_Union[Omission, _Mapping]]] = ..., is_pending: _Optional[bool] = ..., removed_at: _Optional[float] = ..., is_provisional: _Optional[bool] = ...) -> None: ...
 
 class StackDefinition(_message.Message):
-    __slots__ = ("id", "meta", "revision", "variables", "git_inputs", "files", "since", "removed_at", "digest", "is_final")
+    __slots__ = ("id", "meta", "revision", "variables", "git_inputs", "files", "since", "until", "removed_at", "digest", "is_final")
     ID_FIELD_NUMBER: _ClassVar[int]
     META_FIELD_NUMBER: _ClassVar[int]
     REVISION_FIELD_NUMBER: _ClassVar[int]
@@ -3852,6 +3852,7 @@ class StackDefinition(_message.Message):
     GIT_INPUTS_FIELD_NUMBER: _ClassVar[int]
     FILES_FIELD_NUMBER: _ClassVar[int]
     SINCE_FIELD_NUMBER: _ClassVar[int]
+    UNTIL_FIELD_NUMBER: _ClassVar[int]
     REMOVED_AT_FIELD_NUMBER: _ClassVar[int]
     DIGEST_FIELD_NUMBER: _ClassVar[int]
     IS_FINAL_FIELD_NUMBER: _ClassVar[int]
@@ -3862,10 +3863,11 @@ class StackDefinition(_message.Message):
     git_inputs: bytes
     files: _containers.RepeatedScalarFieldContainer[str]
     since: float
+    until: float
     removed_at: float
     digest: str
     is_final: bool
-    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., revision: _Optional[_Union[StackRevision, _Mapping]] = ..., variables: _Optional[_Union[StackVariables, _Mapping]] = ..., git_inputs: _Optional[bytes] = ..., files: _Optional[_Iterable[str]] = ..., since: _Optional[float] = ..., removed_at: _Optional[float] = ..., digest: _Optional[str] = ..., is_final: _Optional[bool] = ...) -> None: ...
+    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., revision: _Optional[_Union[StackRevision, _Mapping]] = ..., variables: _Optional[_Union[StackVariables, _Mapping]] = ..., git_inputs: _Optional[bytes] = ..., files: _Optional[_Iterable[str]] = ..., since: _Optional[float] = ..., until: _Optional[float] = ..., removed_at: _Optional[float] = ..., digest: _Optional[str] = ..., is_final: _Optional[bool] = ...) -> None: ...
 
 class DefinitionFile(_message.Message):
     __slots__ = ("id", "meta", "stack", "secret", "config")

@@ -84,22 +84,26 @@ def cluster(directory: Path, *volumes: Volume):
         (agent.root / each.spec.name / "rows").write_text("ten")
     (directory / "restic.env").write_text(f"RESTIC_PASSWORD={PASSWORD}\n")
     with CliManager(directory, objects=[Cluster(id="cluster"), node, manager, *volumes]) as swarm:
-        done = asyncio.Event()
-
-        async def work() -> None:
-            async with run_concurrently(
-                agent.serve(swarm.parts.dispatcher.broker, "w1"),
-                agent.serve(swarm.parts.dispatcher.broker, NODE),
-                swarm.workers["volume backups"](),
-            ):
-                await done.wait()
-
-        running = asyncio.run_coroutine_threadsafe(work(), swarm._loop)
-        try:
+        with backing_up(swarm, agent, "w1", NODE):
             yield swarm, agent
-        finally:
-            swarm._loop.call_soon_threadsafe(done.set)
-            running.result(60)
+
+
+@contextmanager
+def backing_up(swarm: CliManager, agent: Agent, *nodes: str):
+    """Run the backup scheduler, with `agent` answering for these nodes."""
+    done = asyncio.Event()
+
+    async def work() -> None:
+        serving = (agent.serve(swarm.parts.dispatcher.broker, node) for node in nodes)
+        async with run_concurrently(*serving, swarm.workers["volume backups"]()):
+            await done.wait()
+
+    running = asyncio.run_coroutine_threadsafe(work(), swarm._loop)
+    try:
+        yield
+    finally:
+        swarm._loop.call_soon_threadsafe(done.set)
+        running.result(60)
 
 
 def test_one_setting_backs_up_the_volumes_without_the_states_password(tmp_path: Path) -> None:

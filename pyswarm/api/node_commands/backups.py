@@ -63,6 +63,8 @@ class GroupBackedUp(TypedDict):
     """By a service's name, why its dump is missing. No old backup was removed then."""
     at: NotRequired[float]
     """The Unix time at which the freeze ended."""
+    wanted: NotRequired[Mapping[str, Sequence[str]]]
+    """Before pruning: by a volume's name, the ids of the backups that its settings keep."""
     remaining: NotRequired[Mapping[str, Sequence[str]]]
     """After pruning: by a volume's name, the ids of all backups in its series."""
 
@@ -75,8 +77,8 @@ class BackUpVolumes(NodeRequest[GroupBackedUp]):
     volumes: tuple[str, ...]
     """One entry per volume: the arguments of a `BackUpVolume` command, as JSON."""
     stepwise: bool = False
-    """Before freezing, uploading and pruning, send the known part of the result as JSON, and wait for a message. Each
-    is a JSON list, and the last has the ids of further backups to keep."""
+    """Before freezing, uploading, listing and deleting, send the known part of the result as JSON, and wait for a
+    message. Each is a JSON list, and the last has the ids of further backups to keep."""
 
 
 class Backup(TypedDict):

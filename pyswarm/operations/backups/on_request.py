@@ -58,9 +58,12 @@ async def back_up_volume(
     *,
     take_over: bool = False,
     new_repository: bool = False,
+    whole_stack: bool = False,
 ) -> Volume:
     """Back up a volume with its group and stack, and return its new record. Raises Conflict if that fails."""
-    volume = await client.back_up(volume, take_over=take_over, new_repository=new_repository)
+    volume = await client.back_up(
+        volume, take_over=take_over, new_repository=new_repository, whole_stack=whole_stack
+    )
     requested = volume.backups.asked
     async with run_concurrently(follow_group(client, [volume], on_event)):
         while volume.backups.tried < requested:
@@ -121,7 +124,7 @@ async def _back_up_volumes(
         first = pending.pop(next(iter(pending)))
         error = None
         try:
-            await back_up_volume(client, first, on_event)
+            await back_up_volume(client, first, on_event, whole_stack=True)
         except PyswarmError as failure:
             error = failure
         volumes = {volume.id: volume for volume in await client.volumes()}

@@ -354,13 +354,13 @@ class Node(StackAgent):
             await cancel_all(answering)
 
     async def _answer(self, dispatcher, demand: Demand, peer) -> None:
-        input_ended = asyncio.Event()
+        input_ended, steps = asyncio.Event(), asyncio.Semaphore(0)
 
         async def messages() -> AsyncIterator[AnswerMessage]:
             yield AnswerMessage(demand_id=demand.id)
             try:
                 if demand.command is not None:
-                    async for reply in self._run_command(demand.command, input_ended):
+                    async for reply in self._run_command(demand.command, input_ended, steps):
                         yield AnswerMessage(reply=reply)
                 elif demand.exec is not None:
                     yield AnswerMessage(exec=await self._attach(demand.exec.task))
@@ -373,6 +373,8 @@ class Node(StackAgent):
             async for message in dispatcher.answer(messages(), peer):
                 if message.command is not None and message.command.eof:
                     input_ended.set()
+                elif message.command is not None:
+                    steps.release()
 
     async def _attach(self, task_id: str) -> ExecOutputMessage:
         """Wait for a one-off command. Like a script with a trap, it exits with 0 when it is stopped."""
@@ -395,7 +397,7 @@ class Node(StackAgent):
             await asyncio.sleep(1.0)
 
     async def _run_command(
-        self, command: NodeCommand, input_ended: asyncio.Event
+        self, command: NodeCommand, input_ended: asyncio.Event, steps: asyncio.Semaphore
     ) -> AsyncIterator[NodeReply]:
         subject, _, verb = command.verb.partition(".")
         arguments = json.loads(command.args)
@@ -408,6 +410,9 @@ class Node(StackAgent):
                 yield reply
             return
         await self._work(self._duration(verb, arguments))
+        if arguments.get("stepwise"):  # the leader says when to freeze
+            yield NodeReply(kind="data", data=b"{}")
+            await steps.acquire()
         if verb == "receive":
             await input_ended.wait()
         result = getattr(self.volumes, "trash_" * (subject == "trash") + verb.replace("-", "_"))(**arguments)
