@@ -11,6 +11,7 @@ from dataclasses import replace
 import pytest
 
 from pyswarm.objects import Volume
+from pyswarm.operations.backups import on_request
 from pyswarm.rules.recovery.times import parse_time
 from tests.integration.test_backup_setting import Agent, backing_up
 from tests.unit.service_data import DATA, POSTGRES_16, postgres, report_content
@@ -55,7 +56,7 @@ class Shop:
 
     def become_due(self, name: str) -> None:
         volume = self.volume(name)
-        self.swarm.note(volume, backups=replace(volume.backups, tried=1.0))
+        self.swarm.note(volume, backups=replace(volume.backups, at=0.5, tried=1.0))
         self.wait_for_backup(name, 1.0)
 
     def listing(self) -> list[dict[str, str]]:
@@ -115,7 +116,8 @@ def test_the_last_whole_moment_outlasts_a_failing_member_and_then_expires_whole(
 
 
 @pytest.mark.extended
-def test_only_the_named_volume_stops_being_provisional(shop):
+def test_only_the_named_volume_stops_being_provisional(shop, monkeypatch):
+    monkeypatch.setattr(on_request, "pending_images", lambda *_: ())  # these agents have no images
     shop.swarm("volume", "backup", DATABASE)
     assert len(shop.moments()[-1].volumes) == 2
     assert [bool(shop.volume(name).backups.provisional_until) for name in (DATABASE, FILES)] == [False, True]
