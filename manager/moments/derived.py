@@ -21,7 +21,7 @@ from pyswarm.rules.volumes.backup_rules import latest_candidates
 def derive_moments(view: View, stack: str, listed: Mapping[str, Sequence[Backup]]) -> list[StackMoment]:
     """Return a moment for each unrecorded backup of the stack's first database, or else of its first volume. `listed`
     has each volume's backups, oldest first."""
-    recorded = {entry.snapshot for moment in list_backups(view, stack) for entry in moment.volumes}
+    recorded = tuple(entry.snapshot for moment in list_backups(view, stack) for entry in moment.volumes)
     members = sorted(view.stack(stack).members(Volume), key=lambda v: (not has_database(v), v.spec.name))
     own = {volume.id: _select_own(volume, listed.get(volume.spec.name, ())) for volume in members}
     if not (volumes := [volume for volume in members if own[volume.id]]):
@@ -30,7 +30,7 @@ def derive_moments(view: View, stack: str, listed: Mapping[str, Sequence[Backup]
     # A backup that is running, or was interrupted, may have its database without its files.
     pending = (m.at for m in view.stack(stack).moments if m.kind == "backup" and m.is_pending)
     end = min(pending, default=math.inf)
-    for first in (b for b in own[volumes[0].id] if b["id"] not in recorded and b["time"] < end):
+    for first in (b for b in own[volumes[0].id] if not b["id"].startswith(recorded) and b["time"] < end):
         entries = [_describe(volumes[0], first)]
         omitted: list[Omission] = []
         for volume in volumes[1:]:

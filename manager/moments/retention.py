@@ -39,7 +39,7 @@ def select_spared(view: View, stack: str, wanted: Mapping[str, Collection[str]])
 
     def is_wanted(entry: MomentVolume) -> bool:
         if entry.name in wanted:
-            return entry.snapshot in wanted[entry.name]
+            return entry.is_among(wanted[entry.name])
         volume = view.by_name(Volume, entry.name)
         if volume is None or (settings := backup_settings(volume, view.settings)) is None:
             return False
@@ -59,7 +59,7 @@ def _is_in_series(entry: MomentVolume, volume: Volume) -> bool:
 def forget_pruned(tx: Transaction, volume: Volume, remaining: Collection[str]) -> None:
     """Delete the moments that need a backup which is gone. `remaining` are all that the volume's series still has."""
     for moment in list_backups(tx.view, stack_of(volume)):
-        if any(entry.snapshot not in remaining for entry in moment.volumes if _is_in_series(entry, volume)):
+        if any(not entry.is_among(remaining) for entry in moment.volumes if _is_in_series(entry, volume)):
             tx.delete(moment)
 
 

@@ -129,7 +129,7 @@ def _list_sources(view: View, stack: str) -> list[Volume]:
 def _exists(moment: StackMoment, listed: Mapping[str, Sequence[Backup]]) -> bool:
     """Return whether no destination has answered that it lacks one of the moment's backups."""
     return all(
-        any(backup["id"] == entry.snapshot for backup in listed[entry.name])
+        entry.is_among(backup["id"] for backup in listed[entry.name])
         for entry in moment.volumes
         if entry.name in listed
     )
@@ -137,9 +137,8 @@ def _exists(moment: StackMoment, listed: Mapping[str, Sequence[Backup]]) -> bool
 
 def _with_provisional(moment: StackMoment, listed: Mapping[str, Sequence[Backup]]) -> StackMoment:
     is_provisional = any(
-        backup["provisional"] and backup["id"] == entry.snapshot
+        entry.is_among(backup["id"] for backup in listed.get(entry.name, ()) if backup["provisional"])
         for entry in moment.volumes
-        for backup in listed.get(entry.name, ())
     )
     return replace(moment, is_provisional=is_provisional)
 

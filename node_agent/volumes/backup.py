@@ -249,8 +249,8 @@ class VolumeBackups:
             return {job.repository.volume: [s.id for s in own if s.time in kept] for job, own in listed}
 
         await pace.report({"wanted": list_kept()})
-        spared = set(await pace.wait())
-        kept.update(s.time for _, snapshots in listed for s in snapshots if s.id in spared)
+        spared = tuple(await pace.wait())
+        kept.update(s.time for _, snapshots in listed for s in snapshots if s.id.startswith(spared))
         errors: list[Invalid] = []
         for job, snapshots in listed:
             if expired := [snapshot.id for snapshot in snapshots if snapshot.time not in kept]:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from dataclasses import field
 from typing import Literal
 
@@ -28,7 +29,7 @@ class MomentVolume(Message):
     generation: str = ""
     """The id of the data's generation."""
     snapshot: str = ""
-    """restic's full id of the backup."""
+    """restic's id of the backup. Older versions of restic report only its first digits."""
     kept: str = ""
     """The name of the kept volume."""
     node_id: str = ""
@@ -43,6 +44,10 @@ class MomentVolume(Message):
     """The backup's repository. Empty in every API response, like `secret`."""
     secret: str = ""
     """The name of the secret in the volume's own backup settings; "" if it used the cluster's."""
+
+    def is_among(self, snapshots: Iterable[str]) -> bool:
+        """Return whether its backup has one of these full ids."""
+        return any(id.startswith(self.snapshot) for id in snapshots)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

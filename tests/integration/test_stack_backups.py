@@ -88,10 +88,12 @@ def test_a_stack_is_one_moment_whose_database_is_frozen_first(shop):
     (moment,) = shop.moments()
     files, database = moment.volumes
     assert moment.at == database.at <= files.at
-    result = shop.swarm("stack", "backups", "shop", "--format", "{{.Time}}|{{.Revision}}|{{.Volumes}}")
-    at, revision, volumes = result.stdout.strip().split("|")
+    result = shop.swarm(
+        "stack", "backups", "shop", "--format", "{{.ID}}|{{.Time}}|{{.Revision}}|{{.Volumes}}"
+    )
+    id, at, revision, volumes = result.stdout.strip().split("|")
     assert parse_time(at, time.time()) == math.floor(moment.at)
-    assert (revision, volumes) == ("1", f"{FILES}, {DATABASE}")
+    assert (id, revision, volumes) == (moment.id, "1", f"{FILES}, {DATABASE}")
     assert "no backup covers /srv/exports" in result.stderr
 
 

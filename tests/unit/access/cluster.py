@@ -22,7 +22,6 @@ from manager.keys.ca import Authority
 from manager.keys.lock import Vault
 from manager.leader import leadership
 from manager.main import Manager
-from manager.moments.recording import describe_volume, record_moment
 from manager.startup import bootstrap
 from manager.startup.locked import inner_socket
 from manager.store import Put
@@ -431,10 +430,6 @@ class Cluster:
         tx.put(objects.Certificate(id="shop.test"))
         tx.put(replace(tx.view.cluster, image_backups=(objects.ImageBackup(reference=OLD_IMAGE),)))
         tx.put(replace(tx.view.by_name(objects.Volume, "shop_spare"), node_id=NODE))
-        volume = tx.view.by_name(objects.Volume, "shop_data") or tx.view.by_name(objects.Volume, "shop_spare")
-        destination = volume.spec.backup.to if volume.spec.backup else "/backups"
-        saved = replace(describe_volume(volume, tx.now, snapshot="5" * 64), destination=destination)
-        record_moment(tx.view, tx.put, "shop", "backup", [saved], now=tx.now)
 
 
 def finish_revisions(tx):

@@ -110,7 +110,7 @@ def test_a_backup_stays_whole_while_one_volume_keeps_it(shop, wanted, files, lab
         "c": record(shop, "c", DATABASE)
     }
     configure(shop, FILES, **files)
-    ids = {name: [f"{label}:{name}" for label in own] for name, own in wanted.items()}
+    ids = {name: [f"{label}:{name}-in-full" for label in own] for name, own in wanted.items()}
     spared = shop.objects(lambda view: select_spared(view, "shop", ids))
     assert spared == {entry.snapshot for label in labels for entry in moments[label].volumes}
 
