@@ -201,16 +201,18 @@ def _describe_server(view: View, volume: Volume) -> ServiceSpec:
     spec = next((spec for spec in writers if server_of(spec.task)), next(iter(writers), None))
     if spec is None:
         raise Invalid(f"the log of volume {display_name(volume)} cannot be replayed: no service writes to it")
-    container = ContainerSpec(image=spec.task.container.image, mounts=spec.task.container.mounts)
-    task = TaskSpec(container=container, built_image=spec.task.built_image, pull_policy=spec.task.pull_policy)
+    own = spec.task.container
+    container = ContainerSpec(image=own.image, pull_policy=own.pull_policy, mounts=own.mounts)
+    task = TaskSpec(container=container, built_image=spec.task.built_image)
     return ServiceSpec(name=spec.name, labels=stack_labels(stack_of(spec)), task=task)
 
 
 def _find_cause(view: View, past: Past, goal: Goal, volume: Volume) -> StayingCause:
     if volume.node_id and lost(view.node(volume.node_id)):
         return "lost"
-    if goal.is_undo:
-        return "unchanged"
+    if goal.moment and goal.is_undo:
+        is_omitted = any(omission.name == volume.spec.name for omission in goal.moment.omitted)
+        return "not-saved" if is_omitted else "unchanged"
     saved = past.saved_volumes().get(volume.spec.name)
     return "newest" if saved and not saved.has_database else "not-saved"
 

@@ -149,10 +149,8 @@ def choose_sources(
     """Return the data for the volumes that do not stay as they are, sorted by name.
 
     `has_other_database` says that the stack also has a database which no restore changes."""
-    if goal.is_undo:  # the undone command has replaced nothing else
-        return sorted(
-            filter(None, (_in_goal(goal, c.name) for c in candidates)), key=lambda source: source.name
-        )
+    if goal.is_undo:
+        return _choose_replaced(goal, candidates, has_other_database)
     saved = past.saved_volumes()
     databases = [c for c in candidates if saved.get(c.name, c).has_database]
     chosen: dict[str, RestoredVolume] = {}
@@ -169,6 +167,17 @@ def choose_sources(
         ):
             chosen[files.name] = replace(source, is_too_old=source.is_too_old or stays)
     return [chosen[name] for name in sorted(chosen)]
+
+
+def _choose_replaced(
+    goal: Goal, candidates: Sequence[Candidate], has_other_database: bool
+) -> list[RestoredVolume]:
+    """Return only what the undone command has replaced. A database that stays may refer to later files."""
+    stays = has_other_database or any(c.has_database and not _in_goal(goal, c.name) for c in candidates)
+    sources = filter(None, (_in_goal(goal, name) for name in sorted(c.name for c in candidates)))
+    # A database's companions, such as tablespaces, are not files that another database refers to.
+    parts = {name for c in candidates if c.has_database for name in (c.name, *c.companions)}
+    return [replace(source, is_too_old=stays and source.name not in parts) for source in sources]
 
 
 def _choose_database(past: Past, goal: Goal, database: Candidate) -> list[RestoredVolume]:

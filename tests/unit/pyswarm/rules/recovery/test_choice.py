@@ -131,3 +131,11 @@ def test_a_rollback_never_takes_the_checkpoint_of_an_older_deploy():
     with pytest.raises(NotFound, match="no checkpoint of revision 2"):
         goal(history, goal="checkpoint")
     assert goal(history, goal="checkpoint", revision=1).at == 100
+
+
+def test_an_undo_marks_files_that_go_back_without_their_database():
+    both = moment(100, "replaced", files_after=0)
+    assert sources(past(both), goal="undo") == [("db100", 100), ("files100", 100)]
+    assert sources(past(replace(both, volumes=both.volumes[1:])), goal="undo") == [
+        ("files100", 100, "too old")
+    ]
