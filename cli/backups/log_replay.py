@@ -95,7 +95,6 @@ async def _replay(
         volumes=members,
         paused=(),
         cause="restore",
-        way_back=lambda replaced: "",
         was_serving=False,
         awaits_start=False,
     )

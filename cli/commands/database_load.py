@@ -16,13 +16,13 @@ from cli.app import connected, current_app, warn
 from cli.completers import complete
 from cli.consent import accepts_all_risks, risk_options
 from cli.lazy import GoCommand
-from cli.output.replacing import showing_steps
+from cli.output.replacing import show_way_back, showing_steps
 from cli.output.status_line import StatusLine
 from cli.project import SERVICE, VOLUME, NameArgument, NameOption
 from pyswarm.errors import Invalid
 from pyswarm.operations.databases.load.planning import Target, find_target, plan_load
 from pyswarm.operations.databases.load.reading import CHUNK, DumpReader, check_dump, open_dump
-from pyswarm.operations.databases.load.running import check_kept, load_database, return_to
+from pyswarm.operations.databases.load.running import check_kept, load_database, load_files
 from pyswarm.plumbing.concurrency import readable
 from pyswarm.rules.databases.dumps.loading import describe
 from pyswarm.transport.meter import TransferMeter
@@ -83,8 +83,7 @@ async def _load(client: Client, name: str, file: IO[bytes]) -> None:
     async with showing_steps(status) as show:
         kept = await load_database(client, plan, reader, show)
     click.echo(f"Loaded the dump into {plan.target.database.name}")
-    if kept:
-        warn(str(kept))
+    show_way_back(kept)
 
 
 async def _open(file: IO[bytes], status: StatusLine) -> DumpReader:
@@ -101,9 +100,9 @@ async def _return(client: Client, name: str, volume_name: str) -> None:
     volume = await check_kept(client, target, volume_name)
     _confirm(target, f"its files with those in {volume.spec.name}")
     async with showing_steps() as show:
-        kept = await return_to(client, target, volume, show)
+        kept = await load_files(client, target, volume, show)
     click.echo(f"{target.database.name} has the data of {volume.spec.name}")
-    warn(str(kept))
+    show_way_back(kept)
 
 
 async def _read(descriptor: int) -> AsyncGenerator[bytes]:

@@ -10,6 +10,7 @@ from cli.app import current_app, warn
 from cli.interrupts import omit_interrupt_note
 from cli.output.status_line import StatusLine
 from pyswarm.operations.volumes.events import Event, Notice, OnEvent
+from pyswarm.operations.volumes.refilling import Replaced
 
 
 @asynccontextmanager
@@ -26,3 +27,10 @@ async def showing_steps(status: StatusLine | None = None) -> AsyncGenerator[OnEv
 
     async with line.ticking():
         yield show
+
+
+def show_way_back(replaced: Replaced) -> None:
+    for place in replaced.places:
+        warn(str(place))
+    if replaced.way_back:
+        warn(f"To return to it, run `{replaced.way_back}`")

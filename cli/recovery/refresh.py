@@ -50,8 +50,8 @@ async def plan_and_refresh(client: Client, request: PlanRefreshRequest, *, dry_r
     )
     for job in plan.jobs:
         warn(f"Job {job} is paused. To resume it, run `pyswarm service resume {job}`")
-    if any(data.kept_in for data in replaced):
-        warn(f"To undo this, run `{refresh.undo_command}`")
+    if replaced.way_back:
+        warn(f"To undo this, run `{replaced.way_back}`")
 
 
 def _show_plan(plan: RefreshPlan, request: PlanRefreshRequest) -> None:

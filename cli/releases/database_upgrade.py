@@ -14,7 +14,7 @@ from cli.completers import complete
 from cli.compose_files import Sources, environment_options
 from cli.consent import risk_options, will_ask
 from cli.output.deploy import deploy_display
-from cli.output.replacing import showing_steps
+from cli.output.replacing import show_way_back, showing_steps
 from cli.project import SERVICE, full_name, given_project, project_option
 from cli.releases import project
 from cli.releases.deploy import files_option
@@ -55,7 +55,7 @@ if TYPE_CHECKING:
 )
 @risk_options
 def upgrade(name: str, image: str | None, revert: bool, dry_run: bool, **options: Any) -> None:
-    """Move a database to the major version that its Compose file now names.
+    """Move a database to the major version or the C library that its Compose file now names.
 
     Edit the image's tag first. The database and the services that use it stop while the data is converted. The old
     data is kept, and the services start on it again if the upgrade fails or is interrupted."""
@@ -166,9 +166,7 @@ async def _upgrade(client: Client, name: str, wanted: ServiceSpec | str, dry_run
         upgraded = await upgrade_database(client, plan, show)
     tables, rows = len(upgraded.rows), sum(upgraded.rows.values())
     click.echo(f"{name} runs {new.server}: {rows:,} rows in {tables:,} table{'s' * (tables != 1)}, as before")
-    for replaced in upgraded.replaced:
-        warn(str(replaced))
-    warn(f"To return to it, run `pyswarm database upgrade --revert {name}`")
+    show_way_back(upgraded.replaced)
     stack = stack_of(new.spec)
     if stack and isinstance(wanted, str):
         warn(_describe_edit(plan.change.service.spec, new.spec))
@@ -193,8 +191,8 @@ async def _revert(client: Client, name: str, dry_run: bool) -> None:
     async with showing_steps() as show:
         replaced = await revert_upgrade(client, plan, show)
     click.echo(f"{name} runs {tag_of(previous)} again")
-    for data in replaced:
-        warn(str(data))
+    for place in replaced.places:
+        warn(str(place))
     if stack_of(previous):
         warn(_describe_edit(plan.service.spec, previous))
 
@@ -209,7 +207,7 @@ def _describe_edit(before: ServiceSpec, after: ServiceSpec) -> str:
     targets = {mount.target for mount in before.task.container.mounts}
     edits = [f"`image: {tag_of(after)}`"]
     for mount in after.task.container.mounts:
-        if mount.type == "volume" and mount.source and mount.target not in targets:
+        if mount.source and mount.target not in targets:
             source = mount.project_path or member_key(stack_of(before), mount.source)
             edits.append(f"`{source}:{mount.target}`")
     return f"Before the next deploy, write {' and '.join(edits)} in the Compose file"

@@ -166,6 +166,7 @@ RULES: Mapping[str, Rule] = {
     **dict.fromkeys(("volume.backups", "volume.verify", "volume.extract", "volume.progress"), _volume),
     "volume.rm": _volume,
     "volume.seed": _seed,
+    "volume.swap-obstacle": _volume,
     "log.fetch": _fetch_log,
     "volume.prune": _role_in_cluster("operator"),
     "trash.ls": _role_in_cluster("viewer"),

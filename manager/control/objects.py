@@ -231,6 +231,8 @@ class ObjectService:
                 raise Invalid(f"a {request.kind} cannot be updated")
 
     async def refill(self, request: RefillRequest, peer: Peer) -> RefillResponse:
+        if specs := [spec for spec in (request.spec, request.job) if spec]:
+            await self.pinning.pinned(peer, specs, "never")  # which refuses another stack's image
         mutation = self._recorded(peer, request, lambda tx: self.stage_refill(tx, request, peer))
         response = await self.controller.submit(mutation)
         return replace(response, risks=mutation.risks)

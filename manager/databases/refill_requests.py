@@ -9,6 +9,7 @@ from dataclasses import dataclass, replace
 from manager import query
 from manager.core.planner import Transaction
 from manager.core.state import View
+from manager.databases import deliveries
 from manager.databases.migration_holds import hold_for_migration
 from manager.databases.refill_targets import choose_nodes, is_on_one_node
 from manager.databases.refills import (
@@ -28,7 +29,8 @@ from manager.volumes.replacements import begin_replaced_moment
 from manager.volumes.swaps import give_up_if_stuck
 from pyswarm import previous_release
 from pyswarm.api import LEASE, RefillRequest
-from pyswarm.docker.labels import BACKUP_LABEL
+from pyswarm.api.refills import scratch_name
+from pyswarm.docker.labels import BACKUP_LABEL, KEPT_PATH, KEPT_SOURCE
 from pyswarm.errors import Conflict, Invalid
 from pyswarm.identity.stack_names import stack_labels, stack_of
 from pyswarm.objects import DatabaseUpgrade, Refill, Service, Volume, VolumeMove
@@ -101,10 +103,11 @@ def _begin(tx: Transaction, subject: Subject, request: RefillRequest) -> list[Vo
     if request.stack or request.fills_first or request.node:
         previous_release.require_upgraded_managers(tx.view.nodes(), f"replacing the data of {subject.name}")
     names = sorted(set(request.volumes))
+    _refuse_during_delivery(tx.view, subject)
     may_create = subject.service is None or request.node
     created = tuple(name for name in names if may_create and tx.view.by_name(Volume, name) is None)
     for name in created:
-        _create_volume(tx, subject, name, request.node)
+        _create_volume(tx, subject, name, request)
     volumes = [_find_volume(tx, subject, name, is_new=name in created) for name in names]
     nodes = _choose_nodes(tx, subject, volumes)
     service_id, stack = subject.key
@@ -126,7 +129,7 @@ def _begin(tx: Transaction, subject: Subject, request: RefillRequest) -> list[Vo
         node_id = nodes[volume.spec.name]
         if problem := _find_obstacle(tx.view, volume, node_id):
             raise Conflict(f"volume {display_name(volume)} cannot get new data: {problem}")
-        name = f"{volume.spec.name[:200]}.new-{request.id[:8]}"
+        name = scratch_name(volume.spec.name, request.id)
         if tx.view.by_name(Volume, name) or tx.view.services_with_volume(name):
             raise Conflict(f"volume {name} already exists")
         spec = VolumeSpec(name=name, labels={**stack_labels(subject.stack), BACKUP_LABEL: "false"})
@@ -137,9 +140,22 @@ def _begin(tx: Transaction, subject: Subject, request: RefillRequest) -> list[Vo
     return with_refill(started, replace(refill, paused=tuple(sorted(paused - {service_id}))))
 
 
-def _create_volume(tx: Transaction, subject: Subject, name: str, node: str) -> None:
-    """Record a volume that has been removed, or one that carries files to a directory of `node`."""
-    labels = {**stack_labels(subject.stack), **({BACKUP_LABEL: "false"} if node else {})}
+def _refuse_during_delivery(view: View, subject: Subject) -> None:
+    """Refills of one volume exclude each other by its record, which a directory lacks."""
+    for volume in view.refilled_volumes():
+        refill = volume.refill
+        if not (refill and refill.service_id and refill.created and refill.state != "abandoned"):
+            continue
+        if refill.service_id == subject.service.id if subject.service else stack_of(volume) == subject.stack:
+            raise Conflict(f"{subject.name} is getting new files: see `pyswarm why {volume.spec.name}`")
+
+
+def _create_volume(tx: Transaction, subject: Subject, name: str, request: RefillRequest) -> None:
+    """Record a volume that has been removed, or one that is to keep the files in a node's directory."""
+    labels, node = dict(stack_labels(subject.stack)), request.node
+    if node:
+        origin = {key: text for key, text in request.labels.items() if key in (KEPT_SOURCE, KEPT_PATH)}
+        labels |= {BACKUP_LABEL: "false", **origin}
     spec = VolumeSpec(name=name, labels=labels)
     validate.volume(spec)
     tx.put(Volume(id=tx.view.new_id(), spec=spec, node_id=node and query.find(tx.view, "node", node).id))
@@ -151,10 +167,9 @@ def _find_volume(tx: Transaction, subject: Subject, name: str, *, is_new: bool) 
     if subject.service is None:
         if stack_of(volume) != subject.stack:
             raise Invalid(f"volume {display_name(volume)} is not in stack {subject.stack}")
-        return give_up_if_stuck(tx, volume)
-    if not is_new and subject.name not in volume_copies.writing_services(tx.view, volume):
+    elif not is_new and subject.name not in volume_copies.writing_services(tx.view, volume):
         raise Invalid(f"service {subject.name} does not write to volume {display_name(volume)}")
-    return volume
+    return give_up_if_stuck(tx, volume)
 
 
 def _choose_nodes(tx: Transaction, subject: Subject, volumes: Sequence[Volume]) -> dict[str, str]:
@@ -199,7 +214,12 @@ def _commit(tx: Transaction, subject: Subject, refill: Refill, request: RefillRe
         hold_for_migration(tx, refill.stack)
     mark = len(tx.changes)
     if subject.service:
-        _change_service(tx, subject.service, replaced, request)
+        if bool(refill.created) != bool(request.job) or (request.job and len(refill.volumes) > 1):
+            raise Invalid(f"the refill of {subject.name} needs a job if, and only if, its one volume is new")
+        _change_service(tx, subject.service, replaced, request, kept_in=next(iter(refill.created), ""))
+        if request.job:
+            job = deliveries.create_job(tx, subject.service, request.job)
+            refill = replace(refill, job_id=job.id, paused=(*refill.paused, subject.service.id, job.id))
     subject.apply_definition()
     volumes = volumes_of_refill(tx.view, refill.id)
     if not is_intact(tx.view, refill, volumes):
@@ -219,7 +239,7 @@ def _commit(tx: Transaction, subject: Subject, refill: Refill, request: RefillRe
 
 
 def _change_service(
-    tx: Transaction, service: Service, volumes: Sequence[Volume], request: RefillRequest
+    tx: Transaction, service: Service, volumes: Sequence[Volume], request: RefillRequest, *, kept_in: str
 ) -> None:
     if request.spec is None:
         raise Invalid(f"the refill of {service.spec.name} cannot be committed without a spec")
@@ -233,7 +253,7 @@ def _change_service(
         volumes=tuple(volume.spec.name for volume in volumes),
         kept_moment=next((volume.move.since for volume in volumes if volume.move), 0.0),
         at=tx.now,
-        kept_in=request.kept_in,
+        kept_in=kept_in,
     )
     # With an unchanged spec, the tasks that failed on the old data would count against the next.
     is_unchanged = request.spec.task.container == service.spec.task.container

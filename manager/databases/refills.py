@@ -8,7 +8,7 @@ several nodes, go through these states together:
     stopping   the services that write to the volumes stop
     open       unless it `fills_first`, the client's one-off jobs fill the scratch volumes; only they may mount the
                original ones
-    committed  the services have their new specs, and `volumes.swaps` finishes without the client
+    committed  the services have their new specs, and `volumes.swaps` or `deliveries` finishes without the client
     abandoned  waits until the jobs have ended; then the services start on their unchanged data
 
 The client holds a lease until it commits. So if it is killed or cut off, the refill is abandoned. So is one that loses
@@ -21,6 +21,7 @@ from dataclasses import replace
 
 from manager import query
 from manager.core.state import Changed, Key, Plan, View
+from manager.databases import deliveries
 from manager.mounts.volume_generations import without_move
 from manager.volumes import copies as volume_copies
 from manager.volumes.users import is_in_use, users
@@ -32,7 +33,7 @@ from pyswarm.rules.tasks.states import holds_resources, is_job, live, lost
 
 
 class Refills:
-    """The reconciler of refills until they are committed. Its keys are the ids of their scratch volumes."""
+    """The reconciler of refills, except for their swaps. Its keys are the ids of their scratch volumes."""
 
     def keys(self, change: Changed, view: View) -> Iterable[Key]:
         obj = change.obj
@@ -51,8 +52,9 @@ class Refills:
                 continue
             refill = _refill_from(view, scratch)
             if refill is None or refill.state in ("committed", "abandoned"):
-                jobs.update((job.id, job) for job in _jobs_of(view, scratch))
-            if refill is not None and refill.state != "committed":
+                spared = refill.job_id if refill else ""
+                jobs.update((job.id, job) for job in _jobs_of(view, scratch) if job.id != spared)
+            if refill is not None and (refill.state != "committed" or refill.job_id):
                 refills[refill.id] = refill
                 if now < refill.expires_at:
                     plan.wake_at(key, refill.expires_at)
@@ -61,6 +63,9 @@ class Refills:
         for refill in refills.values():
             if refill.state == "abandoned":
                 _release(view, refill, plan)
+            elif refill.job_id:
+                [volume] = volumes_of_refill(view, refill.id)
+                deliveries.advance(view, volume, plan, now, has_stopped=not _runs(view, refill.service_id))
             else:
                 plan.puts.extend(_advance(view, refill, now))
         return plan

@@ -13,7 +13,7 @@ from pyswarm.identity.stack_names import stack_of
 from pyswarm.identity.workloads import HAS_REVISIONS, is_project_service, recorded_stack
 from pyswarm.objects import Reason, Service, Task, Volume
 from pyswarm.rules.data.contents import server_contents
-from pyswarm.rules.data.mounts import is_worth_keeping
+from pyswarm.rules.data.mounts import is_worth_keeping, written_sources
 from pyswarm.rules.data.versions import list_data_directories
 from pyswarm.rules.tasks.states import running
 from pyswarm.rules.volumes.left_data import MountTable, outside_volumes
@@ -87,7 +87,10 @@ def _find_left_by(staged: Staged, stack: str) -> Iterator[Reason]:
     for before, after in staged.updated(Service):
         if recorded_stack(before.spec) == stack:
             successors = remaining if after.pending_delete else [after.spec]
-            left += outside_volumes(before.spec, successors, view.tasks_of_service(before.id), view.nodes())
+            notices = outside_volumes(before.spec, successors, view.tasks_of_service(before.id), view.nodes())
+            # A bind whose files are made anew may move to the path at which the new image wants them.
+            moved = written_sources(after.spec, "bind") if staged.is_refilled(after) else ()
+            left += (notice for notice in notices if notice.argument("source") not in moved)
     if staged.find_restore():  # its plan lists the volumes that stay unused
         left = [notice for notice in left if notice.code != Code.DATA_LEFT_IN_VOLUME]
     for notice in left:

@@ -59,7 +59,7 @@ class Replacements:
             elif kind == "completed" and (service := _find_migrated(view, id)):
                 services[service.id] = replace(service, data_replaced_at=0.0)
             elif kind == "replaced" and (volume := view.get(Volume, id)):
-                services |= {s.id: replace(s, data_replaced_at=now) for s in _list_migrating(view, volume)}
+                services |= {s.id: replace(s, data_replaced_at=now) for s in list_migrating(view, volume)}
         plan.puts.extend(services.values())
         return plan
 
@@ -85,7 +85,7 @@ def _find_kept(view: View, entry: MomentVolume) -> str:
     return next((volume.spec.name for volume in kept), "")
 
 
-def _list_migrating(view: View, volume: Volume) -> list[Service]:
+def list_migrating(view: View, volume: Volume) -> list[Service]:
     """Return the services with a `pre_deploy` command in the stacks that own or mount the volume."""
     if volume.is_scratch:
         return []

@@ -23,7 +23,7 @@ from pyswarm.rules.volumes.volume_state import is_committed, is_swap_stuck
 
 def advance(view: View, volumes: Sequence[Volume], now: float) -> list[Volume]:
     """Return those of a refill's volumes that enter their next phase."""
-    if not all(map(is_committed, volumes)):
+    if not all(map(_is_due_to_swap, volumes)):
         return []
     moves = map(_move_of, volumes)
     # Removing a node gives up its data.
@@ -39,7 +39,7 @@ def advance(view: View, volumes: Sequence[Volume], now: float) -> list[Volume]:
 
 def give_up_if_stuck(tx: Transaction, volume: Volume) -> Volume:
     """End the volume's committed refill if only stuck swaps are left of it, and return the volume."""
-    if not is_committed(volume):
+    if not _is_due_to_swap(volume):
         return volume
     group = _move_of(volume).group
     volumes = [member for member in tx.view.refilled_volumes() if _move_of(member).group == group]
@@ -48,6 +48,10 @@ def give_up_if_stuck(tx: Transaction, volume: Volume) -> Volume:
         for member in _all_arrived(volumes, tx.now):
             tx.put(member)
     return tx.view.get(Volume, volume.id) or volume
+
+
+def _is_due_to_swap(volume: Volume) -> bool:
+    return is_committed(volume) and not (volume.refill and volume.refill.job_id)
 
 
 def _can_swap(view: View, volume: Volume) -> bool:

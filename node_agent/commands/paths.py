@@ -36,6 +36,7 @@ class PathCommands:
             **on(ask.DigestPath, lambda request, _: digest(Path(request.path).resolve())),
             **on(ask.CopyPaths, self._copy),
             **on(ask.CloneVolume, self._clone),
+            **on(ask.FindSwapObstacle, lambda request, _: in_thread(self._find_swap_obstacle, request.name)),
             **on(ask.SeedVolume, self._seed),
             **on(ask.FillVolume, self._fill),
             **on(ask.WaiveDisk, self._waive_disk),
@@ -94,7 +95,8 @@ class PathCommands:
 
     async def _seed(self, request: ask.SeedVolume, exchange: Exchange) -> ask.Nothing:
         await in_thread(self._require_new, request.name)
-        await in_thread(self._require_replaceable, request.source)
+        if obstacle := await in_thread(self._find_swap_obstacle, request.source):
+            raise Invalid(obstacle)
         data = await in_thread(lambda: self._moves.data(request.source).resolve())
         await self._moves.make_space(request.name, request.size)
         async with self._moves.receive_locally(request.name) as directory:
@@ -110,14 +112,15 @@ class PathCommands:
         await _record_uploader(await in_thread(self._moves.data, request.name), request.uid, request.gid)
         return {}
 
-    def _require_replaceable(self, name: str) -> None:
+    def _find_swap_obstacle(self, name: str) -> str:
         """New data is made among the node's volumes and renamed into place, which cannot reach another disk."""
         data = self._moves.data(name)
         if any(path.is_symlink() or path.is_mount() for path in (data, data.parent)):
-            raise Invalid(
+            return (
                 f"the data of volume {name} cannot be replaced, because {data} is mounted or linked from another "
                 "place: give the service a bind mount of that place instead, and run this command again"
             )
+        return ""
 
     def _require_new(self, name: str) -> None:
         try:

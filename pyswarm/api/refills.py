@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
+from dataclasses import field
 from typing import Literal
 
 from pyswarm.api.restores import RestoredCode
@@ -11,6 +13,11 @@ from pyswarm.specs import ServiceSpec
 
 LEASE = 30.0
 """Seconds after its last request at which a refill is abandoned."""
+
+
+def scratch_name(volume: str, refill_id: str) -> str:
+    """Return the name of the volume in which a refill makes the new data of another."""
+    return f"{volume[:200]}.new-{refill_id[:8]}"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -40,10 +47,12 @@ class RefillRequest(Message):
     cause: str = ""
     """For `commit`: the command that replaces the data, for `StackMoment.cause`."""
     node: str = ""
-    """For `begin`, if the service's files are in a directory of this node: the volumes are created there, and only
-    carry the new files, which the client then copies."""
-    kept_in: str = ""
-    """For `commit`: see `DatabaseUpgrade.kept_in`."""
+    """For `begin`, if the service's files are in a directory of this node: the volume is created there, and is to keep
+    the old files."""
+    labels: Mapping[str, str] = field(default_factory=dict[str, str])
+    """With `node`: that volume's labels."""
+    job: ServiceSpec | None = None
+    """For `commit`, after `node`: the one-off job that keeps the old files, and copies the new ones into place."""
     source_stack: str = ""
     """For `begin`: see `Refill.source_stack`. It needs `stack`, and excludes `code`."""
 

@@ -58,6 +58,8 @@ class Refill(Message):
     """The other stack whose data `stack` gets a copy of. The commit then pauses the schedules of `stack`."""
     is_loan: bool = False
     """Whether its client only needs a scratch volume for a while, and replaces no data."""
+    job_id: str = ""
+    """The job that copies the new files after the commit, if no node swaps them. See `manager.databases.deliveries`."""
 
     @property
     def held_services(self) -> tuple[str, ...]:

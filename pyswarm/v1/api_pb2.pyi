@@ -1597,7 +1597,14 @@ class RebootNodesRequest(_message.Message):
     def __init__(self, node_ids: _Optional[_Iterable[str]] = ..., cancel: _Optional[bool] = ..., accepted_risks: _Optional[_Union[_objects_pb2.StringList, _Mapping]] = ...) -> None: ...
 
 class RefillRequest(_message.Message):
-    __slots__ = ("action", "id", "service", "volumes", "paused", "spec", "upgraded_from", "is_revert", "accepted_risks", "stack", "fills_first", "code", "cause", "node", "kept_in", "source_stack")
+    __slots__ = ("action", "id", "service", "volumes", "paused", "spec", "upgraded_from", "is_revert", "accepted_risks", "stack", "fills_first", "code", "cause", "node", "labels", "job", "source_stack")
+    class LabelsEntry(_message.Message):
+        __slots__ = ("key", "value")
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        VALUE_FIELD_NUMBER: _ClassVar[int]
+        key: str
+        value: str
+        def __init__(self, key: _Optional[str] = ..., value: _Optional[str] = ...) -> None: ...
     ACTION_FIELD_NUMBER: _ClassVar[int]
     ID_FIELD_NUMBER: _ClassVar[int]
     SERVICE_FIELD_NUMBER: _ClassVar[int]
@@ -1612,7 +1619,8 @@ class RefillRequest(_message.Message):
     CODE_FIELD_NUMBER: _ClassVar[int]
     CAUSE_FIELD_NUMBER: _ClassVar[int]
     NODE_FIELD_NUMBER: _ClassVar[int]
-    KEPT_IN_FIELD_NUMBER: _ClassVar[int]
+    LABELS_FIELD_NUMBER: _ClassVar[int]
+    JOB_FIELD_NUMBER: _ClassVar[int]
     SOURCE_STACK_FIELD_NUMBER: _ClassVar[int]
     action: str
     id: str
@@ -1628,9 +1636,10 @@ class RefillRequest(_message.Message):
     code: RestoredCode
     cause: str
     node: str
-    kept_in: str
+    labels: _containers.ScalarMap[str, str]
+    job: _objects_pb2.ServiceSpec
     source_stack: str
-    def __init__(self, action: _Optional[str] = ..., id: _Optional[str] = ..., service: _Optional[str] = ..., volumes: _Optional[_Iterable[str]] = ..., paused: _Optional[_Iterable[str]] = ..., spec: _Optional[_Union[_objects_pb2.ServiceSpec, _Mapping]] = ..., upgraded_from: _Optional[_Union[_objects_pb2.ServiceSpec, _Mapping]] = ..., is_revert: _Optional[bool] = ..., accepted_risks: _Optional[_Iterable[str]] = ..., stack: _Optional[str] = ..., fills_first: _Optional[bool] = ..., code: _Optional[_Union[RestoredCode, _Mapping]] = ..., cause: _Optional[str] = ..., node: _Optional[str] = ..., kept_in: _Optional[str] = ..., source_stack: _Optional[str] = ...) -> None: ...
+    def __init__(self, action: _Optional[str] = ..., id: _Optional[str] = ..., service: _Optional[str] = ..., volumes: _Optional[_Iterable[str]] = ..., paused: _Optional[_Iterable[str]] = ..., spec: _Optional[_Union[_objects_pb2.ServiceSpec, _Mapping]] = ..., upgraded_from: _Optional[_Union[_objects_pb2.ServiceSpec, _Mapping]] = ..., is_revert: _Optional[bool] = ..., accepted_risks: _Optional[_Iterable[str]] = ..., stack: _Optional[str] = ..., fills_first: _Optional[bool] = ..., code: _Optional[_Union[RestoredCode, _Mapping]] = ..., cause: _Optional[str] = ..., node: _Optional[str] = ..., labels: _Optional[_Mapping[str, str]] = ..., job: _Optional[_Union[_objects_pb2.ServiceSpec, _Mapping]] = ..., source_stack: _Optional[str] = ...) -> None: ...
 
 class RefillResponse(_message.Message):
     __slots__ = ("volumes", "risks")

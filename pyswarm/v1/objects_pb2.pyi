@@ -2305,7 +2305,7 @@ class Generation(_message.Message):
     def __init__(self, id: _Optional[str] = ..., epoch: _Optional[int] = ..., origin: _Optional[str] = ..., source: _Optional[str] = ..., parent: _Optional[str] = ..., parent_at: _Optional[float] = ..., volume_id: _Optional[str] = ...) -> None: ...
 
 class Refill(_message.Message):
-    __slots__ = ("id", "service_id", "state", "paused", "expires_at", "stack", "fills_first", "volumes", "created", "source_stack", "is_loan")
+    __slots__ = ("id", "service_id", "state", "paused", "expires_at", "stack", "fills_first", "volumes", "created", "source_stack", "is_loan", "job_id")
     ID_FIELD_NUMBER: _ClassVar[int]
     SERVICE_ID_FIELD_NUMBER: _ClassVar[int]
     STATE_FIELD_NUMBER: _ClassVar[int]
@@ -2317,6 +2317,7 @@ class Refill(_message.Message):
     CREATED_FIELD_NUMBER: _ClassVar[int]
     SOURCE_STACK_FIELD_NUMBER: _ClassVar[int]
     IS_LOAN_FIELD_NUMBER: _ClassVar[int]
+    JOB_ID_FIELD_NUMBER: _ClassVar[int]
     id: str
     service_id: str
     state: str
@@ -2328,7 +2329,8 @@ class Refill(_message.Message):
     created: _containers.RepeatedScalarFieldContainer[str]
     source_stack: str
     is_loan: bool
-    def __init__(self, id: _Optional[str] = ..., service_id: _Optional[str] = ..., state: _Optional[str] = ..., paused: _Optional[_Iterable[str]] = ..., expires_at: _Optional[float] = ..., stack: _Optional[str] = ..., fills_first: _Optional[bool] = ..., volumes: _Optional[_Iterable[str]] = ..., created: _Optional[_Iterable[str]] = ..., source_stack: _Optional[str] = ..., is_loan: _Optional[bool] = ...) -> None: ...
+    job_id: str
+    def __init__(self, id: _Optional[str] = ..., service_id: _Optional[str] = ..., state: _Optional[str] = ..., paused: _Optional[_Iterable[str]] = ..., expires_at: _Optional[float] = ..., stack: _Optional[str] = ..., fills_first: _Optional[bool] = ..., volumes: _Optional[_Iterable[str]] = ..., created: _Optional[_Iterable[str]] = ..., source_stack: _Optional[str] = ..., is_loan: _Optional[bool] = ..., job_id: _Optional[str] = ...) -> None: ...
 
 class VolumeMove(_message.Message):
     __slots__ = ("to", "group", "phase", "since", "known", "error", "snapshot", "backup", "series", "any_stack", "source", "backup_time", "backup_group", "refill")

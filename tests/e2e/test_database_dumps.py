@@ -158,7 +158,7 @@ def copy(source, target, options=""):
 
 def run_printed_command(cluster, output):
     for command in re.search(r"To return to it, run `(.*)`", output)[1].split(" && "):
-        cluster.cli(*command.split()[1:])
+        cluster.cli(*command.split()[1:], *(("--accept", "writes-lost") if "--undo" in command else ()))
 
 
 def at_terminal(cluster, command, answer):

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import re
 import signal
 
 import pytest
@@ -73,10 +72,14 @@ def test_the_command_that_a_deploy_names_upgrades_the_database(make_shop):
 
     shop.db["image"] = "postgres:17"
     assert "`pyswarm database upgrade advised_db`" in shop.run("stack", "plan", "advised").stderr
-    shop.succeed("database", "upgrade", "advised_db")
+    output = shop.succeed("database", "upgrade", "advised_db")
 
     shop.assert_serves(17)
     assert "is up to date" in shop.succeed(*deploy)
+
+    assert "`pyswarm stack restore advised --undo`" in output
+    shop.succeed("stack", "restore", "advised", "--undo", "--accept", "writes-lost")
+    assert shop.sql("SHOW server_version").startswith("16.")
 
 
 @pytest.mark.extended
@@ -207,25 +210,28 @@ def test_an_anonymous_volume_is_upgraded(make_shop, version_18, name, mounts, ed
     ("name", "deploy", "major"),
     [("bound", "deploy", 17), ("moved", "deploy", 18), ("local", "compose up -d", 18)],
 )
-def test_a_bind_mount_is_refused_with_steps_that_work(
-    make_shop, version_18, tmp_path_factory, name, deploy, major
-):
-    shop = make_shop(name)
-    shop.db["volumes"][0] = f"{tmp_path_factory.mktemp('disk')}:{DATA}"
+def test_a_bind_mount_is_upgraded_and_reverted(make_shop, version_18, tmp_path_factory, name, deploy, major):
+    shop, disk = make_shop(name), tmp_path_factory.mktemp("disk")
+    shop.db["volumes"][0] = f"{disk}:{DATA}"
     shop.succeed(*deploy.split())
     shop.assert_serves(16)
 
     shop.db["image"] = f"postgres:{major}"
-    refusal = shop.fail(*UPGRADE).partition("cannot be upgraded")[2]
-    *steps, last = re.findall("`pyswarm (.*?)`", refusal.replace("WRITER", f"{name}_app"))
-    for step in steps:
-        shop.succeed(*step.split())
     if major == 18:
-        assert f"put postgres:18 and PGDATA={DATA}," in refusal
-        shop.db["environment"]["PGDATA"] = DATA
-    shop.succeed(*last.split())
-
+        assert f"to `{disk}:/var/lib/postgresql`" in shop.fail(*UPGRADE)
+        shop.db["volumes"][0] = f"{disk}:/var/lib/postgresql"
+    shop.succeed(*UPGRADE)
     shop.assert_serves(major)
+    assert [path.read_text() for path in disk.glob("PG_VERSION" if major < 18 else "*/*/PG_VERSION")] == [
+        f"{major}\n"
+    ]
+    shop.wait_until_tidy()
+    assert not [volume for volume in shop.volumes() if ".files-" in volume]
+    shop.succeed(*deploy.split())
+
+    shop.succeed(*UPGRADE, "--revert")
+    assert shop.sql("SHOW server_version").startswith("16.")
+    assert (disk / "PG_VERSION").read_text() == "16\n" and not (disk / "18").exists()
 
 
 @pytest.mark.extended

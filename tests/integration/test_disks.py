@@ -20,7 +20,7 @@ from node_agent.task_storage.disks import path_records
 from node_agent.task_storage.disks.guard import DiskGuard
 from node_agent.task_storage.disks.path_records import PathRecords
 from node_agent.volumes.store import LocalVolume, VolumeStore
-from pyswarm.api.node_commands import ProbePaths, SeedVolume
+from pyswarm.api.node_commands import FindSwapObstacle, ProbePaths, SeedVolume
 from pyswarm.errors import Invalid, NotFound
 from pyswarm.objects import Task
 from pyswarm.plumbing.concurrency import within
@@ -311,6 +311,8 @@ def test_a_volume_on_a_disk_of_its_own_gets_no_new_data_beside_it(machine, is_li
             raise NotFound(name)
         return data
 
-    seed = PathCommands(SimpleNamespace(data=find), machine.guard).handlers()[SeedVolume]
+    handlers = PathCommands(SimpleNamespace(data=find), machine.guard).handlers()
+    seed = handlers[SeedVolume]
+    assert "bind mount of that" in asyncio.run(handlers[FindSwapObstacle](FindSwapObstacle(name="db"), None))
     with pytest.raises(Invalid, match="bind mount of that place"):
         asyncio.run(seed(SeedVolume(name="db.new", source="db"), None))

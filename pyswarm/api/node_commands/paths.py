@@ -58,6 +58,14 @@ class CloneVolume(NodeRequest[Nothing]):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class FindSwapObstacle(NodeRequest[str]):
+    """Return why a refill could not swap this volume's data, or ""."""
+
+    verb = "volume.swap-obstacle"
+    name: str
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class SeedVolume(NodeRequest[Nothing]):
     """Create a refill's scratch volume as a copy of the volume `source`."""
 

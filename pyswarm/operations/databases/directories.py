@@ -1,53 +1,60 @@
-"""Replaces a database's files where the leader cannot swap a volume's data, as in a bind mount.
+"""Replaces a database's files where a node cannot swap a volume's data, as in a bind mount.
 
-A refill makes them in a new volume, and its commit stops the service. A job on the node then copies them. It can be
-repeated after any interruption, and needs no client once it has begun."""
+They are made in a volume. After the commit, the managers run a job that copies them: see
+`manager.databases.deliveries`."""
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from contextlib import suppress
+import posixpath
+from contextlib import AbstractAsyncContextManager
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime
+from pathlib import PurePosixPath
 
-from pyswarm.api.node_commands import SeedVolume
 from pyswarm.client import Client
-from pyswarm.docker.labels import BACKUP_LABEL
-from pyswarm.errors import Conflict, NotFound, PyswarmError
-from pyswarm.identity.stack_names import stack_labels, stack_of
-from pyswarm.objects import Service, TaskState, Volume
-from pyswarm.operations.databases.jobs import describe_job, on_node, remove_job, wait_until_stopped
-from pyswarm.operations.restarting import restart_request, restart_services
-from pyswarm.operations.volumes.copies import ReplacedData
-from pyswarm.operations.volumes.deletion import remove_volume
+from pyswarm.docker.labels import KEPT_PATH, KEPT_SOURCE
+from pyswarm.objects import Service, Volume
+from pyswarm.objects.anonymous_volumes import is_within
+from pyswarm.operations.databases.idle_jobs import Job, start_job
+from pyswarm.operations.databases.jobs import describe_job, on_node
 from pyswarm.operations.volumes.events import OnEvent
-from pyswarm.operations.volumes.refilling import Delivery, Fill, Replacement, Scratch, replace_data
+from pyswarm.operations.volumes.refilling import Delivery, Fill, Replaced, Replacement, Scratch, replace_data
 from pyswarm.plumbing.clock import RandomIds, SystemClock
-from pyswarm.plumbing.concurrency import within
-from pyswarm.remote import node_client
-from pyswarm.remote.wait import last_lines
-from pyswarm.rules.tasks.states import age_order, is_job
-from pyswarm.specs import Mount, RestartPolicy, ServiceSpec, VolumeSpec
+from pyswarm.specs import Mount, RestartPolicy, ServiceSpec, with_container
 
-CLEANUP_TIMEOUT = 30.0
-PATH_LABEL = "pyswarm.kept-path"
-"""On a kept volume: the `Directory.path` from which its files are."""
 KEPT_DIRECTORY = "data"
 """Where a kept volume has the files. It gets this name only once they are complete."""
+_COPY_GRACE = 3600.0
 
-# It exits with 0 only if the place has the new files, and with 3 if it has the old ones.
-_SCRIPT = f"""
-place=/pyswarm/place/$1 source=/pyswarm/source/$2 kept=/pyswarm/kept/{KEPT_DIRECTORY}
-fill() {{
-    find "$place" -mindepth 1 -maxdepth 1 ! -name lost+found -exec rm -rf {{}} + && cp -a "$1/." "$place" && sync
-}}
-if [ ! -d "$kept" ]; then
-    [ -n "$(ls -A "$source")" ] && mkdir -p "$place" && rm -rf "$kept.partial" &&
-        cp -a "$place/." "$kept.partial" && sync && mv "$kept.partial" "$kept" && sync || exit 3
-fi
-fill "$source" || {{ fill "$kept" && exit 3; }}
+# Each script gets the paths of the old files in their mount, and of the new ones in their volume.
+_PATHS = f"place=/pyswarm/place/$1 source=/pyswarm/source/$2 kept=/pyswarm/kept/{KEPT_DIRECTORY}"
+_CHECK = f"""{_PATHS}
+size() {{ du -sk "$1" 2> /dev/null | {{ read -r n _ || n=0; echo "$n"; }}; }}
+free() {{ df -Pk "$1" | {{ read -r _; read -r _ _ _ n _; echo "$n"; }}; }}
+fail() {{ echo "$1" >&2; exit 1; }}
+[ -n "$(ls -A "$source" 2> /dev/null)" ] || fail "there are no files to put in place"
+old=$(size "$place") new=$(size "$source")
+[ "$old" -lt "$(free /pyswarm/source)" ] || fail "the node lacks $old KiB to keep the present files"
+[ $((new - old)) -lt "$(free /pyswarm/place)" ] || fail "the new files need $new KiB, which their disk lacks"
 """
-_UNCHANGED = 3
+# It can be repeated after any interruption. If it is told to stop, as by `stack rm`, it finishes first.
+_COPY = f"""set -e; trap '' TERM; {_PATHS}
+mkdir -p "$place"
+if [ ! -d "$kept" ]; then
+    rm -rf "$kept.partial"; cp -a "$place/." "$kept.partial"; sync; mv "$kept.partial" "$kept"; sync
+fi
+find "$place" -mindepth 1 -maxdepth 1 ! -name lost+found -exec rm -rf {{}} +
+cp -a "$source/." "$place"
+sync
+"""
+# Makes the directory $1 of the new files like that of the old. With $2, it copies its entries except that one.
+_SEED = """
+old=/pyswarm/place/$1 new=/pyswarm/source/$1
+mkdir -p "$new"
+chown "$(stat -c %u:%g "$old")" "$new"
+chmod "$(stat -c %a "$old")" "$new"
+[ -z "$2" ] || find "$old" -mindepth 1 -maxdepth 1 ! -name "$2" -exec sh -c 'cp -a "$@" "$0"' "$new" {} +
+"""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -58,123 +65,77 @@ class Directory:
     """The part of the mount that is replaced."""
     node_id: str
 
+    @property
+    def root_spec(self) -> ServiceSpec:
+        """Return the service's spec for a job that copies files with their owners."""
+        return on_node(with_container(self.service.spec, user="0:0", cap_drop=()), self.node_id)
+
 
 def kept_prefix(service: Service) -> str:
     return f"{service.spec.name}.kept-"
 
 
-def describe_return(service: Service, kept: str) -> str:
-    return f"pyswarm database load {service.spec.name} --from-volume {kept}"
-
-
 async def replace_files(
     client: Client, directory: Directory, replacement: Replacement, source: Fill | Volume, on_event: OnEvent
-) -> str:
-    """Like `replace_data`, with a scratch volume for the mount's source. Returns the volume that keeps the old files.
-
-    `source` makes the new files, or is such a kept volume. During the copy, a cancellation takes effect afterwards."""
-    service, suffix = directory.service, RandomIds().new_id()[:4]
-    now = datetime.fromtimestamp(SystemClock().now(), UTC)
-    carrier, kept = (
-        f"{service.spec.name}.files-{suffix}",
-        f"{kept_prefix(service)}{now:%Y%m%d-%H%M%S}-{suffix}",
-    )
-    files = (carrier, directory.path)
+) -> Replaced:
+    """Like `replace_data`. `source` fills a scratch volume for the mount's source, or has kept earlier files."""
+    service, now = directory.service, datetime.fromtimestamp(SystemClock().now(), UTC)
+    kept = f"{kept_prefix(service)}{now:%Y%m%d-%H%M%S}-{RandomIds().new_id()[:4]}"
+    volume, path = None, directory.path
     if isinstance(source, Volume):
-        files = (source.spec.name, KEPT_DIRECTORY)
-        directory = replace(directory, path=source.spec.labels.get(PATH_LABEL, directory.path))
+        volume, path = source.spec.name, KEPT_DIRECTORY
+        directory = replace(directory, path=source.spec.labels.get(KEPT_PATH, directory.path))
 
     async def fill(scratch: Scratch) -> None:
-        name = scratch.names[carrier]
-        if isinstance(source, Volume):  # it needs no carrier, so that stays empty
-            empty = SeedVolume(name=name, source=source.spec.name, emptied=("/",))
-            await node_client.ask(client, empty, node=directory.node_id)
-        else:
-            key = directory.mount.source
+        name, key = scratch.names[kept], directory.mount.source
+        if not isinstance(source, Volume):
             await source(replace(scratch, names={key: name}, node_ids={key: directory.node_id}))
+        async with _start_job(client, directory, volume or name, "check") as job:
+            await job.run(_CHECK, directory.path, path)
 
-    async def copy_in() -> None:
-        try:
-            await _copy_in(client, directory, *files, kept)
-        finally:
-            with suppress(PyswarmError):
-                await within(CLEANUP_TIMEOUT, _discard_volume(client, carrier))
-        await restart_services(client, users)
-
-    def way_back(_: Sequence[ReplacedData]) -> str:
-        return replacement.way_back([]) or describe_return(service, kept)
-
-    users = [user for user in replacement.paused if not is_job(user)]
-    await client.expect(list(map(restart_request, users)))
-    delivered = replace(
-        replacement,
-        volumes=[carrier],
-        way_back=way_back,
-        change_spec=lambda spec: replace(replacement.change_spec(spec), stopped=True),
-        delivery=Delivery(node_id=directory.node_id, kept_in=kept, copy_in=copy_in),
+    delivery = Delivery(
+        node_id=directory.node_id,
+        labels={KEPT_SOURCE: directory.mount.source, KEPT_PATH: directory.path},
+        describe_job=lambda scratch: _describe_copy(directory, volume or scratch, path, kept),
     )
-    await replace_data(client, delivered, fill, on_event)
-    return kept
+    way_back = replacement.way_back or f"pyswarm database load {service.spec.name} --from-volume {kept}"
+    replacement = replace(replacement, volumes=[kept], way_back=way_back, delivery=delivery)
+    return await replace_data(client, replacement, fill, on_event)
 
 
-async def _copy_in(client: Client, directory: Directory, source: str, path: str, kept: str) -> None:
-    """Replace the stopped database's files with those at `path` in the volume `source`, and start it."""
-    service = directory.service
-    labels = {**stack_labels(stack_of(service)), BACKUP_LABEL: "false", PATH_LABEL: directory.path}
-    await client.create(VolumeSpec(name=kept, labels=labels))
-    await wait_until_stopped(client, service)
-    code, log = await _run_copy(client, directory, source, path, kept)
-    if code not in (0, _UNCHANGED):  # a server must not start on a part of its files
-        raise Conflict(
-            f"cannot copy the files of {service.spec.name}, which stays stopped: {log}. Fix the cause, and return to "
-            f"its previous data with `{describe_return(service, kept)}`"
-        )
-
-    def start(spec: ServiceSpec) -> ServiceSpec:
-        return replace(service.spec if code == _UNCHANGED else spec, stopped=False)
-
-    await client.amend(await client.get(Service, service.id), start)
-    if code == _UNCHANGED:
-        await _discard_volume(client, kept)
-        raise Conflict(f"cannot copy the files of {service.spec.name}, whose data is unchanged: {log}")
+async def seed(client: Client, directory: Directory, scratch: str, files: str, *, is_emptied: bool) -> None:
+    """Do for a directory what `SeedVolume` does for a volume. `files` is the path of the database in the mount."""
+    async with _start_job(client, directory, scratch, "seed") as job:
+        path = "/"
+        for name in PurePosixPath(files).parts[1:]:
+            await job.run(_SEED, path, name if is_within(path, directory.path) else "")
+            path = posixpath.join(path, name)
+        await job.run(_SEED, path, "" if is_emptied else "lost+found")
 
 
-async def _discard_volume(client: Client, name: str) -> None:
-    with suppress(NotFound):
-        await remove_volume(client, await client.get(Volume, name))
+def _start_job(
+    client: Client, directory: Directory, source: str, role: str
+) -> AbstractAsyncContextManager[Job]:
+    mounts = (
+        replace(directory.mount, target="/pyswarm/place", read_only=True),
+        Mount(source=source, target="/pyswarm/source", volume_no_copy=True),
+    )
+    return start_job(client, directory.root_spec, mounts, role=role)
 
 
-async def _run_copy(
-    client: Client, directory: Directory, source: str, path: str, kept: str
-) -> tuple[int | None, str]:
-    """Return the job's exit code, or None if it did not run, and the cause of a failure."""
-    service = directory.service.spec
+def _describe_copy(directory: Directory, source: str, path: str, kept: str) -> ServiceSpec:
+    service = directory.root_spec
     container = replace(
         service.task.container,
-        command=("sh", "-c", _SCRIPT, "sh"),
+        command=("sh", "-c", _COPY, "sh"),
         args=(directory.path, path),
-        user="0:0",
-        cap_drop=(),
+        stop_signal="SIGTERM",
+        stop_grace_period=_COPY_GRACE,
         mounts=(
             replace(directory.mount, target="/pyswarm/place"),
             Mount(source=source, target="/pyswarm/source", read_only=True, volume_no_copy=True),
             Mount(source=kept, target="/pyswarm/kept", volume_no_copy=True),
         ),
     )
-    spec = on_node(describe_job(service, container, "copy"), directory.node_id)
-    # A second attempt finishes the copy after a power cut.
-    restart = RestartPolicy(condition="on-failure", max_attempts=1, delay=0.0)
-    job = await client.create(replace(spec, task=replace(spec.task, restart=restart)), resolve_image="never")
-    assert isinstance(job, Service), "the manager returns the service that it created"
-    while True:
-        tasks = await client.tasks([("service", job.id)])
-        ended = sorted((task for task in tasks if task.status.state > TaskState.RUNNING), key=age_order)
-        if len(ended) > 1 or (ended and ended[0].status.state == TaskState.COMPLETE):
-            break
-        await client.wait_for_change(("type", "task"))
-    last = ended[-1]
-    log = " ".join(await last_lines(client, last.id)) or last.status.err
-    await remove_job(client, job)
-    if not any(task.status.started_at for task in ended):
-        return _UNCHANGED, log
-    return 0 if last.status.state == TaskState.COMPLETE else last.status.exit_code or None, log
+    job = describe_job(service, container, "copy")
+    return replace(job, task=replace(job.task, restart=RestartPolicy(condition="on-failure")))

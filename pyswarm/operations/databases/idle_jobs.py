@@ -82,7 +82,11 @@ class Job:
 
 
 def plain_mount(mount: Mount, **changes: str | bool) -> Mount:
-    """Return a mount of the same part of a volume, into which the node puts no files of an image or a project."""
+    """Return a mount of the same part of a volume, into which the node puts no files of an image or a project.
+
+    With another `source`, that is a volume even if the mount is a bind."""
+    if mount.type == "bind" and "source" not in changes:
+        return replace(mount, **changes)
     plain = Mount(
         source=mount.source, target=mount.target, volume_subpath=mount.volume_subpath, volume_no_copy=True
     )

@@ -33,10 +33,10 @@ from pyswarm.operations.databases.servers import describe_container
 from pyswarm.operations.databases.tools import Database, find_database
 from pyswarm.operations.events import ignore
 from pyswarm.operations.recovery.restore import Filling
-from pyswarm.operations.volumes.copies import ReplacedData
 from pyswarm.operations.volumes.events import OnEvent, Step, StepBegun
 from pyswarm.operations.volumes.loans import borrow_volume
 from pyswarm.operations.volumes.refilling import (
+    Replaced,
     Replacement,
     Scratch,
     list_risks,
@@ -62,10 +62,6 @@ class Refresh:
     @property
     def warnings(self) -> list[str]:
         return [*self.plan.warnings, *(text for load in self.loads.values() for text in load.warnings)]
-
-    @property
-    def undo_command(self) -> str:
-        return f"pyswarm stack restore {self.plan.stack} --undo"
 
 
 async def plan_refresh(client: Client, request: PlanRefreshRequest, on_event: OnEvent = ignore) -> Refresh:
@@ -96,7 +92,7 @@ async def find_refresh_risks(client: Client, refresh: Refresh) -> Sequence[Reaso
     return await list_risks(client, await _describe_replacement(client, refresh))
 
 
-async def refresh_stack(client: Client, refresh: Refresh, on_event: OnEvent = ignore) -> list[ReplacedData]:
+async def refresh_stack(client: Client, refresh: Refresh, on_event: OnEvent = ignore) -> Replaced:
     """Copy the data while both stacks run, switch to it, and wait until the stack has migrated it and serves.
 
     Raises Unconfirmed for a risk that the client does not accept. See `replace_data` for what a failure leaves."""
@@ -118,7 +114,6 @@ async def _describe_replacement(client: Client, refresh: Refresh) -> Replacement
         volumes=[volume.name for volume in plan.volumes],
         paused=[s for s in await client.services([stack_filter(plan.stack)]) if s.spec.name in first],
         cause="stack restore --from",
-        way_back=lambda replaced: refresh.undo_command if any(data.kept_in for data in replaced) else "",
         fills_first=True,
         source_stack=plan.source,
     )

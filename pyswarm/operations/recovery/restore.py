@@ -69,14 +69,7 @@ async def restore_stack(client: Client, plan: RestorePlan, on_event: OnEvent = i
     else:
         require_accepted(risks, ())
     replaced = await replace_data(client, replacement, Filling(client, plan, on_event).run, on_event)
-    kept = {data.kept_in for data in replaced} - {""}
-    moments = (await client.moments(plan.stack, only_recorded=True)).moments
-    can_undo = any(volume.kept in kept for moment in moments for volume in moment.volumes)
-    return RestoredStack(replaced, _undo_command(plan.stack) if can_undo else None)
-
-
-def _undo_command(stack: str) -> str:
-    return f"pyswarm stack restore {stack} --undo"
+    return RestoredStack(replaced.places, replaced.way_back or None)
 
 
 async def _describe_replacement(client: Client, plan: RestorePlan) -> Replacement:
@@ -88,7 +81,6 @@ async def _describe_replacement(client: Client, plan: RestorePlan) -> Replacemen
         # A database stops as the writer of its volume, after the services that use it.
         paused=[service for service in services if restored.isdisjoint(database_sources(service))],
         cause="stack restore",
-        way_back=lambda replaced: _undo_command(plan.stack) if any(data.kept_in for data in replaced) else "",
         fills_first=True,
         code=plan.code,
     )

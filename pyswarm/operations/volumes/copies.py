@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
 from pyswarm.api.node_commands import VolumeCopies
-from pyswarm.docker.labels import KEPT_OF
+from pyswarm.docker.labels import KEPT_OF, KEPT_SOURCE
 from pyswarm.docker.time_parsing import parse_rfc3339
 from pyswarm.errors import Conflict, PyswarmError
 from pyswarm.objects import Node, NodeState, Volume
@@ -147,7 +147,8 @@ class ReplacedData:
 
     def __str__(self) -> str:
         place = f"is kept in volume {self.kept_in}" if self.kept_in else f"stays on {self.left_on}"
-        return f"the previous content of {display_name(self.volume)} {place}"
+        name = self.volume.spec.labels.get(KEPT_SOURCE) or display_name(self.volume)
+        return f"the previous content of {name} {place}"
 
 
 async def replaced_data(client: Client, volume: Volume, before: Sequence[Volume]) -> list[ReplacedData]:

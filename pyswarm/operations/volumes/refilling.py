@@ -9,11 +9,13 @@ from collections.abc import Awaitable, Callable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from functools import partial
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Literal
 
 from pyswarm import previous_release
 from pyswarm.api import LEASE, RefillRequest, RestoredCode
-from pyswarm.errors import Conflict, PyswarmError, Unavailable, reworded
+from pyswarm.api.node_commands import FindSwapObstacle
+from pyswarm.api.refills import scratch_name
+from pyswarm.errors import Conflict, Invalid, NotFound, PyswarmError, Unavailable, reworded
 from pyswarm.identity.stack_names import stack_filter, stack_of
 from pyswarm.objects import Reason, Service, Volume
 from pyswarm.operations.events import ignore
@@ -21,12 +23,15 @@ from pyswarm.operations.volumes.copies import ReplacedData, replaced_data
 from pyswarm.operations.volumes.events import Notice, OnEvent, Step, StepBegun
 from pyswarm.operations.volumes.starting import start_on_new_data, wait_until_serving
 from pyswarm.plumbing.clock import RandomIds, SystemClock
-from pyswarm.plumbing.concurrency import run_concurrently, unbroken, until_first, within
+from pyswarm.plumbing.concurrency import run_concurrently, until_first, within
+from pyswarm.remote import node_client
 from pyswarm.remote.resuming import outlast_outages
 from pyswarm.remote.wait import NotConverged
+from pyswarm.rules.databases.database_remedies import can_pause
 from pyswarm.rules.tasks.states import lost
 from pyswarm.rules.volumes.generations import generation_of
-from pyswarm.rules.volumes.volume_state import describe_stuck_swap
+from pyswarm.rules.volumes.volume_owners import display_name
+from pyswarm.rules.volumes.volume_state import describe_stuck_swap, is_committed
 from pyswarm.specs import ServiceSpec
 
 if TYPE_CHECKING:
@@ -35,6 +40,7 @@ if TYPE_CHECKING:
 RENEW_PERIOD = LEASE / 6
 ABANDON_TIMEOUT = 5.0
 """Seconds for which a failed command tries to tell the leader. Otherwise the lease ends the refill."""
+CHECK_TIMEOUT = 5.0
 STUCK_TIMEOUT = 300.0
 """Seconds for which a command waits for a swap that fails, or whose node is down. The managers wait longer."""
 
@@ -49,8 +55,8 @@ class Replacement:
     """The services that stop first. Those that write to the volumes then stop in any case, so leave out databases."""
     cause: str
     """The command, such as `database load`."""
-    way_back: Callable[[Sequence[ReplacedData]], str]
-    """Returns the command that undoes it, or "" if there is none."""
+    way_back: str = ""
+    """The command that undoes it where `stack restore --undo` cannot, if that is not `volume copy`."""
     fills_first: bool = False
     """Whether the new data is made while the services still run. Its jobs cannot mount `volumes` then."""
     was_serving: bool = True
@@ -74,12 +80,19 @@ class Replacement:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Delivery:
-    """For files in a node's directory: the replacement's volume is new, and only carries them to that node."""
+    """For files in a node's directory. The replacement's volume is new, with these labels, and keeps the old files."""
 
     node_id: str
-    kept_in: str
-    copy_in: Callable[[], Awaitable[None]]
-    """Puts the files in place after the commit, and starts the service."""
+    labels: Mapping[str, str]
+    describe_job: Callable[[str], ServiceSpec]
+    """Returns the job that the managers run instead of a swap, given the scratch volume's name."""
+
+
+@dataclass(frozen=True, slots=True)
+class Replaced:
+    places: Sequence[ReplacedData]
+    way_back: str
+    """The command that returns to it, or "" if there is none."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -99,33 +112,30 @@ Fill = Callable[[Scratch], Awaitable[None]]
 
 async def replace_data(
     client: Client, replacement: Replacement, fill: Fill, on_event: OnEvent = ignore
-) -> list[ReplacedData]:
+) -> Replaced:
     """Have `fill` make the new data, switch to it, run the due `pre_deploy` commands, and wait for the services.
 
-    Returns where the old data is kept. Until the switch begins, a failure or a cancellation leaves the old data and
-    specs, and from then on the managers finish it. An error says which of the two it is."""
+    Until the switch begins, a failure or a cancellation leaves the old data and specs, and from then on the managers
+    finish it. An error says which of the two it is."""
     refill = _Refill(client, replacement, on_event)
     await refill.check()
     try:
         await refill.commit(fill)
-        replaced = await (unbroken(refill.finish()) if replacement.delivery else refill.finish())
+        replaced = await refill.finish()
     except PyswarmError as error:
-        if refill.is_committed:
+        if refill.state == "committed":
             raise
-        outcome = await refill.await_resumption()
-        raise reworded(error, f"{error}\nThe data of {replacement.name} is unchanged{outcome}") from None
+        raise reworded(error, f"{error}\n{await refill.await_resumption()}") from None
     except BaseException:
         on_event(Notice(refill.describe_interruption()))
         raise
-    if not replacement.awaits_start:
-        return replaced
     subject = replacement.subject
     stack = subject if isinstance(subject, str) else stack_of(subject)
     try:
-        await start_on_new_data(client, stack, await refill.list_services(), on_event)
+        if replacement.awaits_start:
+            await start_on_new_data(client, stack, await refill.list_services(), on_event)
     except NotConverged as error:
-        command = replacement.way_back(replaced)
-        advice = f". To return to the old data, run `{command}`" if command else ""
+        advice = f". To return to the old data, run `{replaced.way_back}`" if replaced.way_back else ""
         raise NotConverged(f"{error}\nThe data was replaced{advice}") from None
     return replaced
 
@@ -155,24 +165,37 @@ class _Refill:
             source_stack=replacement.source_stack,
             code=replacement.code,
             node=delivery.node_id if delivery else "",
+            labels=delivery.labels if delivery else {},
         )
+        self._job = delivery and delivery.describe_job(scratch_name(replacement.volumes[0], self._request.id))
         self._volumes: Sequence[Volume] = ()
         """As they were at the beginning."""
-        self._has_stopped = False
-        self.is_committed = False
+        self.state: Literal["running", "stopped", "in doubt", "committed"] = "running"
+        """It is in doubt while a commit has had no answer."""
 
     async def check(self) -> None:
-        """Have the client's user accept the risks of the whole refill, before anything stops."""
+        """Refuse what is known to fail, and have the client's user accept the risks, before anything stops."""
         if self._begin.stack or self._begin.node:
             work = f"replacing the data of {self._replacement.name}"
             previous_release.require_upgraded_managers(await self._client.nodes(), work)
+        for volume in await self._client.volumes():
+            if volume.spec.name in self._begin.volumes and (obstacle := await self._find_obstacle(volume)):
+                raise Invalid(obstacle)
         await self._client.expect(await self.list_writes())
 
     async def list_writes(self) -> list[RefillRequest]:
         return [self._begin, await self._commit_request()]
 
+    async def _find_obstacle(self, volume: Volume) -> str | None:
+        """A node that is down or lacks the volume has no data in the way."""
+        with suppress(PyswarmError, TimeoutError):
+            async with asyncio.timeout(CHECK_TIMEOUT):
+                request = FindSwapObstacle(name=volume.spec.name)
+                return volume.node_id and await node_client.ask(self._client, request, node=volume.node_id)
+        return None
+
     async def commit(self, fill: Fill) -> None:
-        """Begin, fill and commit the refill. If this raises before `is_committed` is set, it is abandoned."""
+        """Begin, fill and commit the refill. If this raises before the commit, it is abandoned."""
         try:
             self._volumes = await self._send(self._begin)
             async with run_concurrently(self._fill_and_stop(fill), self._keep_lease()) as works:
@@ -180,41 +203,65 @@ class _Refill:
                 filling, leasing = works
                 (leasing if leasing.done() else filling).result()
             self._on_event(StepBegun(Step.SWITCHING))
-            await self._send_commit()
-        except BaseException:
+            request = await outlast_outages(self._client, self._commit_request, ignore)
+            self.state = "in doubt"
+            await self._send(request)
+            self.state = "committed"
+        except BaseException as error:
             with suppress(PyswarmError):
                 await within(ABANDON_TIMEOUT, self._abandon())
-            raise
+            # If only the answer was lost, the refill may have finished before the request was repeated.
+            if self.state != "committed" or not isinstance(error, PyswarmError):
+                raise
 
-    async def finish(self) -> list[ReplacedData]:
-        """Wait until the new data is in place, and return where the old is."""
+    async def finish(self) -> Replaced:
+        """Wait until the new data is in place."""
+        client, replacement = self._client, self._replacement
         await self._await_swaps()
-        if self._replacement.delivery:
-            await self._replacement.delivery.copy_in()
-        return await replaced_data(self._client, self._volumes[0], self._volumes)
+        first = self._volumes[0]
+        if replacement.delivery:
+            await self._end_delivery()
+            return Replaced([ReplacedData(first, kept_in=first.spec.name)], replacement.way_back)
+        places = await replaced_data(client, first, self._volumes)
+        return Replaced(places, await _find_way_back(client, places, replacement.way_back))
+
+    async def _end_delivery(self) -> None:
+        if not (await self._read_volumes())[0].kept_moment:
+            raise Conflict(
+                f"the copy of the new files was given up, so {self._replacement.name} stays stopped. To return to "
+                f"its old files, run `{self._replacement.way_back}`"
+            )
+        service = await self._client.get(Service, self._request.service)
+        if service.spec.stopped:
+            await self._client.amend(service, lambda spec: replace(spec, stopped=False))
 
     async def await_resumption(self) -> str:
-        """After a failure, wait for the services that have stopped. Returns the end of a sentence about them."""
-        if not self._has_stopped:
-            return ""
+        """After a failure, wait for the services that have stopped. Returns a sentence about them and the data."""
+        if self.state == "in doubt":
+            return self.describe_interruption()
+        unchanged = f"The data of {self._replacement.name} is unchanged"
+        if self.state == "running":
+            return unchanged
         self._on_event(StepBegun(Step.RESUMING))
         with suppress(PyswarmError):
             nodes = {node.id: node for node in await self._client.nodes()}
             if not any(lost(nodes.get(volume.node_id)) for volume in self._volumes):
                 await wait_for_refills(self._client, self._replacement.subject)
                 if not self._replacement.was_serving:
-                    return ""
+                    return unchanged
                 await wait_until_serving(self._client, await self.list_services())
-                return ", and its services run again"
-        return ", but its services do not run yet: see `pyswarm status`"
+                return f"{unchanged}, and its services run again"
+        return f"{unchanged}, but its services do not run yet: see `pyswarm status`"
 
     def describe_interruption(self) -> str:
         name = self._replacement.name
-        if not self.is_committed:
-            return f"the data of {name} is unchanged" + ", and the services start again" * self._has_stopped
-        if self._replacement.delivery:
-            return f"{name} has its new data: see `pyswarm status`"
-        return f"the managers finish the switch of {name} to its new data: see `pyswarm status`"
+        return {
+            "running": f"the data of {name} is unchanged",
+            "stopped": f"the data of {name} is unchanged, and the services start again",
+            "in doubt": f"the managers did not answer, so {name} has either its old or its new data: see "
+            "`pyswarm status`",
+            "committed": f"the managers finish the switch of {name} to its new data: see `pyswarm status`",
+        }[self.state]
 
     async def list_services(self) -> Sequence[Service]:
         subject = self._replacement.subject
@@ -240,7 +287,7 @@ class _Refill:
         if self._replacement.fills_first:
             await fill(scratch)
             await self._send(replace(self._request, action="stop"))
-        self._has_stopped = True
+        self.state = "stopped"
         self._on_event(StepBegun(Step.STOPPING))
         while not ((refill := (await self._read_volumes())[0].refill) and refill.state == "open"):
             await self._client.wait_for_change(("type", "volume"))
@@ -257,6 +304,8 @@ class _Refill:
         replacement, spec = self._replacement, None
         if self._request.service:
             spec = replacement.change_spec((await self._client.get(Service, self._request.service)).spec)
+            if self._job and not can_pause(spec):
+                spec = replace(spec, stopped=True)
         return replace(
             self._request,
             action="commit",
@@ -265,24 +314,22 @@ class _Refill:
             cause=replacement.cause,
             upgraded_from=replacement.upgraded_from,
             is_revert=replacement.is_revert,
-            kept_in=replacement.delivery.kept_in if replacement.delivery else "",
+            job=self._job,
         )
 
-    async def _send_commit(self) -> None:
-        try:
-            await self._send(await outlast_outages(self._client, self._commit_request, ignore))
-        except Conflict:
-            # If only the answer was lost, the refill may have finished before the request was repeated.
-            first = self._volumes[0]
-            generation = generation_of(await self._client.get(Volume, first.id))
-            if first.move is None or generation.source != first.move.source:
-                raise
-        self.is_committed = True
-
     async def _abandon(self) -> None:
-        for volume in await self._client.refill(replace(self._request, action="abandon")):
-            if volume.refill and volume.refill.state == "committed":
-                self.is_committed = True
+        volumes = await self._client.refill(replace(self._request, action="abandon"))
+        if self.state == "in doubt":
+            has_switched = any(map(is_committed, volumes)) if volumes else await self._has_finished()
+            self.state = "committed" if has_switched else "stopped"
+
+    async def _has_finished(self) -> bool:
+        """Return whether a refill that is over was committed. A volume that an abandoned one has created is gone."""
+        first = self._volumes[0]
+        with suppress(NotFound):
+            generation = generation_of(await self._client.get(Volume, first.id))
+            return bool(self._job) or generation.source == scratch_name(first.spec.name, self._request.id)
+        return False
 
     async def _await_swaps(self) -> None:
         clock, deadline = SystemClock(), None
@@ -297,6 +344,17 @@ class _Refill:
             elif problem and deadline is not None and clock.monotonic() > deadline:
                 raise Unavailable(problem)
             await self._client.wait_for_change(("type", "volume"))
+
+
+async def _find_way_back(client: Client, places: Sequence[ReplacedData], fallback: str) -> str:
+    """Return the command that undoes a replacement, or "". Only a stack with revisions has a moment for that."""
+    kept = {data.kept_in: data.volume for data in places if data.kept_in}
+    for stack in {stack_of(volume) for volume in kept.values()} - {""}:
+        with suppress(PyswarmError):  # the previous release's managers have no moments
+            moments = (await client.moments(stack, only_recorded=True)).moments
+            if any(entry.kept in kept for moment in moments for entry in moment.volumes):
+                return f"pyswarm stack restore {stack} --undo"
+    return fallback or " && ".join(f"pyswarm volume copy {name} {display_name(kept[name])}" for name in kept)
 
 
 async def wait_for_refills(client: Client, subject: Service | str, on_event: OnEvent = ignore) -> None:

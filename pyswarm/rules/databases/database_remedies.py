@@ -33,9 +33,9 @@ def has_one_set_of_data(spec: ServiceSpec) -> bool:
 
 
 def can_refill(mount: Mount) -> bool:
-    """Return whether the mount is of a volume whose data the managers can replace."""
+    """Return whether the mount is a bind, or of a volume whose data the managers can replace."""
     has_options = mount.volume_driver is not None and bool(mount.volume_driver.options)
-    return mount.type == "volume" and not has_options and ANONYMOUS not in mount.volume_labels
+    return mount.type in ("volume", "bind") and not has_options and ANONYMOUS not in mount.volume_labels
 
 
 def deploy_command(spec: ServiceSpec) -> str:

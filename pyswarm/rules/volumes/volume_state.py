@@ -125,6 +125,11 @@ def describe_stuck_swap(volume: Volume, nodes: Mapping[str, Node]) -> str | None
         return None
     name, host = volume.spec.name, target.hostname_or_id if target else volume.move.to
     cause = f"node {host} is down" if lost(target) else f"node {host} reports: {volume.move.error}"
+    if job := volume.refill and volume.refill.job_id:
+        return (
+            f"The new files are not in place, because {cause}. The managers keep trying: see `pyswarm logs {job}`. "
+            f"To give them up, and leave their service stopped, run `pyswarm service rm {job}`"
+        )
     commands = f"`pyswarm volume restore {name}`"
     if stack := stack_of(volume):
         commands = f"`pyswarm stack restore {stack}` or {commands}"

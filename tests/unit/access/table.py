@@ -290,6 +290,7 @@ VERBS = (
     Verb("+ + - + + - -", "volume.copies", {"names": ["shop_spare"]}),
     Verb("- + - + + - -", "volume.create", VOLUME),
     Verb("- + - + + - -", "volume.fill", VOLUME),
+    Verb("- + - + + - -", "volume.swap-obstacle", VOLUME),
     Verb("- + - + + - -", "volume.seed", VOLUME | {"source": "shop_spare"}),
     Verb("- - - - + - -", "volume.seed", VOLUME | {"source": "unrecorded"}),
     Verb("- + - + + - -", "volume.backups", VOLUME, fails="no `backup` setting"),

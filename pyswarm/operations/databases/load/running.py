@@ -2,50 +2,34 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from dataclasses import dataclass, replace
-from functools import partial
+from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from pyswarm.api.node_commands import SeedVolume
 from pyswarm.docker.labels import KEPT_OF
 from pyswarm.errors import Invalid
+from pyswarm.identity.stack_names import stack_of
 from pyswarm.identity.workloads import RETURNS_AFTER_EVICTION
-from pyswarm.objects import Service, Volume
+from pyswarm.objects import Volume
 from pyswarm.objects.anonymous_volumes import clean_path
-from pyswarm.operations.databases.directories import Directory, describe_return, kept_prefix, replace_files
+from pyswarm.operations.databases.directories import Directory, kept_prefix, replace_files
 from pyswarm.operations.databases.idle_jobs import plain_mount
 from pyswarm.operations.databases.load.planning import LoadPlan, Target
 from pyswarm.operations.databases.load.reading import DumpReader
 from pyswarm.operations.databases.load.server import Carried, make_files, read_carried
 from pyswarm.operations.events import ignore
-from pyswarm.operations.volumes.copies import ReplacedData
 from pyswarm.operations.volumes.events import OnEvent
-from pyswarm.operations.volumes.refilling import Fill, Replacement, Scratch, replace_data
+from pyswarm.operations.volumes.refilling import Fill, Replaced, Replacement, Scratch, replace_data
 from pyswarm.remote import node_client
-from pyswarm.rules.volumes.volume_owners import display_name
 from pyswarm.specs import Mount
 
 if TYPE_CHECKING:
     from pyswarm.client import Client
 
 
-@dataclass(frozen=True, slots=True)
-class Kept:
-    """The data that a load has replaced."""
-
-    volume: str
-    return_command: str
-
-    def __str__(self) -> str:
-        return (
-            f"The previous data is kept in volume {self.volume}. To return to it, run `{self.return_command}`"
-        )
-
-
 async def load_database(
     client: Client, plan: LoadPlan, reader: DumpReader, on_event: OnEvent = ignore
-) -> Kept | None:
+) -> Replaced:
     """Replace all of a service's databases with a dump, and wait until it and its users serve.
 
     Until the new files are complete, a failure or a cancellation leaves the old ones as they are."""
@@ -56,10 +40,16 @@ async def load_database(
         await fill_with_dump(client, plan, carried, reader, name, on_event)
 
     if target.volume is None:
-        return await _replace_files(client, target, fill, on_event)
+        return await load_files(client, target, fill, on_event)
     replacement = replace(_describe(target), was_serving=plan.server is not None)
     replaced = await replace_data(client, replacement, fill, on_event)
-    return next((Kept(data.kept_in, replacement.way_back([data])) for data in replaced if data.kept_in), None)
+    spec = target.database.service.spec
+    stays_stopped = spec.task.restart.condition == "none" and not RETURNS_AFTER_EVICTION.holds(spec)
+    if stays_stopped and replaced.way_back and not stack_of(spec):  # `volume copy` does not start it
+        return replace(
+            replaced, way_back=f"{replaced.way_back} && pyswarm service update --force {spec.name}"
+        )
+    return replaced
 
 
 async def fill_with_dump(
@@ -82,31 +72,11 @@ def _describe(target: Target) -> Replacement:
         volumes=[target.mount.source],
         paused=target.users,
         cause="database load",
-        way_back=partial(_describe_way_back, target.database.service),
     )
 
 
-def _describe_way_back(service: Service, replaced: Sequence[ReplacedData]) -> str:
-    commands = [f"pyswarm volume copy {d.kept_in} {display_name(d.volume)}" for d in replaced if d.kept_in]
-    if (
-        commands
-        and service.spec.task.restart.condition == "none"
-        and not RETURNS_AFTER_EVICTION.holds(service.spec)
-    ):
-        commands.append(f"pyswarm service update --force {service.spec.name}")  # a copy leaves it stopped
-    return " && ".join(commands)
-
-
-async def _replace_files(client: Client, target: Target, source: Fill | Volume, on_event: OnEvent) -> Kept:
-    service, path = target.database.service, target.database.files.path
-    directory = Directory(service=service, mount=target.mount, path=path, node_id=target.node_id)
-    replacement = replace(_describe(target), fills_first=True, was_serving=False)
-    kept = await replace_files(client, directory, replacement, source, on_event)
-    return Kept(kept, describe_return(service, kept))
-
-
 async def check_kept(client: Client, target: Target, name: str) -> Volume:
-    """Return the volume for `return_to`. Raises Invalid unless a load has copied the target's files to it."""
+    """Return the volume for `load_files`. Raises Invalid unless a load has copied the target's files to it."""
     volume = await client.get(Volume, name)
     if original := volume.spec.labels.get(KEPT_OF):
         raise Invalid(f"{name} has the data of a volume: run `pyswarm volume copy {name} {original}`")
@@ -119,6 +89,11 @@ async def check_kept(client: Client, target: Target, name: str) -> Volume:
     return volume
 
 
-async def return_to(client: Client, target: Target, volume: Volume, on_event: OnEvent = ignore) -> Kept:
-    """Put back the files that a load has copied to a volume. The present ones are kept in turn."""
-    return await _replace_files(client, target, volume, on_event)
+async def load_files(
+    client: Client, target: Target, source: Fill | Volume, on_event: OnEvent = ignore
+) -> Replaced:
+    """Put new files into a directory, or those that a load has copied out of it. The present ones are kept in turn."""
+    service, path = target.database.service, target.database.files.path
+    directory = Directory(service=service, mount=target.mount, path=path, node_id=target.node_id)
+    replacement = replace(_describe(target), fills_first=True, was_serving=False)
+    return await replace_files(client, directory, replacement, source, on_event)

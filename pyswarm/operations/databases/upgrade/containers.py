@@ -14,9 +14,10 @@ from pyswarm.specs import IMAGE_LABEL, ContainerSpec, Mount, ServiceSpec, TaskSp
 
 @dataclass(frozen=True, slots=True)
 class Place:
-    """A directory in a volume."""
+    """A directory in a volume, or in a node's directory."""
 
     volume: str
+    """The volume's name, or the bind's source."""
     path: str
     """Normalized, from the volume's root."""
 
@@ -90,12 +91,12 @@ def _with_target_in(mount: Mount, others: Sequence[Mount]) -> Mount:
 
 
 def is_same_part(mount: Mount, other: Mount) -> bool:
-    """Return whether both mount the same part of a named volume."""
-    return _is_named_volume(mount) and _is_named_volume(other) and _stored_at(mount) == _stored_at(other)
+    """Return whether both mount the same part of a named volume, or the same directory of a node."""
+    return _is_lasting(mount) and _is_lasting(other) and _stored_at(mount) == _stored_at(other)
 
 
-def _is_named_volume(mount: Mount) -> bool:
-    return mount.type == "volume" and bool(mount.source)
+def _is_lasting(mount: Mount) -> bool:
+    return mount.type in ("volume", "bind") and bool(mount.source)
 
 
 def _stored_at(mount: Mount) -> Place:
@@ -103,9 +104,9 @@ def _stored_at(mount: Mount) -> Place:
 
 
 def place_of(mounts: Iterable[Mount], path: str) -> Place | None:
-    """Return where a container's path is stored, or None unless that is a named volume which it can write to."""
+    """Return where a container's path is stored, or None unless that is a writable bind or named volume."""
     mount = mount_at(mounts, path)
-    if mount is None or mount.read_only or not _is_named_volume(mount):
+    if mount is None or mount.read_only or not _is_lasting(mount):
         return None
     below = posixpath.relpath(clean_path(path), clean_path(mount.target))
     return Place(mount.source, clean_path(f"{mount.volume_subpath}/{below}"))

@@ -14,7 +14,8 @@ from pyswarm.errors import Invalid, NoSpace, NotFound
 from pyswarm.host.full_disk import reserved_for_services
 from pyswarm.identity.stack_names import member_key, stack_of
 from pyswarm.objects import DatabaseFiles, MountContent, Node, Service, Task, Volume
-from pyswarm.objects.anonymous_volumes import clean_path, mount_at
+from pyswarm.objects.anonymous_volumes import clean_path, is_within, mount_at
+from pyswarm.operations.databases.directories import Directory
 from pyswarm.operations.databases.idle_jobs import OLD_DATA, plain_mount, start_job
 from pyswarm.operations.databases.tools import find_database
 from pyswarm.operations.databases.upgrade import containers, mongodb, mysql, postgresql
@@ -40,6 +41,7 @@ from pyswarm.operations.volumes.events import OnEvent, Step, StepBegun
 from pyswarm.operations.volumes.refilling import wait_for_refills
 from pyswarm.plumbing.grouping import group_by
 from pyswarm.rules.data import engines
+from pyswarm.rules.data.c_libraries import find_c_library
 from pyswarm.rules.data.contents import contents_of_service, database_in, place_of
 from pyswarm.rules.data.versions import (
     READ_VARIABLES,
@@ -59,9 +61,9 @@ from pyswarm.rules.databases.database_remedies import (
     describe_dump_steps,
     describe_way_back,
 )
-from pyswarm.rules.databases.sort_order import describe_harm, find_other_order
+from pyswarm.rules.databases.sort_order import find_other_order
 from pyswarm.rules.tasks.states import live, running
-from pyswarm.specs import Mount, ServiceSpec, tag_of, with_container
+from pyswarm.specs import Mount, ServiceSpec, TaskSpec, tag_of, with_container
 
 if TYPE_CHECKING:
     from pyswarm.client import Client
@@ -82,7 +84,7 @@ done
 echo "uid=$(id -u)"
 echo "owner=$(stat -c %u:%g "$1")"
 echo "size=$(du -sk "$1" 2> /dev/null | cut -f1)"
-df -Pk "$1" | {{ read -r _; read -r _ total _ free _; echo "total=$total"; echo "free=$free"; }}
+df -Pk "$2" | {{ read -r _; read -r _ total _ free _; echo "total=$total"; echo "free=$free"; }}
 """
 
 
@@ -99,6 +101,8 @@ class UpgradePlan:
     change: Change
     volumes: Sequence[Volume]
     """Those that get new data."""
+    directory: Directory | None
+    """What gets new data instead, if the files are in a bind mount."""
     places: Sequence[Place]
     """The directories with the old database's files."""
     paused: Sequence[Service]
@@ -119,6 +123,8 @@ class _Data:
 
     files: DatabaseFiles
     mount: Mount
+    old_library: str = ""
+    """See `find_old_library`. A dump rebuilds the indexes in the new order."""
 
 
 async def plan_upgrade(
@@ -147,8 +153,10 @@ async def plan_upgrade(
     files = replace(data.files, version=next(iter(facts.get("version", ())), data.files.version))
     server = _identify(spec, files, facts)
     require_one_step(service, files, server)
-    require_same_order(service, replace(place_of(data.mount), database=files), spec, facts["variable"])
-    old = await _find_old_side(client, service, replace(data, files=files), spec, server, anonymous)
+    probed = replace(spec.task, image_env=tuple(facts["variable"]))
+    library = find_old_library(service, replace(place_of(data.mount), database=files), probed)
+    data = replace(data, files=files, old_library=library)
+    old = await _find_old_side(client, service, data, spec, server, anonymous)
     if not files.version:  # only the old image tells
         require_one_step(service, replace(files, version=old.server.version), server)
     method = METHODS[files.engine]
@@ -174,14 +182,17 @@ async def _complete_plan(client: Client, change: Change, method: Method) -> Upgr
     if main_place is None:
         raise _refuse_change(change, f"its data in {change.old.directory} is not in a volume")
     places = [main_place, *(_find_place(change, path) for path in needs.other_directories)]
-    names = sorted({place.volume for place in places})
+    node, free = await client.get(Node, change.facts["node"][0]), find_usable_space(change.facts)
+    directory = _find_directory(change, places, node)
+    names = () if directory else sorted({place.volume for place in places})
     volumes = [await client.get(Volume, name) for name in names]
-    node, free = await client.get(Node, volumes[0].node_id), find_usable_space(change.facts)
-    if needs.size > free:
+    # A bind's old files are kept as a copy.
+    size = needs.size + (int(change.facts["size"][0]) * 1024 if directory else 0)
+    if size > free:
         raise NoSpace(
-            f"the upgrade of {service.spec.name} needs up to {human.decimal_size(needs.size)} on node "
-            f"{node.hostname_or_id}, which has {human.decimal_size(free)} to spare: make room, or move the volume with "
-            "`pyswarm volume move`"
+            f"the upgrade of {service.spec.name} needs up to {human.decimal_size(size)} on node "
+            f"{node.hostname_or_id}, which has {human.decimal_size(free)} to spare: make room"
+            + ("" if directory else ", or move the volume with `pyswarm volume move`")
         )
     return UpgradePlan(
         change=change,
@@ -189,10 +200,24 @@ async def _complete_plan(client: Client, change: Change, method: Method) -> Upgr
         places=places,
         paused=await find_writers(client, service),
         node=node,
-        size=needs.size,
+        size=size,
+        directory=directory,
         free=free,
         warnings=needs.warnings,
     )
+
+
+def _find_directory(change: Change, places: Sequence[Place], node: Node) -> Directory | None:
+    """Return the part of a bind mount with both the old and the new files, or None if they are in volumes."""
+    if not any(place.volume.startswith("/") for place in places):
+        return None
+    old, new = places[0], containers.place_of(change.new.mounts, change.new.directory)
+    mount = mount_at(change.old.mounts, change.old.directory)
+    assert new is not None and mount is not None, "both versions have that mount"
+    if any(place.volume != old.volume or not is_within(place.path, old.path) for place in places):
+        raise _refuse_change(change, "its data is in several places, one of which is a bind mount")
+    path = posixpath.commonpath([old.path, new.path])
+    return Directory(service=change.service, mount=mount, path=path, node_id=node.id)
 
 
 def find_usable_space(facts: Facts) -> int:
@@ -232,7 +257,7 @@ async def _find_data(client: Client, service: Service, anonymous: Sequence[Mount
     """The volumes' records come first: a server that cannot open its files exits before its node has looked."""
     mounts = _all_mounts(service.spec, anonymous)
     for mount in mounts:
-        if can_pause(service.spec) and can_refill(mount) and not mount.read_only:
+        if can_pause(service.spec) and mount.type == "volume" and can_refill(mount) and not mount.read_only:
             with suppress(NotFound):
                 volume = await client.get(Volume, mount.source)
                 files = database_in(volume, place_of(mount).subpath)
@@ -246,6 +271,8 @@ async def _find_data(client: Client, service: Service, anonymous: Sequence[Mount
         _require_newer(service, database.files, server)
     if not can_pause(service.spec):
         raise _refusal(new, database.files, "it is a single container")
+    if (mount := mount_at(mounts, database.content.target)) and mount.type == "bind":
+        return _Data(database.files, mount)
     problem = f"its data at {database.content.target} is not in a named volume on a single node"
     raise _refusal(new, database.files, problem)
 
@@ -312,14 +339,16 @@ def _require_same_mount(change: Change, data: Mount) -> None:
 async def _probe(client: Client, spec: ServiceSpec, data: _Data, old_files: str) -> tuple[ServiceSpec, Facts]:
     """Look at the new image and the old files on their node. Returns the spec with its image pinned."""
     mounts = [plain_mount(data.mount, target=OLD_DATA, read_only=True)]
+    # A bind's new files are made in a volume, on the disk that also has the container's own files.
+    new_files = "/" if data.mount.type == "bind" else old_files
     async with start_job(
         client, spec, mounts, role="check", lifetime=PROBE_LIFETIME, resolve_image="always"
     ) as job:
-        output = await job.run(_PROBE + METHODS[data.files.engine].probe, old_files)
+        output = await job.run(_PROBE + METHODS[data.files.engine].probe, old_files, new_files)
         output += await probe_command(job, spec.task.container, METHODS[data.files.engine])
     lines = group_by((line.partition("=") for line in output.splitlines()), lambda line: line[0])
     facts = {name: [value for _, _, value in group] for name, group in lines.items()}
-    return with_image_of(spec, job.task.spec), facts
+    return with_image_of(spec, job.task.spec), {**facts, "node": [job.task.node_id]}
 
 
 def _identify(spec: ServiceSpec, files: DatabaseFiles, facts: Facts) -> Server:
@@ -350,13 +379,10 @@ def require_one_step(service: Service, files: DatabaseFiles, new: Server) -> Non
         )
 
 
-def require_same_order(
-    service: Service, content: MountContent, new: ServiceSpec, image_env: Sequence[str]
-) -> None:
-    """Raise Invalid for another C library within one version. A new version rebuilds the indexes anyway."""
-    task = replace(new.task, image_env=tuple(image_env))
-    if change := find_other_order(task, [content], service.spec.task):
-        raise _refusal(new, change.files, f"{tag_of(new)} would run {describe_harm(change)}")
+def find_old_library(service: Service, content: MountContent, new: TaskSpec) -> str:
+    """Return the C library that has sorted the files, if the new image has another within one version. Otherwise ""."""
+    change = find_other_order(new, [content], service.spec.task)
+    return change.old if change else ""
 
 
 async def _find_old_side(
@@ -370,7 +396,7 @@ async def _find_old_side(
     """Return the newest of the service's specs that can open the files. The new image may be deployed already."""
     files, current = data.files, service.spec
     series = series_of(files.engine, files.version)
-    if series == series_of(server.engine, server.version):
+    if series == series_of(server.engine, server.version) and not data.old_library:
         is_deployed = tag_of(current) == tag_of(new)
         advice = "" if is_deployed else f": `{deploy_command(current)}` is all that {tag_of(new)} needs"
         raise NothingToConvert(
@@ -381,6 +407,8 @@ async def _find_old_side(
             image = candidate.task.container.image
             named = server_of(candidate.task)
             fits = named is None or series is None or series_of(named.engine, named.version) == series
+            if data.old_library and find_c_library(candidate.task) not in ("", data.old_library):
+                continue
             spec = with_server_of(current, candidate)
             mounts = _all_mounts(spec, anonymous)
             mount = next((m for m in mounts if is_same_part(m, data.mount) and not m.read_only), None)
@@ -405,6 +433,8 @@ async def _list_specs(client: Client, service: Service, data: Mount) -> AsyncGen
         for spec in content.services:
             if spec.name == service.spec.name:
                 yield spec
+    if data.type == "bind":
+        return
     volume = await client.get(Volume, data.source)
     for content in (*volume.contents, *(past.content for past in reversed(volume.past_contents))):
         if content.image and content.subpath == place_of(data).subpath:

@@ -10,19 +10,27 @@ from typing import TYPE_CHECKING
 
 from pyswarm.api.node_commands import SeedVolume
 from pyswarm.docker import human
-from pyswarm.docker.labels import KEPT_OF
-from pyswarm.errors import Conflict, NotFound
+from pyswarm.docker.labels import KEPT_OF, KEPT_PATH, KEPT_SOURCE
+from pyswarm.errors import Conflict, Invalid, NotFound
 from pyswarm.objects import DatabaseUpgrade, Service, Volume
 from pyswarm.objects.anonymous_volumes import is_within, mount_at
+from pyswarm.operations.databases import directories
+from pyswarm.operations.databases.directories import Directory, replace_files
 from pyswarm.operations.databases.idle_jobs import OLD_DATA, plain_mount, start_job
 from pyswarm.operations.databases.upgrade.containers import with_server_of
 from pyswarm.operations.databases.upgrade.methods import RowCounts, Side
 from pyswarm.operations.databases.upgrade.planning import PROBE_LIFETIME, UpgradePlan
 from pyswarm.operations.databases.upgrade.writers import find_writers, require_one_replica
 from pyswarm.operations.events import ignore
-from pyswarm.operations.volumes.copies import ReplacedData, arrived, copies_of
+from pyswarm.operations.volumes.copies import arrived, copies_of
 from pyswarm.operations.volumes.events import OnEvent, Step, StepBegun
-from pyswarm.operations.volumes.refilling import Replacement, Scratch, replace_data, wait_for_refills
+from pyswarm.operations.volumes.refilling import (
+    Replaced,
+    Replacement,
+    Scratch,
+    replace_data,
+    wait_for_refills,
+)
 from pyswarm.plumbing.concurrency import both
 from pyswarm.remote import node_client
 from pyswarm.rules.data.mounts import written_sources
@@ -39,16 +47,15 @@ _SHOWN_DIFFERENCES = 5
 class Upgraded:
     rows: RowCounts
     """What both the old and the new server have counted."""
-    replaced: Sequence[ReplacedData]
+    replaced: Replaced
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RevertPlan:
     service: Service
     upgrade: DatabaseUpgrade
-    volumes: Sequence[Volume]
     kept: Mapping[str, Volume]
-    """The data from before the upgrade, by the name of its volume."""
+    """The data from before the upgrade, by the name of its volume, or its own for a bind's files."""
     sizes: Mapping[str, int]
     """The bytes that a copy of that data takes."""
     paused: Sequence[Service]
@@ -64,7 +71,7 @@ async def upgrade_database(client: Client, plan: UpgradePlan, on_event: OnEvent 
         volumes=[volume.spec.name for volume in plan.volumes],
         paused=plan.paused,
         cause="database upgrade",
-        way_back=lambda _: f"pyswarm database upgrade --revert {change.service.spec.name}",
+        way_back=f"pyswarm database upgrade --revert {change.service.spec.name}",
         change_spec=partial(with_server_of, other=change.new.spec),
         upgraded_from=change.old.spec,
     )
@@ -75,11 +82,17 @@ async def upgrade_database(client: Client, plan: UpgradePlan, on_event: OnEvent 
         await _seed(client, plan, scratch.names)
         rows.update(await _convert(client, plan, scratch, on_event))
 
+    if plan.directory:
+        return Upgraded(rows, await replace_files(client, plan.directory, replacement, fill, on_event))
     return Upgraded(rows, await replace_data(client, replacement, fill, on_event))
 
 
 async def _seed(client: Client, plan: UpgradePlan, scratch: Mapping[str, str]) -> None:
     for name, scratch_name in scratch.items():
+        if plan.directory:
+            files, is_emptied = plan.places[0].path, not plan.method.is_in_place
+            await directories.seed(client, plan.directory, scratch_name, files, is_emptied=is_emptied)
+            continue
         emptied = () if plan.method.is_in_place else tuple(p.path for p in plan.places if p.volume == name)
         seed = SeedVolume(name=scratch_name, source=name, emptied=emptied, size=plan.size)
         await node_client.ask(client, seed, node=plan.node.id)
@@ -109,7 +122,7 @@ def _on_scratch(side: Side, scratch: Mapping[str, str]) -> list[Mount]:
     """Return the container's mounts with the scratch volumes in place of the originals. It can change nothing else."""
     return [
         plain_mount(mount, source=scratch[mount.source])
-        if mount.type == "volume" and mount.source in scratch
+        if mount.source in scratch
         else replace(mount, read_only=mount.read_only or _may_hold_data(mount, side))
         for mount in side.mounts
     ]
@@ -162,25 +175,33 @@ async def plan_revert(client: Client, name: str, on_event: OnEvent = ignore) -> 
     candidates = await client.volumes([("label", KEPT_OF)])
     if (upgrade := service.last_upgrade) is None:
         raise NotFound(_describe_missing_upgrade(service, candidates))
-    require_one_replica(service)
+    if not (upgrade.kept_in and service.spec.stopped):  # an interrupted copy into a bind leaves it stopped
+        require_one_replica(service)
+    if upgrade.kept_in:
+        kept = {upgrade.kept_in: await client.get(Volume, upgrade.kept_in)}
+    else:
+        kept = _select_kept(upgrade, candidates)
+    on_event(StepBegun(Step.CHECKING))
+    await _fetch_image(client, with_server_of(service.spec, upgrade.previous), next(iter(kept)))
+    copies = await copies_of(client, [volume.spec.name for volume in kept.values()])
+    sizes = {copy.volume: copy.size or 0 for copy in copies}
+    return RevertPlan(
+        service=service,
+        upgrade=upgrade,
+        kept=kept,
+        sizes={name: sizes.get(volume.spec.name, 0) for name, volume in kept.items()},
+        paused=await find_writers(client, service),
+    )
+
+
+def _select_kept(upgrade: DatabaseUpgrade, candidates: Sequence[Volume]) -> dict[str, Volume]:
     kept = {v.spec.labels[KEPT_OF]: v for v in candidates if v.kept_moment == upgrade.kept_moment}
     if missing := ", ".join(name for name in upgrade.volumes if name not in kept):
         raise NotFound(
             f"the data that {missing} had before the upgrade has been removed: `pyswarm volume backups "
             f"{upgrade.volumes[0]}` lists any backups of it"
         )
-    on_event(StepBegun(Step.CHECKING))
-    await _fetch_image(client, with_server_of(service.spec, upgrade.previous), upgrade.volumes[0])
-    copies = await copies_of(client, [kept[name].spec.name for name in upgrade.volumes])
-    sizes = {copy.volume: copy.size or 0 for copy in copies}
-    return RevertPlan(
-        service=service,
-        upgrade=upgrade,
-        volumes=[await client.get(Volume, name) for name in upgrade.volumes],
-        kept={name: kept[name] for name in upgrade.volumes},
-        sizes={name: sizes.get(kept[name].spec.name, 0) for name in upgrade.volumes},
-        paused=await find_writers(client, service),
-    )
+    return {name: kept[name] for name in upgrade.volumes}
 
 
 def _describe_missing_upgrade(service: Service, kept: Sequence[Volume]) -> str:
@@ -202,9 +223,20 @@ async def _fetch_image(client: Client, spec: ServiceSpec, volume: str) -> None:
         pass
 
 
-async def revert_upgrade(client: Client, plan: RevertPlan, on_event: OnEvent = ignore) -> list[ReplacedData]:
-    """Switch the service to a copy of its old data and to its old image. Returns where the upgraded data is kept."""
-    node_id = plan.volumes[0].node_id
+async def revert_upgrade(client: Client, plan: RevertPlan, on_event: OnEvent = ignore) -> Replaced:
+    """Switch the service to a copy of its old data and to its old image. The upgraded data is kept in turn."""
+    replacement = Replacement(
+        subject=plan.service,
+        volumes=plan.upgrade.volumes,
+        paused=plan.paused,
+        cause="database upgrade --revert",
+        change_spec=partial(with_server_of, other=plan.upgrade.previous),
+        is_revert=True,
+    )
+    if plan.upgrade.kept_in:
+        files = plan.kept[plan.upgrade.kept_in]
+        return await replace_files(client, _find_origin(plan.service, files), replacement, files, on_event)
+    node_id = (await client.get(Volume, plan.upgrade.volumes[0])).node_id
     for kept in plan.kept.values():
         if kept.node_id != node_id:  # the database has moved since
             on_event(StepBegun(Step.PREPARING))
@@ -216,13 +248,13 @@ async def revert_upgrade(client: Client, plan: RevertPlan, on_event: OnEvent = i
             seed = SeedVolume(name=scratch_name, source=plan.kept[name].spec.name, size=plan.sizes[name])
             await node_client.ask(client, seed, node=node_id)
 
-    replacement = Replacement(
-        subject=plan.service,
-        volumes=plan.upgrade.volumes,
-        cause="database upgrade --revert",
-        way_back=lambda _: "",
-        paused=plan.paused,
-        change_spec=partial(with_server_of, other=plan.upgrade.previous),
-        is_revert=True,
-    )
     return await replace_data(client, replacement, fill, on_event)
+
+
+def _find_origin(service: Service, kept: Volume) -> Directory:
+    """Return the directory from which the files in a kept volume are. Raises Invalid if it is no longer mounted."""
+    source, path = (kept.spec.labels.get(label, "") for label in (KEPT_SOURCE, KEPT_PATH))
+    for mount in service.spec.task.container.mounts:
+        if mount.source == source and not mount.read_only:
+            return Directory(service=service, mount=mount, path=path, node_id=kept.node_id)
+    raise Invalid(f"service {service.spec.name} no longer mounts {source}, from which its old files are")

@@ -46,7 +46,6 @@ def refill(shop, change_spec, *accepted):
             client = plain.with_consent(Consent(warn=lambda _: None, accepted=accepted, checks_first=True))
             replacement = Replacement(
                 cause="test",
-                way_back=lambda _: "",
                 subject=await client.get(Service, "shop_db"),
                 volumes=["shop_data"],
                 paused=[await client.get(Service, "shop_web")],

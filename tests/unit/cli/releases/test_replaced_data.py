@@ -9,6 +9,7 @@ import pytest
 
 from manager.mounts.volume_generations import kept_volume
 from pyswarm.client import Client
+from pyswarm.errors import Conflict
 from pyswarm.identity.one_off import ONE_OFF_LABEL
 from pyswarm.objects import Service, Volume
 from pyswarm.operations.volumes.refilling import Replacement, replace_data
@@ -55,7 +56,6 @@ def refill(shop, **fields):
                 volumes=["shop_data"],
                 paused=[],
                 cause="database load",
-                way_back=lambda _: "undo",
                 **fields,
             )
             await asyncio.gather(
@@ -87,9 +87,31 @@ def test_a_refill_runs_the_migration_itself(shop):
     assert "up to date" in shop("stack", "deploy", "shop").stdout
 
 
+@pytest.mark.parametrize("can_ask_again", [True, False])
+def test_a_commit_whose_answer_is_lost_is_never_called_undone(shop, monkeypatch, can_ask_again):
+    send = Client.refill
+
+    async def lose_answer(client, request):
+        if request.action == "abandon" and not can_ask_again:
+            raise Conflict("no answer")
+        volumes = await send(client, request)
+        if request.action == "commit":
+            raise Conflict("no answer")
+        return volumes
+
+    monkeypatch.setattr(Client, "refill", lose_answer)
+    if can_ask_again:
+        refill(shop)
+        assert count_migrations(shop) == 2
+    else:
+        with pytest.raises(Conflict, match="either its old or its new data"):
+            refill(shop)
+
+
 def test_a_migration_that_fails_on_the_new_data_stays_due(shop):
     with pytest.raises(
-        NotConverged, match=r"(?s)pre_deploy command of shop_web failed.*was replaced.*`undo`"
+        NotConverged,
+        match=r"(?s)pre_deploy command of shop_web failed.*was replaced.*restore shop --undo",
     ):
         refill(shop, change_spec=lambda spec: replace(spec, pre_deploy=("CRASH",)))
     assert is_due(shop) and list(specs(shop)) == ["shop_web"]

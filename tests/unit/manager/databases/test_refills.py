@@ -271,3 +271,17 @@ def test_new_data_ends_the_delay_from_earlier_crashes(stage):
 
     started = (task for task in stage.view.tasks() if task.status.started_at and task.id not in before)
     assert {task.service_name for task in started} == set(OLD)
+
+
+def test_another_refill_gets_past_a_swap_that_keeps_failing(stage):
+    begin(stage)
+    copied, stage._copied = stage._copied, lambda volume: volume
+    commit(stage)
+    with pytest.raises(Conflict, match="wait for that to finish"):
+        begin(stage, "second00")
+    stage._put(replace(data(stage), move=replace(data(stage).move, error="disk failure")))
+    stage._copied = lambda volume: volume if volume.move and volume.move.error else copied(volume)
+
+    begin(stage, "second00")
+
+    assert (data(stage).refill.id, state(stage), images(stage)) == ("second00", "open", {})

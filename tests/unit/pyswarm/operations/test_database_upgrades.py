@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 import pytest
 
 from pyswarm.errors import Conflict, Invalid
@@ -15,9 +17,9 @@ from pyswarm.operations.databases.upgrade.containers import (
 )
 from pyswarm.operations.databases.upgrade.mysql import find_removed_options
 from pyswarm.operations.databases.upgrade.planning import (
+    find_old_library,
     find_usable_space,
     require_one_step,
-    require_same_order,
 )
 from pyswarm.operations.databases.upgrade.running import require_equal_counts
 from pyswarm.operations.databases.upgrade.writers import uses_database
@@ -52,13 +54,14 @@ def test_no_required_version_is_skipped(engine, old, new, refusal):
             require_one_step(*step)
 
 
-def test_another_c_library_in_the_same_version_is_sent_to_dump_and_load():
+def test_another_c_library_in_the_same_version_needs_a_conversion():
     service = Service(id="s", spec=spec(image="postgres:17-alpine"))
     files = DatabaseFiles(engine="postgresql", version="17")
     content = MountContent(target="/var/lib/postgresql/data", database=files)
-    assert require_same_order(service, content, spec(image="postgres:18"), ["PG_MAJOR=18"]) is None
-    with pytest.raises(Invalid, match=r"sort text differently.*database dump shop_db.*database load shop_db"):
-        require_same_order(service, content, spec(image="db"), ["PG_MAJOR=17", "PG_VERSION=17.5-1.pgdg120+1"])
+    debian = replace(spec(image="db").task, image_env=("PG_MAJOR=17", "PG_VERSION=17.5-1.pgdg120+1"))
+    assert find_old_library(service, content, debian) == "musl"
+    assert not find_old_library(service, content, spec(image="postgres:18").task)
+    assert not find_old_library(service, content, spec(image="postgres:17.6-alpine").task)
 
 
 @pytest.mark.parametrize(
