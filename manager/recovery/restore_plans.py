@@ -17,8 +17,10 @@ from manager.moments.recording import has_database, list_binds
 from manager.releases import contents, restores
 from manager.releases.scope import Specs, changed_services
 from manager.volumes.copies import list_writers
+from manager.volumes.notes import volume_warnings
 from manager.volumes.users import is_data_missing
 from pyswarm.api import (
+    DeployResponse,
     MomentsResponse,
     PlanRestoreRequest,
     RestoredCode,
@@ -38,7 +40,7 @@ from pyswarm.rules.databases.database_remedies import can_pause
 from pyswarm.rules.recovery.choice import Candidate, Goal, Past, choose_goal, choose_sources
 from pyswarm.rules.recovery.times import format_time
 from pyswarm.rules.services.change_sentences import summarize_service
-from pyswarm.rules.stacks.revisions import current
+from pyswarm.rules.stacks import revisions
 from pyswarm.rules.tasks.states import is_job, lost
 from pyswarm.rules.volumes.backup_rules import exclusion
 from pyswarm.rules.volumes.volume_owners import display_name
@@ -74,7 +76,7 @@ def plan_restore(
     )
     running = contents.services_of(view, stack)
     before, old_values = _read_specs(view, stack), inputs_of(view, factory, stack).variables
-    response = restores.restore(tx, factory, code, access)
+    notes = _select_notes(view, stack, restores.restore(tx, factory, code, access))
     _record_removed_volumes(tx, past, unpack(factory, definition.revision.content))
     after, new_values = _read_specs(view, stack), inputs_of(view, factory, stack).variables
     sources, staying = _choose_data(view, past, goal, list(after.values()))
@@ -88,8 +90,17 @@ def plan_restore(
         volumes=tuple(sources),
         staying=tuple(staying),
         paused=tuple(s.spec.name for s in running if can_pause(s.spec) and not is_job(s)),
-        warnings=(*listing.warnings, *warnings, *response.warnings),
+        warnings=(*listing.warnings, *warnings, *notes),
     )
+
+
+def _select_notes(view: View, stack: str, response: DeployResponse) -> list[str]:
+    """Return a rollback's warnings without those about lost nodes and unhealthy services, which a restore repairs."""
+    repaired = {
+        *volume_warnings(view, contents.services_of(view, stack)),
+        *revisions.warnings(view.revisions(stack)[-1]),
+    }
+    return [text for text in response.warnings if text not in repaired]
 
 
 def _choose_definition(view: View, past: Past, goal: Goal) -> tuple[StackDefinition, list[str]]:
@@ -97,7 +108,7 @@ def _choose_definition(view: View, past: Past, goal: Goal) -> tuple[StackDefinit
     stack = past.stack
 
     def find_in_history(at: float) -> StackDefinition | None:
-        revision = current([revision for revision in past.revisions if revision.applied_at <= at])
+        revision = revisions.current([revision for revision in past.revisions if revision.applied_at <= at])
         return revision and find_definition_of(
             view, StackMoment(id="", stack=stack, revision=revision.number)
         )

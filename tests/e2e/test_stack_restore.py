@@ -152,13 +152,16 @@ def lose_the_server(site: Site) -> None:
     swarm.lab.machine("w1").kill()
     swarm.cli("node", "update", "--label-add", "db=yes", "m1")
     swarm.wait_node("w1", NodeState.DOWN)
-    assert "goes to node m1" in site.succeed("stack", "restore", "shop", *ACCEPT)
+    output = site.succeed("stack", "restore", "shop", *ACCEPT)
+    assert "goes to node m1" in output and "warning: service" not in output
     assert site.state() == ("two", "abcd", "abcde")
 
 
 def remove_the_stack(site: Site) -> None:
     site.succeed("stack", "rm", "--volumes", "--yes", "shop")
     until(lambda: not site.volumes(), "the volumes are gone")
+    site.succeed("image", "rm", "--force", *set(site.cluster.cli("image", "ls", "-q").split()))
+    assert "comes back from the backup destination" in site.succeed("stack", "restore", "shop", "--dry-run")
     site.run_as_operator("stack", "restore", "shop")
     assert site.state() == ("two", "abcd", "abcde")
 
