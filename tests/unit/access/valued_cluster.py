@@ -23,6 +23,7 @@ import zstandard
 from click.testing import CliRunner
 
 from manager.leader.workers import workers
+from manager.moments.recording import describe_volume, record_moment
 from manager.releases import supervisor
 from pyswarm import api, objects, specs
 from pyswarm.api import methods
@@ -130,7 +131,7 @@ def decode(data):
     inner = []
     for word in set(re.findall(r"[A-Za-z0-9+/_-]{12,}", data)):
         with suppress(ValueError):
-            inner.append(decode(base64.urlsafe_b64decode(word + "==")))
+            inner.append(decode(base64.b64decode(word.replace("-", "+").replace("_", "/") + "==")))
     return "\n".join([unquote(data), *inner])
 
 
@@ -275,6 +276,9 @@ class ValuedCluster(Cluster):
             "shop"
         )  # variables without an author would limit a deploy to an operator's rights
         tx.put(replace(shop.repository, authors=shop.variables.authors))
+        data = tx.view.by_name(objects.Volume, "shop_data")
+        saved = replace(describe_volume(data, tx.now, snapshot="5" * 8), destination=data.spec.backup.to)
+        record_moment(tx.view, tx.put, "shop", "backup", [saved], now=tx.now)
         outside = f"http://{self.values['outside']}"
         settings = replace(
             tx.view.settings,
