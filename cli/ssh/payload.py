@@ -15,6 +15,8 @@ from collections.abc import Iterable, Mapping, Sequence
 from importlib import metadata
 from pathlib import Path
 
+from packaging.specifiers import SpecifierSet
+
 from cli.machine import scripts, setup
 from cli.ssh.checks import Facts, version_for
 from cli.ssh.firewall import Rule
@@ -56,7 +58,9 @@ class Wheels:
             may_fit = any(packing.fits(tag, facts.machine, facts.python) for tag in packing.tags(found))
             if may_fit and (wheel := self._pack(name, found)):
                 files.append(wheel)
-        pins = "".join(f"{name}=={found.version}\n" for name, found in needed.items())
+        pins = "".join(
+            f"{name}=={found.version}\n" for name, found in needed.items() if _supports(found, facts)
+        )
         return {"constraints.txt": pins.encode(), **{file.name: file.read_bytes() for file in files}}
 
     def _pack(self, name: str, found: metadata.Distribution) -> Path | None:
@@ -66,6 +70,13 @@ class Wheels:
         except (packing.Unpackable, FileNotFoundError):
             return None  # not installed by pip, or some files are missing: the server downloads it
         return self._packed[name]
+
+
+def _supports(found: metadata.Distribution, facts: Facts) -> bool:
+    """Return whether this version runs on every patch release of the server's Python. One pin that does not would make
+    the server drop them all."""
+    supported = SpecifierSet(found.metadata.get("Requires-Python", ""))
+    return facts.python is None or "{}.{}".format(*facts.python) in supported
 
 
 def _dependencies(requirements: Iterable[str]) -> dict[str, metadata.Distribution]:

@@ -294,6 +294,17 @@ def test_another_architecture_gets_pyswarm_and_the_versions_to_download(tmp_path
     assert all(f"Requires-Dist: {each}\n" in described for each in packing.requirements())
 
 
+def test_a_version_that_the_servers_python_cannot_install_is_not_pinned(tmp_path: Path, monkeypatch) -> None:
+    for name, python in (("new", ">=3.12"), ("patched", ">=3.11.5"), ("old", ">=3.11")):
+        (tmp_path / f"{name}-1.dist-info").mkdir()
+        (tmp_path / f"{name}-1.dist-info/METADATA").write_text(f"Version: 1\nRequires-Python: {python}\n")
+    monkeypatch.syspath_prepend(tmp_path)
+    monkeypatch.setattr(packing, "requirements", lambda: ["new", "patched", "old"])
+    wheels = payload.Wheels(tmp_path)
+    assert wheels.files_for(replace(FRESH, python=(3, 11)))["constraints.txt"] == b"old==1\n"
+    assert len(wheels.files_for(FRESH)["constraints.txt"].split()) == 3
+
+
 def test_dockers_default_socket_is_linked_only_if_it_is_free(tmp_path: Path) -> None:
     default, own = tmp_path / "docker.sock", tmp_path / "own.sock"
     link_default_socket(default, own)
