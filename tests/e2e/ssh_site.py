@@ -8,7 +8,6 @@ from __future__ import annotations
 import shlex
 import shutil
 import subprocess
-import sysconfig
 import tempfile
 from collections.abc import Sequence
 from functools import partial
@@ -17,6 +16,7 @@ from pathlib import Path
 from tests import ssh_connections
 from tests.e2e.cluster import until
 from tests.e2e.systemd_machine import SystemdMachine
+from tests.routines import downloads
 
 PASSWORD = "correct horse $battery"
 """The password of the user `ann`, who may use sudo on every server."""
@@ -124,7 +124,7 @@ class Site:
         )
         _call("chown", "-R", str(NOBODY), self.home)
         # `nobody` may have no access to the directories above the checkout and the environment.
-        for name, source in (("src", _CHECKOUT), ("lib", sysconfig.get_path("purelib"))):
+        for name, source in (("src", _CHECKOUT), ("lib", downloads.libraries())):
             (self.directory / name).mkdir()
             _call(*self._enter(), "mount", "--bind", "-o", "ro", source, self.directory / name)
         firewall = (

@@ -9,6 +9,7 @@ import socket
 import stat
 import subprocess
 import sys
+import sysconfig
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -21,6 +22,10 @@ from pyswarm.specs import ContainerSpec, ServiceMode, ServiceSpec, TaskSpec
 from tests.e2e.cluster import SLEEPER, Cluster, until
 
 pytestmark = [pytest.mark.e2e, pytest.mark.root]
+
+ROOT = Path(__file__).parents[2]
+REAL_PYTHON = Path(sys.executable).resolve()
+"""The environment's link may lead through a directory that only root can enter."""
 
 SLEEP = "command: [sleep, '1000']"
 
@@ -219,10 +224,12 @@ def non_node_environment(cluster: Cluster, directory: Path) -> dict[str, str]:
 
 
 def run(environment: dict[str, str], *arguments: str, nobody: bool = False) -> tuple[int, str]:
-    drop = ["setpriv", "--reuid=65534", "--regid=65534", "--clear-groups"] if nobody else []
-    python = sys.executable
+    python = [sys.executable]
+    if nobody:
+        python = ["setpriv", "--reuid=65534", "--regid=65534", "--clear-groups", str(REAL_PYTHON)]
+        environment = environment | {"PYTHONPATH": f"{ROOT}:{sysconfig.get_path('purelib')}"}
     result = subprocess.run(
-        [*drop, python, "-m", "cli.main", *arguments],
+        [*python, "-m", "cli.main", *arguments],
         env=environment,
         capture_output=True,
         text=True,
@@ -244,8 +251,10 @@ def test_no_cluster(shared: Cluster, tmp_path: Path) -> None:
 
 
 @pytest.mark.skipif(
-    not all(directory.stat().st_mode & stat.S_IXOTH for directory in Path(__file__).parents),
-    reason="only root can read this checkout",
+    not all(
+        directory.stat().st_mode & stat.S_IXOTH for directory in (ROOT, *ROOT.parents, *REAL_PYTHON.parents)
+    ),
+    reason="only root can read this checkout or this Python",
 )
 def test_no_root(shared: Cluster, tmp_path: Path) -> None:
     tmp_path.chmod(0o777)

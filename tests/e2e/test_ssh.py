@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import shutil
+import sys
 from collections.abc import Iterator
 from contextlib import closing
 
@@ -12,6 +13,7 @@ from pyswarm import __version__
 from tests.compose.differ import oracle
 from tests.e2e.cluster import busybox_context, until
 from tests.e2e.ssh_site import PASSWORD, Site, address_of, traces
+from tests.routines import downloads
 
 pytestmark = [pytest.mark.e2e, pytest.mark.root, pytest.mark.extended, pytest.mark.timeout(900)]
 
@@ -75,3 +77,15 @@ def test_three_commands_lead_from_an_ssh_key_to_a_served_page(site: Site) -> Non
     listed = site.run("docker", "-H", "ssh://root@server1", "node", "ls", "--format", "{{.Hostname}}")
     assert sorted(listed.split()) == ["server1", "server2"]
     assert first.run("readlink", "/var/run/docker.sock") == "/run/pyswarm/docker.sock\n"
+
+
+def test_a_client_installs_its_library_versions_on_a_server_with_another_python() -> None:
+    with closing(Site()) as site:
+        site.start(servers=1)
+        (server,) = site.servers
+        shutil.copytree(downloads.wheels(), site.share / "wheels")  # in place of a package index
+        settings = f"[global]\nno-index = true\nfind-links = {site.share}/wheels"
+        server.run("sh", "-c", 'echo "$0" > /etc/pip.conf', settings)
+        output = site.run("sudo", sys.executable, "-E", "-m", "cli.main", "init", "ssh://root@server1")
+        assert "Trying the other versions" not in output
+        assert "Ready" in server.run("/usr/local/bin/pyswarm", "node", "ls")

@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 import grp
 import subprocess
-import sys
 from pathlib import Path
 
 import pytest
@@ -17,6 +16,8 @@ pytestmark = pytest.mark.root
 
 GROUP = "nogroup"
 NOBODY = 65534
+PYTHON = "/usr/bin/python3"
+"""The tests' own Python may be in a directory that only root can enter."""
 ASK = (
     "import socket, sys\n"
     "s = socket.socket(socket.AF_UNIX); s.connect(sys.argv[1]); s.sendall(b'hello\\n')\n"
@@ -27,7 +28,7 @@ ASK = (
 async def ask(path: Path, gid: int, groups: str = "") -> subprocess.CompletedProcess[str]:
     """Connect as the user `nobody`, with the given group and supplementary groups, and send "hello"."""
     more = f"--groups={groups}" if groups else "--clear-groups"
-    command = ["setpriv", f"--reuid={NOBODY}", f"--regid={gid}", more, sys.executable, "-c", ASK, str(path)]
+    command = ["setpriv", f"--reuid={NOBODY}", f"--regid={gid}", more, PYTHON, "-c", ASK, str(path)]
     return await asyncio.to_thread(
         subprocess.run, command, capture_output=True, text=True, check=False, timeout=DEADLINE, cwd="/"
     )

@@ -3,11 +3,14 @@
 from __future__ import annotations
 
 import shutil
+import subprocess
 import sys
 import tempfile
 import tomllib
 from collections.abc import Sequence
 from pathlib import Path
+
+from uv import find_uv_bin
 
 from tests.e2e.versions import PREVIOUS_CODE, PREVIOUS_RELEASE
 from tests.machines.debian import CHECKOUT, Debian, base_system, cached, enter, run
@@ -42,12 +45,30 @@ def wheels(
     ]
 
     def download(directory: Path) -> None:
+        # pip would evaluate the requirements' markers for its own Python, whatever --python-version says.
+        resolved = subprocess.check_output(
+            [
+                *(
+                    find_uv_bin(),
+                    "pip",
+                    "compile",
+                    "--no-header",
+                    "--no-annotate",
+                    "--only-binary=:all:",
+                    "-",
+                ),
+                f"--python-version={debian.python}",
+                f"--python-platform={machine}-manylinux_2_{_GLIBC_MINOR}",
+                *(("--constraints", CONSTRAINTS) if constrained else ()),
+            ],
+            input="\n".join(requirements),
+            text=True,
+        )
         run(
-            *(sys.executable, "-m", "pip", "download"),
+            *(sys.executable, "-m", "pip", "download", "--no-deps"),
             *("--only-binary=:all:", f"--python-version={debian.python}"),
             *(f"--platform={platform}" for platform in platforms),
-            *(("--constraint", CONSTRAINTS) if constrained else ()),
-            *("--dest", directory, *requirements),
+            *("--dest", directory, *resolved.split()),
         )
 
     return cached(f"{debian}-wheels-{purpose}", (CONSTRAINTS, *requirements), download)

@@ -51,6 +51,19 @@ def wheels() -> Path:
     return _cached("wheels", [pyproject, constraints], download)
 
 
+def libraries() -> Path:
+    """Return the site-packages of an environment for the distribution's Python, with the checkout and pipx."""
+    constraints = ROOT / "constraints.txt"
+
+    def install(environment: Path) -> None:
+        _call(_PYTHON, "-m", "venv", "--without-pip", environment)
+        pip = (sys.executable, "-m", "pip", "--python", environment / "bin/python")
+        _call(*pip, "install", "--no-compile", "--constraint", constraints, "--editable", ROOT, "pipx")
+
+    sources = [ROOT / "pyproject.toml", ROOT / "pyswarm/__init__.py", constraints]
+    return next(_cached("libraries", sources, install).glob("lib/*/site-packages"))
+
+
 def image(reference: str) -> Path:
     """Return a directory with the image's `manifest.json`, and its blobs under their SHA-256 digests."""
     if reference in databases.IMAGES:
