@@ -49,9 +49,9 @@ CREATE_VENV = $(BIN)/python -m pip --version > /dev/null 2>&1 || $(PYTHON) -m ve
 
 JS_TOOLS := .venv/javascript/node_modules/.package-lock.json
 $(JS_TOOLS): scripts/javascript/package-lock.json
-	@command -v npm > /dev/null || { echo "npm is missing: apt-get install npm" >&2; exit 1; }
+	@command -v npm > /dev/null || { echo "npm is missing: install Node.js 26" >&2; exit 1; }
 	@mkdir -p .venv/javascript && cp scripts/javascript/package*.json .venv/javascript
-	cd .venv/javascript && npm ci --ignore-scripts --no-audit --no-fund
+	cd .venv/javascript && npm ci --engine-strict --ignore-scripts --no-audit --no-fund
 
 deb: ## Build a Debian package with pyswarm and its Python dependencies, for this machine's distribution (build/deb)
 	@packaging/deb.sh
@@ -120,14 +120,14 @@ static: .venv/installed-dev $(JS_TOOLS) site
 	$(BIN)/python scripts/generate_docs.py --check
 	$(BIN)/python -m tests.promises
 
-# Pin the newest versions of all dependencies in constraints.txt (use the oldest supported Python)
-constraints:
-	rm -rf .venv
-	$(PYTHON) -m venv .venv
-	$(BIN)/python -m pip install -q --disable-pip-version-check -e '.[dev]'
-	(grep '^#' constraints.txt; $(BIN)/python -m pip freeze --exclude-editable) > .venv/constraints.txt
-	sed -E '/^(cryptography|pyOpenSSL)==/s/$$/; sys_platform != "darwin" or platform_machine != "x86_64"/' \
-		.venv/constraints.txt > constraints.txt
+# Pin the newest versions of all dependencies in constraints.txt, for each supported Python and system.
+# Without the constraint, uv would hold cryptography back on every system, and not only on Intel Macs.
+constraints: .venv/installed-test
+	grep '^#' constraints.txt > .venv/constraints.txt
+	echo "cryptography>=49; sys_platform != 'darwin' or platform_machine != 'x86_64'" | \
+		$(BIN)/uv pip compile --universal --python-version 3.11 --extra dev --constraints - \
+		--no-header --no-annotate --no-emit-package pip pyproject.toml >> .venv/constraints.txt
+	mv .venv/constraints.txt constraints.txt
 
 format: .venv/installed-dev ## Format the code
 	$(BIN)/ruff format $(SOURCES)

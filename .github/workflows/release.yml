@@ -20,6 +20,9 @@ jobs:
       - name: Check that the tag names this version
         if: github.ref_type == 'tag'
         run: grep -xF "__version__ = \"${GITHUB_REF_NAME#v}\"" pyswarm/__init__.py
+      - uses: actions/setup-python@v6
+        with:
+          python-version-file: .python-version
       - run: make wheel
       - name: Install and run it
         run: |

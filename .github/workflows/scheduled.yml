@@ -22,11 +22,17 @@ jobs:
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
+      - uses: actions/setup-python@v6
+        with:
+          python-version-file: .python-version
+      - uses: actions/setup-node@v6
+        with:
+          node-version: 26
       - uses: mamba-org/setup-micromamba@v3
         with:
           micromamba-binary-path: /usr/local/bin/micromamba
           init-shell: none
-      - run: sudo --preserve-env=CI make ${{ matrix.target }} 2>&1 | tee "$RUNNER_TEMP/make.log"
+      - run: sudo --preserve-env=CI env "PATH=$PATH" make ${{ matrix.target }} 2>&1 | tee "$RUNNER_TEMP/make.log"
         shell: bash # sets pipefail
         timeout-minutes: 230 # leaves time to keep the logs
       - name: Collect the logs that failed tests left
@@ -52,7 +58,10 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-python@v6
         with:
-          python-version: "3.14" # measures with sys.monitoring, which hardly slows the tests
+          python-version-file: .python-version
+      - uses: actions/setup-node@v6
+        with:
+          node-version: 26
       - run: make coverage
       - run: .venv/bin/coverage report --format=markdown --skip-covered --sort=-miss >> "$GITHUB_STEP_SUMMARY"
         if: ${{ !cancelled() }}

@@ -7,34 +7,35 @@ from pathlib import Path
 import pytest
 from packaging.requirements import Requirement
 from packaging.specifiers import SpecifierSet
+from packaging.utils import canonicalize_name
 
 ROOT = Path(__file__).parents[2]
 LINES = [line for line in (ROOT / "constraints.txt").read_text().splitlines() if not line.startswith("#")]
-PINS = {line.partition(";")[0] for line in LINES}
+
+
+def select(lines: list[str], **environment: str) -> list[Requirement]:
+    return [each for each in map(Requirement, lines) if not each.marker or each.marker.evaluate(environment)]
 
 
 @pytest.mark.parametrize("python", ["3.11.2", "3.13.5"], ids=["Debian 12", "Debian 13"])
 def test_the_installed_pins_support(python: str) -> None:
+    pins = {f"{pin.name}{pin.specifier}" for pin in select(LINES, python_full_version=python)}
     unsupported = [
         each.name
         for each in distributions()
-        if f"{each.name}=={each.version}" in PINS
+        if f"{canonicalize_name(each.name)}=={each.version}" in pins
         and python not in SpecifierSet(each.metadata.get("Requires-Python", ""))
     ]
-    assert not unsupported, "run `make constraints` with the oldest supported Python"
+    assert not unsupported, "run `make constraints`"
 
 
 @pytest.mark.parametrize(
     ("system", "machine"), [("linux", "x86_64"), ("darwin", "arm64"), ("darwin", "x86_64")]
 )
 def test_the_pins_meet_the_projects_requirements(system: str, machine: str) -> None:
-    def select(lines: list[str]) -> list[Requirement]:
-        platform = {"sys_platform": system, "platform_machine": machine}
-        return [
-            entry for entry in map(Requirement, lines) if not entry.marker or entry.marker.evaluate(platform)
-        ]
-
-    versions = {pin.name.lower(): str(pin.specifier).removeprefix("==") for pin in select(LINES)}
-    for required in select(tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]["dependencies"]):
-        if version := versions.get(required.name.lower()):
+    platform = {"sys_platform": system, "platform_machine": machine}
+    versions = {pin.name: str(pin.specifier).removeprefix("==") for pin in select(LINES, **platform)}
+    project = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]
+    for required in select(project["dependencies"], **platform):
+        if version := versions.get(canonicalize_name(required.name)):
             assert version in required.specifier, required

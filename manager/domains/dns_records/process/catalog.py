@@ -8,7 +8,6 @@ import argparse
 import difflib
 import pkgutil
 from collections.abc import Mapping
-from importlib.metadata import distribution
 from typing import Any
 
 from lexicon._private import discovery, providers
@@ -32,8 +31,7 @@ def typed_options(name: str, options: Mapping[str, str]) -> Mapping[str, object]
         raise Refused(
             "there is no such provider" + (f": did you mean {' or '.join(similar)}?" if similar else "")
         )
-    # `find_providers` would read the package's metadata again for each provider.
-    if not discovery._resolve_requirements(name, distribution("dns-lexicon")):  # pyright: ignore[reportPrivateUsage]
+    if discovery.find_missing_extras(name):
         raise Refused(
             f"it needs more libraries: install dns-lexicon[{name}] in pyswarm's environment on every manager"
         )
