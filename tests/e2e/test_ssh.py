@@ -85,7 +85,7 @@ def test_a_client_installs_its_library_versions_on_a_server_with_another_python(
         (server,) = site.servers
         shutil.copytree(downloads.wheels(), site.share / "wheels")  # in place of a package index
         settings = f"[global]\nno-index = true\nfind-links = {site.share}/wheels"
-        server.run("sh", "-c", 'echo "$0" > /etc/pip.conf', settings)
+        server.run("sh", "-c", 'mkdir -p ~/.config/pip && echo "$0" > ~/.config/pip/pip.conf', settings)
         output = site.run("sudo", sys.executable, "-E", "-m", "cli.main", "init", "ssh://root@server1")
         assert "Trying the other versions" not in output
         assert "Ready" in server.run("/usr/local/bin/pyswarm", "node", "ls")
