@@ -22,7 +22,7 @@ HIDDEN = "(hidden)"
 """Stands for a value. An empty value stays empty."""
 
 SHOWN: Mapping[type, str] = {
-    specs.ServiceSpec: "name rebalance standalone",
+    specs.ServiceSpec: "name rebalance standalone ended",
     specs.ServiceMode: "kind",
     specs.UpdateConfig: "failure_action order",
     specs.EndpointSpec: "mode",

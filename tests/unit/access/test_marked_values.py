@@ -118,19 +118,20 @@ SETTINGS = """
 """The Compose attributes that plans show: they name or address something."""
 
 WITHOUT_VALUES = """
-    accepted_risks action after allow alphabet backup_group basic_auth build_node built_images code commit
-    commit_author compose_files copy_to csr directory domain edited ended env_files external_addrs files format
-    generated generated_variables git_attempt git_given hold_task host id idempotency_key issuer key kind manifest
-    message name node node_id node_ids nodes path paused previews profiles recipe_variables ref release_task
-    resolve_image restored_services role root route secret secret_variables service services sign_in skipped_steps
-    snapshot source stack stacks state stored_variables task tasks tls to topics trigger unbuilt_images unset user
-    variable_files verb volumes working_dir
+    accepted_risks action after allow alphabet backup_group basic_auth build_node built_images cause code commit
+    commit_author compose_files copy_to csr definition directory domain edited ended env_files external_addrs files
+    format generated generated_variables git_attempt git_given goal hold_task host id idempotency_key issuer key kind
+    manifest message moment name node node_id node_ids nodes older_files path paused previews profiles
+    recipe_variables ref release_task resolve_image restored_services role root route scratch secret secret_variables
+    service services sign_in skipped_steps snapshot source source_stack stack stacks state stored_variables task tasks
+    tls to topics trigger unbuilt_images unset user variable_files verb volume volumes working_dir
 """
 """The names of the requests' text fields that hold no value."""
 UNMARKED = {
     "pyswarm writes it": "Argument.value Part.text Reason.text Release.build_log Release.git_notes "
     "Release.git_warnings ServiceSpec.asked Mount.bundle",
     "it only passes through to or from a node": "BundleChunk.data ExecInputMessage.data NodeCommand.data",
+    "the leader takes only the labels that say where kept data is from": "RefillRequest.labels",
     "`mill` has one, which its git job sends": "ServiceSpec.pre_deploy",
     "viewers read labels that no variable went into": "NodeSpec.labels ClusterSpec.labels",
     "this cluster cannot take it; test_values.py has its rule": "AcmeSettings.directory ExternalCA.url "
