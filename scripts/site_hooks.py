@@ -13,6 +13,9 @@ from mkdocs.structure.pages import Page
 
 ROOT = Path(__file__).resolve().parents[1]
 MERMAID = "assets/mermaid.js"
+DIAGRAM = '<pre class="mermaid"><code>'
+DIAGRAM_STYLE = '%%{init: {"theme": "default", "look": "classic"}}%%\n'
+"""The site's colors apply only to this style. Mermaid's usual one keeps light backgrounds in the dark scheme."""
 # The site's files from outside docs/, by their path in the site.
 OUTSIDE_DOCS = {
     "overview.md": "README.md",
@@ -59,7 +62,8 @@ def translate_links(markdown: str, page: Page, config: MkDocsConfig, files: File
 def on_page_content(html: str, page: Page, config: MkDocsConfig, files: Files) -> str:
     # Forges need `\|` in a table even within code, where Python-Markdown keeps the backslash.
     html = TABLE_CELL.sub(lambda cell: cell[0].replace(r"\|", "|"), html)
-    if 'class="mermaid"' not in html:
+    if DIAGRAM not in html:
         return html
+    html = html.replace(DIAGRAM, DIAGRAM + DIAGRAM_STYLE)
     # Without our copy of Mermaid, the theme would fetch it from a CDN.
     return f'{html}<script src="{files.src_uris[MERMAID].url_relative_to(page.file)}"></script>'
