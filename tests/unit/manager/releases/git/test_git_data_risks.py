@@ -46,7 +46,7 @@ def files(db, volume=None, **others):
         (
             files(postgres(16)),
             files(postgres(16), {"name": "blog_data"}),
-            "has the data of stack blog",
+            "would write to volume blog_data",
             "foreign-volume-written",
         ),
     ],
@@ -55,7 +55,7 @@ def test_a_commit_waits_for_a_user(swarm, repository, project, monkeypatch, befo
     write(project, {"db": postgres(16)}, volumes={"data": {}})
     swarm("stack", "deploy", "-p", "blog")
     repository.push("First", before)
-    connect(swarm, repository)
+    connect(swarm, repository, "--privileged")  # any other commit cannot name the volume of stack blog
     report_content(swarm, "shop_db", DATA, POSTGRES_16)
     running = specs(swarm)
     push_and_wait(swarm, repository, after)
