@@ -434,6 +434,32 @@ def test_mongodb_is_copied_with_its_users(deploy):
 
 
 @pytest.mark.extended
+@pytest.mark.parametrize("image", ["mysql:8.4", "mariadb:11.8", "mongo:8.0"])
+def test_a_refresh_leaves_only_stagings_passwords(shared, deploy, image):
+    shop, staging = (
+        deploy(name, image, {"MYSQL_ROOT_PASSWORD": name}).wait() for name in ("shop", "staging")
+    )
+    is_mongo = shop.engine == "mongo"
+    for server, user in ((shop, "reader"), (shop, "worker"), (staging, "worker")):
+        name = server.stack
+        if is_mongo:
+            server.query(
+                f"db.getSiblingDB('admin').createUser({{user: '{user}', pwd: '{name}', roles: ['root']}})"
+            )
+        else:
+            grant = f"CREATE USER {user} IDENTIFIED BY '{name}'; GRANT SELECT ON *.* TO {user}"
+            server.query(grant, user="root", password=name)
+    shop.query("db.t.insertOne({name: 'Zoë'})" if is_mongo else ROWS)
+
+    shared.cli("stack", "restore", "staging", "--from", "shop", "--accept", "data-replaced")
+
+    read = "print(db.t.findOne().name)" if is_mongo else NAMES
+    assert staging.wait().query(read)[0] == staging.query(read, user="worker", password="staging")[0] == "Zoë"
+    for user, password in (("shop", shop.password), ("reader", "shop"), ("worker", "shop"), ("root", "shop")):
+        assert staging.try_query(read, user=user, password=password).returncode
+
+
+@pytest.mark.extended
 def test_mongodb_without_any_variable_is_loaded(shared, deploy, tmp_path):
     shop = deploy("shop", "mongo:7.0", dict.fromkeys(variables_of("mongo", "shop"), ""))
     tool = ("exec", "--interactive", "shop_db")
