@@ -103,6 +103,11 @@ def _add_extension(layer: Layer, major: str, name: str) -> None:
     root = packages.from_debian(f"postgresql-{major}-{name}", {"15": "bookworm", "17": "trixie"}[major])
     for file in (root / f"usr/lib/postgresql/{major}/lib").glob(f"{name}*.so"):
         layer.copy(file, f"/{file.relative_to(root)}")
+    if name == "timescaledb":  # it needs its release's C library, with which the other programs run too
+        for file in (*root.glob("usr/lib/*/lib[cm].so.6"), *root.glob("usr/lib/*/ld-linux*.so.?")):
+            layer.copy(file, f"/{file.relative_to(root / 'usr')}")
+        for loader in root.glob("usr/lib64/ld-linux*"):
+            layer.copy(next(root.glob(f"usr/lib/*/{loader.name}")), f"/lib64/{loader.name}")
     share = f"/usr/share/postgresql/{major}" if major == "15" else f"/usr/lib/postgresql/{major}/share"
     for file in (root / f"usr/share/postgresql/{major}/extension").glob(f"{name}*"):
         layer.copy(file, f"{share}/extension/{file.name}")
