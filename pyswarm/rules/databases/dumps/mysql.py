@@ -7,6 +7,7 @@ from functools import partial
 
 from pyswarm.errors import Invalid
 from pyswarm.rules.databases.dumps.loading import Edit, Load
+from pyswarm.rules.databases.dumps.mariadb_history import EndEdit, moves_end
 from pyswarm.rules.databases.dumps.scripts import Tools
 
 _LOGIN = r"""
@@ -279,7 +280,11 @@ def _changed_definer(load: Load) -> tuple[re.Pattern[bytes], bytes] | None:
 
 
 def _make_edit(load: Load) -> Edit | None:
-    return _Edit(load) if load.renamed or _changed_definer(load) or not load.dump.is_framed else None
+    names = _Edit(load) if load.renamed or _changed_definer(load) or not load.dump.is_framed else None
+    if not moves_end(load):
+        return names
+    ends = EndEdit()
+    return (lambda lines: ends(names(lines))) if names else ends
 
 
 _tools = partial(

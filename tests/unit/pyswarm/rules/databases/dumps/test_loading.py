@@ -54,6 +54,31 @@ def test_another_engine_and_an_earlier_series_are_refused(engine, version, cause
         check_fit(dump, DumpHeader(engine=engine, version=version), "db")
 
 
+@pytest.mark.parametrize(
+    ("version", "end"), [("11.4.5", "2038-01-19 03:14:07"), ("11.8.2", "2106-02-07 06:28:15")]
+)
+def test_mariadbs_current_rows_stay_current(version, end):
+    old = "'2038-01-19 03:14:07.999999'"
+    switch = "\n/*M!101100 SET @@session.system_versioning_insert_history={} */;".format
+    parts = [
+        "\nCREATE TABLE `t` (\n  `a,` text,",
+        "\n  `e` timestamp(6) GENERATED ALWAYS AS ROW END,\n  `due` datetime(6)\n);",
+        f"{switch(1)}\nINSERT INTO `t` VALUES ('\\',(',END,{old}),\n('a very lo",
+        f"ng line',END,{old});{switch('@old_value')}",
+        "\nCREATE TABLE `u` (\n  `e` datetime(6)\n);",
+        f"{switch(1)}\nINSERT INTO `u` (`e`, row_start, row_end) VALUES\n({old},'',END),(1,'',END);",
+        f"{switch('@old_value')}\nINSERT INTO `plain` VALUES (1,{old},{old});",
+    ]
+    load = load_of(server("mariadb", "a", version="10.11.6"), server("mariadb", "a", version=version))
+    apply = TOOLS["mariadb"].make_edit(load) or bytes
+
+    def with_end(text, value):
+        return text.replace(",END", f",{value}").encode()
+
+    edited = b"".join(apply(with_end(part, old)) for part in parts)
+    assert edited == with_end("".join(parts), f"'{end}.999999'")
+
+
 def test_mongodb_takes_only_its_own_series():
     dump = DumpHeader(engine="mongodb", version="7.0.14")
     check_fit(dump, DumpHeader(engine="mongodb", version="7.0.2"), "db")
