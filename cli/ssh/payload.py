@@ -75,7 +75,7 @@ class Wheels:
 def _supports(found: metadata.Distribution, facts: Facts) -> bool:
     """Return whether this version runs on every patch release of the server's Python. One pin that does not would make
     the server drop them all."""
-    supported = SpecifierSet(found.metadata.get("Requires-Python", ""))
+    supported = SpecifierSet(",".join(found.metadata.get_all("Requires-Python", [])))
     return facts.python is None or "{}.{}".format(*facts.python) in supported
 
 
