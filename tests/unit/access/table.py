@@ -98,6 +98,7 @@ RPCS = (
     Rpc("+ + ? + + - -", "Control.Moments", api.MomentsRequest(stack="shop")),
     Rpc("- + - + + - -", "Control.PlanRestore", api.PlanRestoreRequest(stack="shop", goal="undo"),
         fails="nothing to undo"),
+    Rpc("- + - + + - -", "Control.RefillVolumes", api.RefillRequest(action="abandon", id="a" * 8, stack="shop")),
     Rpc("- + - + + - -", "Control.Download", api.DownloadRequest(code=api.RestoredCode(stack="shop", revision=1))),
     Rpc("- ? - ? ? - -", "Control.Download",
         api.DownloadRequest(code=api.RestoredCode(stack="shop"), volume="shop_spare", scratch="shop_spare")),
