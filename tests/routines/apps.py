@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import copy
 import itertools
 import json
 import time
@@ -122,7 +123,7 @@ class App(ABC):
 
     async def add_record(self) -> str:
         record = f"record-{next(self._record_numbers)}"
-        await self._store(record)
+        await self.store(record)
         self.acknowledged[record] = time.time()
         return record
 
@@ -137,7 +138,7 @@ class App(ABC):
     async def stored_records(self) -> set[str]: ...
 
     @abstractmethod
-    async def _store(self, record: str) -> None: ...
+    async def store(self, record: str) -> None: ...
 
     async def _fetch(self, path: str, data: object = None) -> str:
         return await self._browser.fetch(self.url + path, data)
@@ -189,7 +190,7 @@ class Blog(App):
         files = (await self.about())["uploads"]
         return {files[row["post_title"]] for row in rows if row["post_title"] in files}
 
-    async def _store(self, record: str) -> None:
+    async def store(self, record: str) -> None:
         """The author opens each upload, because on a full disk WordPress acknowledges an empty file."""
         upload = await self._call(
             "wp.uploadFile", {"name": f"{record}.txt", "type": "text/plain", "bits": record.encode()}
@@ -222,6 +223,8 @@ class Shop(App):
     def __init__(self, laptop: Laptop, browser: Browser, directory: Path) -> None:
         super().__init__(laptop, browser, directory)
         self._last_migration = "0001_initial"
+        self._attached: set[str] | None = None
+        """The orders that were placed with a file. None while the app takes no files."""
         laptop.replace(
             directory / "app/shop/wsgi.py", "\napplication", "import time\ntime.sleep(10)\napplication"
         )
@@ -246,6 +249,20 @@ class Shop(App):
             self.write(name, text)
         return version
 
+    @contextmanager
+    def trying_release(self, *, also: str = "SELECT 1", shell: str = "true") -> Iterator[str]:
+        """Yield the number of a version that is in the project only meanwhile. Its migration first runs these."""
+        previous, old_version = self._last_migration, self._laptop.read(self.directory / "app/VERSION")
+        version = self.next_version()
+        ((name, code),) = self._migration(version).items()
+        steps = f"migrations.RunSQL({also!r}), migrations.RunPython(lambda *_: os.system({shell!r}))"
+        self.write(name, f"import os\n{code}    operations[:0] = [{steps}]\n")
+        self.write("app/VERSION", version)
+        yield version
+        self._laptop.run(f"rm {name}", self.directory)
+        self.write("app/VERSION", old_version)
+        self._last_migration = previous
+
     def _migration(self, version: str) -> dict[str, str]:
         previous, self._last_migration = self._last_migration, f"{version:0>4}_order"
         statement = f"INSERT INTO shop_order (name, confirmed) VALUES ('migration-{version}', true)"
@@ -260,8 +277,33 @@ class Shop(App):
     async def stored_records(self) -> set[str]:
         return set(json.loads(await self._fetch("/orders"))["orders"])
 
-    async def _store(self, record: str) -> None:
+    async def store(self, record: str) -> None:
+        if self._attached is not None:
+            await self._fetch(f"/orders/{record}/attachment", record.encode())
+            self._attached.add(record)
         await self._fetch("/orders", {"name": record})
+
+    def begin_attachments(self) -> None:
+        self._attached = set()
+        self.pages_need, self.records_need = ("web",), (*self.records_need, "web")
+        for visitor in self.visitors:
+            visitor.needs = (*visitor.needs, "web")
+
+    async def attachment(self, record: str) -> str:
+        """Fails without the order's row, or without its file."""
+        return await self._fetch(f"/orders/{record}/attachment")
+
+    async def broken_attachments(self) -> set[str]:
+        """Return the orders whose file is missing or wrong."""
+        orders = await self.stored_records()
+        files = json.loads(await self._fetch("/attachments"))
+        return {order for order in orders & (self._attached or set()) if files.get(order) != order}
+
+    def at(self, url: str) -> Shop:
+        """Return the app as visitors of another stack see it."""
+        other = copy.copy(self)
+        other.url = url
+        return other
 
     async def receipt(self, record: str) -> str:
         """Fails until Celery has confirmed the order."""
@@ -290,7 +332,7 @@ class Chat(App):
     async def stored_records(self) -> set[str]:
         return set(json.loads(await self._fetch("/messages")))
 
-    async def _store(self, record: str) -> None:
+    async def store(self, record: str) -> None:
         async with self._socket_lock:  # a routine may add a record while the visitor does
             await self._connect_and_send(record)
 

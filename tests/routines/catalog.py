@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection
 
-from tests.routines import daily_work, data, releases, servers
+from tests.routines import daily_work, data, recovery, releases, servers
 from tests.routines.playing import Routine, in_projects
 
 _START = (
@@ -45,6 +45,13 @@ ROUTINES = (
     Routine("reboot", servers.reboot_without_drain, needs=["volume-move"]),
     Routine("drain", servers.drain_and_reboot),
     Routine("reboot-all", servers.reboot_all),
+    Routine("attachments", in_projects(recovery.add_attachments, ["shop"])),
+    Routine("undo-release", in_projects(recovery.undo_release, ["shop"]), needs=["attachments"]),
+    Routine("refresh-staging", in_projects(recovery.refresh_staging, ["shop"]), needs=["attachments"]),
+    Routine("database-apart", in_projects(recovery.move_database_apart, ["shop"]), needs=["attachments"]),
+    Routine("point-in-time", in_projects(recovery.save_log, ["shop"]), needs=["backup", "attachments"]),
+    Routine("undo-delete", in_projects(recovery.undo_delete, ["shop"]), needs=["point-in-time"]),
+    Routine("lost-database", recovery.restore_lost_server, needs=["point-in-time", "database-apart"]),
     Routine("named-volume", in_projects(data.name_anonymous_volume, ["blog", "shop"])),
     Routine("failover-setting", in_projects(data.turn_on_failover), needs=["named-volume"]),
     Routine("bigger-server", servers.move_to_bigger_server),

@@ -14,6 +14,7 @@ from tests.routines.shells import Project
 NEW_PASSWORD = "it's $new"
 _FIRST_NOTES = ("generates and stores", "anonymous volume")
 _CLUSTER_CA = "pyswarm domain ca"
+STAGING_NOTES = (*_FIRST_NOTES, _CLUSTER_CA)
 
 
 def deploy(project: Project) -> None:
@@ -128,7 +129,7 @@ def change_password(shop: Project) -> None:
 
 def copy_to_staging(shop: Project) -> None:
     """Staging has a password of its own, which must still work after the load."""
-    shop.may_warn(*_FIRST_NOTES, _CLUSTER_CA)
+    shop.may_warn(*STAGING_NOTES)
     shop.may_accept("data-replaced")
     records = shop.stored_records()
     shop.follow("Make a staging copy", {"8081": "8083"})
@@ -136,15 +137,15 @@ def copy_to_staging(shop: Project) -> None:
     browser.call(browser.fetch(orders, {"name": "trial"}))
     assert {*records, "trial"} <= set(json.loads(browser.call(browser.fetch(orders)))["orders"])
     assert "trial" not in shop.stored_records()
-    _delete_stack(shop, "staging")
+    delete_stack(shop, "staging")
 
 
 def remove(project: Project) -> None:
     project.lab.browser.call(project.app.close_to_visitors())
-    _delete_stack(project, project.app.name)
+    delete_stack(project, project.app.name)
 
 
-def _delete_stack(project: Project, stack: str) -> None:
+def delete_stack(project: Project, stack: str) -> None:
     project.may_accept("stack-data-deleted")  # a terminal would ask
     (remove_stack,) = project.commands("Delete an app and its data", {"staging": stack})
     project.run(f"{remove_stack} --accept stack-data-deleted")

@@ -9,6 +9,7 @@ from contextlib import ExitStack, closing, contextmanager
 from dataclasses import dataclass, field
 from pathlib import Path
 
+from pyswarm.api import LogRange
 from pyswarm.client import Client
 from pyswarm.objects import Node, NodeState, Service, StackRevision, Task, TaskState, Volume
 from pyswarm.rules.tasks.states import is_job, updating
@@ -95,8 +96,14 @@ class Lab:
         """Ask a manager directly, which costs the busy machine much less than a command would."""
         if not self.managers:
             return State()
+        return self.browser.call(_read_state(self._socket()))
+
+    def log_ranges(self, stack: str) -> Sequence[LogRange]:
+        return self.browser.call(_read_log_ranges(self._socket(), stack))
+
+    def _socket(self) -> Path:
         machine = next(machine for machine in map(self.machine, self.managers) if machine.is_on)
-        return self.browser.call(_read_state(Path(f"/proc/{machine.pid}/root/run/pyswarm/pyswarm.sock")))
+        return Path(f"/proc/{machine.pid}/root/run/pyswarm/pyswarm.sock")
 
     def save_logs(self) -> None:
         shutil.rmtree(LOGS, ignore_errors=True)
@@ -115,6 +122,11 @@ async def _read_state(socket: Path) -> State:
     async with Client.local(socket) as client:
         lists = (client.nodes(), client.services(), client.tasks(), client.volumes(), client.revisions())
         return State(*await asyncio.gather(*lists))
+
+
+async def _read_log_ranges(socket: Path, stack: str) -> Sequence[LogRange]:
+    async with Client.local(socket) as client:
+        return (await client.moments(stack)).ranges
 
 
 @contextmanager
