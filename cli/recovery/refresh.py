@@ -75,7 +75,7 @@ def _show_plan(plan: RefreshPlan, request: PlanRefreshRequest) -> None:
     )
     steps = (
         ("Stops {} for the switch, once the data is ready.", plan.stopped),
-        ("Runs the pre_deploy command of {}.", plan.migrating),
+        ("Runs the migration of {}.", plan.migrating),
         ("Pauses {} until `pyswarm service resume`.", plan.jobs),
     )
     lines += [f"  {text.format(', '.join(names))}" for text, names in steps if names]

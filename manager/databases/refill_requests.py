@@ -20,7 +20,7 @@ from manager.databases.refills import (
     volumes_of_refill,
     with_refill,
 )
-from manager.databases.refreshes import pause_jobs
+from manager.databases.refreshes import pause_jobs, repeat_steps
 from manager.mounts import replica_volumes
 from manager.services.desired import update_service
 from manager.volumes import copies as volume_copies
@@ -212,6 +212,7 @@ def _commit(tx: Transaction, subject: Subject, refill: Refill, request: RefillRe
     if refill.source_stack:
         pause_jobs(tx, refill.stack)
         hold_for_migration(tx, refill.stack)
+        refill = replace(refill, paused=(*refill.paused, *repeat_steps(tx, refill.stack)))
     mark = len(tx.changes)
     if subject.service:
         if bool(refill.created) != bool(request.job) or (request.job and len(refill.volumes) > 1):

@@ -1,4 +1,4 @@
-"""The rules for a refill that gives a stack a copy of another's data: who may ask, its risk, and its jobs' pause."""
+"""The rules for a refill that gives a stack a copy of another's data: who may ask, its risk, its jobs and its steps."""
 
 from __future__ import annotations
 
@@ -10,10 +10,12 @@ from manager.core.planner import Transaction
 from manager.core.staged import Staged
 from manager.core.state import View
 from manager.services.schedules import set_paused
+from manager.tasks.slots import ServiceContext, create, group
 from pyswarm.errors import Invalid, NoSuchObject, PermissionDenied
 from pyswarm.objects import Reason, Service, Volume
 from pyswarm.plumbing.grouping import group_by
-from pyswarm.rules.tasks.states import live
+from pyswarm.rules.services.steps import find_steps
+from pyswarm.rules.tasks.states import live, of_service
 from pyswarm.rules.volumes.volume_owners import display_name
 from pyswarm.status.risks import RiskCode, new_risk
 
@@ -44,6 +46,27 @@ def pause_jobs(tx: Transaction, stack: str) -> None:
         if (job := service.job_status) and any(map(live, tx.view.tasks_of_service(service.id))):
             ended = replace(job, timed_out=job.iteration, ended_iteration=job.iteration, ended_at=tx.now)
             tx.put(replace(service, job_status=ended))
+
+
+def list_steps(view: View, stack: str) -> list[Service]:
+    """Return the stack's services whose completion others await, which is how a Compose file migrates."""
+    services = [service for service in view.stack(stack).members(Service) if not service.pending_delete]
+    names = find_steps(service.spec for service in services)
+    return [s for s in services if s.spec.name in names and s.spec.cron is None and not s.spec.stopped]
+
+
+def repeat_steps(tx: Transaction, stack: str) -> list[str]:
+    """Give each step a new run, and return their ids. They have completed only on the data that is replaced."""
+    steps = list_steps(tx.view, stack)
+    for step in steps:
+        if job := step.job_status:
+            tx.put(replace(step, job_status=replace(job, iteration=job.iteration + 1, last_execution=tx.now)))
+            continue
+        context = ServiceContext(tx.view, step, tx.now)
+        for slot in group(of_service(step, tx.view.tasks_of_service(step.id))).values():
+            if slot.tasks and not slot.live:
+                tx.put(create(context, slot))
+    return [step.id for step in steps]
 
 
 def find_refreshed_stacks(staged: Staged) -> Iterator[Reason]:

@@ -9,6 +9,7 @@ from dataclasses import replace
 from manager import query
 from manager.core.state import View
 from manager.databases.refill_targets import is_on_one_node
+from manager.databases.refreshes import list_steps
 from manager.moments.recording import list_binds
 from manager.releases.contents import services_of
 from manager.volumes.copies import list_writers
@@ -56,7 +57,7 @@ def plan_refresh(view: View, stack: str, source: str, past: RestorePlan | None) 
     _require_databases(view, stack, source, volumes)
     if not volumes:
         raise Invalid(f"no volume of stack {stack} has the name of one with data in stack {source}")
-    services = services_of(view, stack)
+    services, steps = services_of(view, stack), list_steps(view, stack)
     return RefreshPlan(
         stack=stack,
         source=source,
@@ -64,7 +65,7 @@ def plan_refresh(view: View, stack: str, source: str, past: RestorePlan | None) 
         volumes=tuple(volumes),
         unmatched=tuple(unmatched),
         stopped=tuple(s.spec.name for s in services if can_pause(s.spec) and not is_job(s)),
-        migrating=tuple(s.spec.name for s in services if s.spec.pre_deploy),
+        migrating=tuple(s.spec.name for s in services if s.spec.pre_deploy or s in steps),
         jobs=tuple(s.spec.name for s in view.stack(stack).members(Service) if s.spec.cron),
     )
 

@@ -65,7 +65,7 @@ class RefreshPlan(Message):
     stopped: tuple[str, ...] = ()
     """The names of the services that stop during the switch."""
     migrating: tuple[str, ...] = ()
-    """Those that have a `pre_deploy` command."""
+    """Those that have a `pre_deploy` command, or whose completion others await."""
     jobs: tuple[str, ...] = ()
     """Those that have a schedule, which is paused."""
     warnings: tuple[str, ...] = ()

@@ -12,7 +12,9 @@ from pyswarm.status.risks import RISK_NAMES
 from tests.routines.visitors import Visit, longest_outage
 
 Kind = Literal["step", "requests", "writes", "restarts", "warning", "risk", "alarm"]
-_WARNING = re.compile(r"^(?:warning|note(?!: took a checkpoint))\b.*(?:\n +.*)*", re.MULTILINE | re.IGNORECASE)
+_WARNING = re.compile(
+    r"^(?:warning|note(?!: took a checkpoint))\b.*(?:\n +.*)*", re.MULTILINE | re.IGNORECASE
+)
 """A checkpoint is a usual step of a deploy. One that is missing, or that leaves data out, counts."""
 _ACCEPTANCE = re.compile(r"--accept[ =]([a-z,-]+)|(--yes)\b")
 

@@ -13,7 +13,7 @@ from pyswarm.api import LEASE, RefillRequest
 from pyswarm.identity.one_off import one_off
 from pyswarm.objects import Volume
 from pyswarm.rules.tasks.states import running
-from pyswarm.specs import STACK_LABEL
+from pyswarm.specs import STACK_LABEL, Dependency
 
 STAGING = {STACK_LABEL: "staging"}
 
@@ -81,6 +81,22 @@ def test_the_app_waits_for_its_migration_however_long_that_takes(stage):
     assert list_running(stage) == {"db", "web-migration"}
 
     stage.do("complete web-migration.1")
+    assert list_running(stage) == {"db", "web"}
+
+
+@pytest.mark.parametrize("mode", ["", "mode=job"])
+def test_a_step_runs_again_on_the_new_data_before_the_app_starts(stage, mode):
+    stage.do(f"create migrate image=web:1 restart.condition=none {mode}", "complete migrate.1")
+    step, web = map(stage.view.service_named, ("migrate", "web"))
+    stage._put(replace(step, spec=replace(step.spec, labels=STAGING)))
+    awaited = Dependency(service="migrate", condition="service_completed_successfully")
+    stage._put(replace(web, spec=replace(web.spec, pre_deploy=(), depends_on=(awaited,))))
+    refresh(stage, "stop")
+    send(stage, "commit")
+    stage.tick(3 * HOLD)
+    assert list_running(stage) == {"db", "migrate"}
+
+    stage.do("complete migrate.1")
     assert list_running(stage) == {"db", "web"}
 
 
