@@ -149,8 +149,10 @@ class Client:
         PermissionDenied if this user cannot access it. With `at_once`, unary (non-streaming) calls block instead of
         using an event loop (see `sync_grpc`)."""
         try:
-            exists = socket.exists()
-        except PermissionError:
+            socket.stat()  # since Python 3.14, `exists` is False for a directory that this user cannot enter
+        except OSError as error:
+            exists = isinstance(error, PermissionError)
+        else:
             exists = True
         if exists and not os.access(socket, os.R_OK | os.W_OK):
             from pyswarm.host.nodeconfig import SOCKET_GROUP
