@@ -15,6 +15,7 @@ from pyswarm.host import supervisor
 from pyswarm.objects import NodeState
 from tests.databases import images
 from tests.e2e.cluster import until
+from tests.e2e.lab_cluster import LabCluster
 from tests.e2e.test_backup_round_trip import PASSWORD, destroy_and_restore, lab
 
 pytestmark = [pytest.mark.e2e, pytest.mark.root, pytest.mark.extended, pytest.mark.timeout(1200)]
@@ -94,7 +95,7 @@ def test_each_history_stays_reachable_through_faults(tmp_path: Path) -> None:
     secret, share = tmp_path / "restic.env", tmp_path / "share"
     secret.write_text(PASSWORD)
     (tmp_path / "compose.yml").write_text(STACK)
-    with lab(1) as swarm:
+    with LabCluster("k", 1, 1) as swarm:
         leader, worker = swarm.lab.machines
         status = partial(log_status, leader)
 
