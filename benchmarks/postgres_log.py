@@ -32,7 +32,7 @@ IMAGE = "postgres:15"
 MEGABYTES_PER_SCALE = 15.7
 PGBENCH_SCALE = 10
 PASSWORD = "RESTIC_PASSWORD=bench\n"
-RATE, MEMORY = "transactions per second", "peak MB"
+RATE, PEAK, LEAST = "transactions per second", "peak MB", "least MB"
 STACK = f"""
 name: bench
 services:
@@ -103,15 +103,16 @@ class Database:
         self._set_log(is_on=has_log)
         self._sql("CHECKPOINT")
         daemons = [self._cluster.pid(name) for name in ("manager", "agent")]
-        container, peak = self._root_of("db") / "proc", 0
+        container, megabytes = self._root_of("db") / "proc", list[float]()
         with ThreadPoolExecutor() as pool:
             output = pool.submit(self._pgbench, seconds)
             while not wait([output], 0.1).done:
                 processes = [*container.glob("[0-9]*"), *(p for pid in daemons for p in list_family(pid))]
-                peak = max(peak, sum(map(resident_bytes, processes)))
+                megabytes.append(sum(map(resident_bytes, processes)) / 1e6)
         if has_log:
             assert self._log_status() == "protected"
-        return {RATE: float(re.findall(r"tps = ([\d.]+)", output.result())[0]), MEMORY: peak / 1e6}
+        rate = float(re.findall(r"tps = ([\d.]+)", output.result())[0])
+        return {RATE: rate, PEAK: max(megabytes), LEAST: min(megabytes)}
 
     def prepare_restores(self, megabytes: int, seconds: int) -> Mapping[str, Callable[[], Measurements]]:
         """Make a base copy, `seconds` of pgbench and a wrong DELETE. Returns the ways to undo that."""
@@ -221,8 +222,9 @@ def measure(database: Database, options: argparse.Namespace) -> None:
     sides = {"with log": partial(pgbench, has_log=True), "without": partial(pgbench, has_log=False)}
     results = compare(sides, options.rounds)
     report(results, "pgbench")
-    # The daemons keep memory that they have once used, so only the first round is free of the log's.
-    extra = max(run[MEMORY] for run in results["with log"]) - results["without"][0][MEMORY]
+    # The daemons keep memory that they have once used, so only the first round is free of the log's. Its peak
+    # may include restic, which backs up the cluster's state.
+    extra = max(run[PEAK] for run in results["with log"]) - results["without"][0][LEAST]
     print(f"{'extra MB at the highest peak':36}{extra:10.2f}")
     report(compare(database.prepare_restores(options.megabytes, options.seconds), options.rounds), "seconds")
 
