@@ -19,7 +19,7 @@ from pyswarm.docker.gotemplate import Row
 from pyswarm.errors import NoSuchObject
 from pyswarm.identity.stack_names import stack_of
 from pyswarm.objects import StackMoment
-from pyswarm.plumbing.printable import escaped
+from pyswarm.operations.recovery import wording
 from pyswarm.rules.recovery.omissions import describe_omission
 from pyswarm.rules.recovery.times import format_time
 from pyswarm.rules.stacks.names import check_name
@@ -52,30 +52,18 @@ async def backups(client: Client, name: str, format: str, quiet: bool) -> None:
     volumes = [volume for volume in await client.volumes() if stack_of(volume) == name]
     titles = {volume.spec.name: bound_path(volume) or display_name(volume) for volume in volumes}
     rows = [(moment.at, _moment_row(moment, titles)) for moment in listing.moments]
-    # A range without a whole second has only its base copy, which is listed.
-    rows += [(log.end, _range_row(log, titles)) for log in listing.ranges if math.ceil(log.start) <= log.end]
+    rows += [(log.end, _range_row(log, titles)) for log in wording.select_ranges(listing)]
     if not (rows or volumes or await client.revisions(name)):
         raise NoSuchObject("stack", name, await suggestion(client, name))
     rows.sort(key=lambda timed: timed[0], reverse=True)
     click.echo(formatted([cells for _, cells in rows], BACKUPS, format, quiet), nl=False)
-    for warning in listing.warnings:
+    for warning in wording.list_warnings(listing):
         show_warning(warning)
-    if listing.uncovered:
-        show_warning(escaped(f"no backup covers {', '.join(map(describe_omission, listing.uncovered))}"))
     if not rows and not listing.warnings:
         warn(f"Stack {name} has no backups yet: see `pyswarm backup --status`.")
 
 
 def _moment_row(moment: StackMoment, titles: Mapping[str, str]) -> Row:
-    # The warning below the table names what no backup covers.
-    gaps = [omission for omission in moment.omitted if omission.cause in ("failed", "other-schedule")]
-    notes = {
-        moment.cause: moment.cause not in ("", "scheduled"),
-        "of a removed stack": bool(moment.removed_at),
-        "its code is unknown": not moment.revision,
-        "has a new volume, which may be empty": moment.is_provisional,
-        f"without {', '.join(map(describe_omission, gaps))}": bool(gaps),
-    }
     return row(
         ID=moment.id,
         Time=format_time(moment.at),
@@ -84,7 +72,7 @@ def _moment_row(moment: StackMoment, titles: Mapping[str, str]) -> Row:
         Kind=moment.kind,
         Revision=str(moment.revision or "-"),
         Volumes=", ".join(titles.get(volume.name, volume.name) for volume in moment.volumes),
-        Notes="; ".join(note for note, applies in notes.items() if applies),
+        Notes=wording.describe_moment(moment),
         Cause=moment.cause,
         Omitted=", ".join(map(describe_omission, moment.omitted)),
     )
@@ -100,7 +88,7 @@ def _range_row(log: LogRange, titles: Mapping[str, str]) -> Row:
         Kind="log",
         Revision="-",
         Volumes=titles.get(log.volume, log.volume),
-        Notes=f"any second since {format_time(start)}",
+        Notes=wording.describe_range(log),
         Cause="",
         Omitted="",
     )

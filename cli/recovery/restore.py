@@ -14,11 +14,9 @@ from cli.output.replacing import showing_steps
 from cli.project import stack_argument
 from cli.recovery.refresh import plan_and_refresh
 from pyswarm.api import PlanRefreshRequest, PlanRestoreRequest, RestorePlan
-from pyswarm.docker import human
 from pyswarm.operations.recovery import wording
 from pyswarm.operations.recovery.restore import find_restore_risks, plan_restore, restore_stack
 from pyswarm.plumbing.printable import plain
-from pyswarm.rules.recovery.times import format_time
 from pyswarm.rules.stacks.names import check_name
 
 if TYPE_CHECKING:
@@ -84,9 +82,7 @@ async def plan_and_restore(
     async with showing_steps() as show:
         restored = await restore_stack(client, plan, show)
     if not quiet:
-        await show_outcome(
-            client, plan.stack, f"{plan.stack} is restored to {format_time(plan.at)}", brief=True
-        )
+        await show_outcome(client, plan.stack, wording.describe_outcome(plan), brief=True)
     for data in restored.replaced:
         if not (restored.undo_command and data.kept_in):
             warn(str(data))
@@ -96,21 +92,10 @@ async def plan_and_restore(
 
 def _show_plan(plan: RestorePlan, request: PlanRestoreRequest) -> None:
     app = current_app()
-    chosen = f"{format_time(plan.at)} ({human.ago(plan.at, app.now()).lower()})"
-    lines = [
-        f"Restoring {plan.stack} on {app.cluster_description} to {chosen}, from {wording.describe_origin(plan)}"
-    ]
-    if int(request.at) > int(plan.at):
-        lines.append(f"  That is the latest time up to {format_time(request.at)} that can be reached.")
-    rows = [
-        ("Code", wording.describe_code(plan)),
-        *((source.title, wording.describe_source(plan, source)) for source in plan.volumes),
-        *((data.title, wording.describe_staying(data)) for data in plan.staying),
-        *((human.image(image), "comes back from the backup destination") for image in plan.images),
-    ]
-    width = max(len(title) for title, _ in rows)
-    lines += [f"  {title:{width}}  {text}" for title, text in rows]
-    if plan.paused:
-        lines.append(f"  Stops {', '.join(plan.paused)} for the switch, once the data is ready.")
+    text = wording.describe_plan(plan, request.at, app.now())
+    width = max(len(title) for title, _ in text.rows)
+    details = (text.deviation, *(f"{title:{width}}  {fate}" for title, fate in text.rows), text.pause)
+    lines = [f"Restoring {plan.stack} on {app.cluster_description} to {text.goal}"]
+    lines += [f"  {detail}" for detail in details if detail]
     for line in lines:
         click.echo(plain(line))

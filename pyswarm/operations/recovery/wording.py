@@ -1,11 +1,17 @@
-"""Puts a restore's plan into words, for the command line and the web UI. A `zone` of None is this machine's."""
+"""Words a stack's moments and a restore's plan, for the command line and the web UI. A `zone` of None is this machine's."""
 
 from __future__ import annotations
 
+import math
 from collections.abc import Mapping
+from dataclasses import dataclass
 from datetime import tzinfo
 
-from pyswarm.api import RestoredVolume, RestorePlan, StayingCause, StayingData
+from pyswarm.api import LogRange, MomentsResponse, RestoredVolume, RestorePlan, StayingCause, StayingData
+from pyswarm.docker import human
+from pyswarm.objects import StackMoment
+from pyswarm.plumbing.printable import escaped
+from pyswarm.rules.recovery.omissions import describe_omission
 from pyswarm.rules.recovery.times import format_time
 
 _ORIGINS = {
@@ -23,6 +29,39 @@ _STAYING: Mapping[StayingCause, str] = {
     "bind": "it is a directory of its node, which has no backups",
     "lost": "it has no backup, and its services wait for its node, which is down",
 }
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class PlanText:
+    goal: str
+    """The chosen time, and what makes it reachable."""
+    deviation: str | None
+    """Why that is not the time that was asked for."""
+    rows: list[tuple[str, str]]
+    """The code, and each volume and image, with what happens to it."""
+    pause: str | None
+
+
+def describe_plan(plan: RestorePlan, asked_at: float, now: float, zone: tzinfo | None = None) -> PlanText:
+    """`asked_at` is `PlanRestoreRequest.at`."""
+    age = human.ago(plan.at, now).lower()
+    deviation = f"That is the latest time up to {format_time(asked_at, zone)} that can be reached."
+    pause = f"Stops {', '.join(plan.paused)} for the switch, once the data is ready."
+    return PlanText(
+        goal=f"{format_time(plan.at, zone)} ({age}), from {describe_origin(plan)}",
+        deviation=deviation if int(asked_at) > int(plan.at) else None,
+        rows=[
+            ("Code", describe_code(plan)),
+            *((source.title, describe_source(plan, source, zone)) for source in plan.volumes),
+            *((data.title, describe_staying(data)) for data in plan.staying),
+            *((human.image(image), "comes back from the backup destination") for image in plan.images),
+        ],
+        pause=pause if plan.paused else None,
+    )
+
+
+def describe_outcome(plan: RestorePlan, zone: tzinfo | None = None) -> str:
+    return f"{plan.stack} is restored to {format_time(plan.at, zone)}"
 
 
 def describe_origin(plan: RestorePlan) -> str:
@@ -49,3 +88,31 @@ def describe_source(plan: RestorePlan, source: RestoredVolume, zone: tzinfo | No
 
 def describe_staying(data: StayingData) -> str:
     return f"stays as it is: {_STAYING[data.cause]}"
+
+
+def describe_moment(moment: StackMoment) -> str:
+    """Return what sets a moment apart from a complete, scheduled backup."""
+    # `list_warnings` names what no backup covers.
+    gaps = [omission for omission in moment.omitted if omission.cause in ("failed", "other-schedule")]
+    notes = {
+        moment.cause: moment.cause not in ("", "scheduled"),
+        "of a removed stack": bool(moment.removed_at),
+        "its code is unknown": not moment.revision,
+        "has a new volume, which may be empty": moment.is_provisional,
+        f"without {', '.join(map(describe_omission, gaps))}": bool(gaps),
+    }
+    return "; ".join(note for note, applies in notes.items() if applies)
+
+
+def select_ranges(listing: MomentsResponse) -> list[LogRange]:
+    """Leave out the ranges without a whole second. They have only their base copy, which is listed as a moment."""
+    return [log for log in listing.ranges if math.ceil(log.start) <= log.end]
+
+
+def describe_range(log: LogRange, zone: tzinfo | None = None) -> str:
+    return f"any second since {format_time(math.ceil(log.start), zone)}"
+
+
+def list_warnings(listing: MomentsResponse) -> list[str]:
+    uncovered = ", ".join(map(describe_omission, listing.uncovered))
+    return [*listing.warnings, *([f"no backup covers {escaped(uncovered)}"] if uncovered else [])]
