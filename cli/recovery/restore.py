@@ -83,9 +83,8 @@ async def plan_and_restore(
         restored = await restore_stack(client, plan, show)
     if not quiet:
         await show_outcome(client, plan.stack, wording.describe_outcome(plan), brief=True)
-    for data in restored.replaced:
-        if not (restored.undo_command and data.kept_in):
-            warn(str(data))
+    for data in restored.beyond_undo:
+        warn(str(data))
     if restored.undo_command:
         warn(f"To undo this, run `{restored.undo_command}`")
 

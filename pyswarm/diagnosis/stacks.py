@@ -26,6 +26,7 @@ from pyswarm.rules.services.convergence.progress import Progress, start_is_overd
 from pyswarm.rules.services.replica_counts import count_tasks
 from pyswarm.rules.services.schedule_summary import ScheduleSummary, summarize_schedule
 from pyswarm.rules.stacks import repositories, revisions
+from pyswarm.rules.stacks.checkpoints import is_at_checkpoint
 from pyswarm.rules.stacks.failed_releases import advice_for, failure_text
 from pyswarm.rules.tasks.pending_reasons import end_reason
 from pyswarm.rules.tasks.states import is_job, lost, running, updating, wanted
@@ -176,6 +177,8 @@ class RevisionSummary:
     author: str
     commit: str
     image_changes: tuple[str, ...] = ()
+    is_at_checkpoint: bool = False
+    """Whether it is still taking its checkpoint, which is the first step of the state `pre_deploy`."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -627,6 +630,7 @@ def _revision_summary(revision: StackRevision) -> RevisionSummary:
         author=revisions.author_of(revision),
         commit=revisions.short_commit(revision),
         image_changes=revisions.describe_image_changes(revision),
+        is_at_checkpoint=is_at_checkpoint(revision),
     )
 
 

@@ -14,6 +14,7 @@ from aiohttp import web
 from pyswarm.api import RevisionContent, SourceFile
 from pyswarm.errors import Conflict, Invalid, NoSuchObject, NotFound
 from pyswarm.objects import StackRevision
+from pyswarm.rules.stacks.checkpoints import is_at_checkpoint
 from pyswarm.rules.stacks.failed_releases import failure_text, skip_hint
 from pyswarm.rules.stacks.revisions import (
     author_of,
@@ -55,9 +56,11 @@ def _serialize(revision: StackRevision) -> dict[str, Any]:
     return {
         "number": revision.number,
         "state": revision.state,
+        "is_at_checkpoint": is_at_checkpoint(revision),
         "going": in_progress(revision),
         "applied": bool(revision.applied_at),
         "started_at": revision.started_at,
+        "settled_at": revision.applied_at or revision.finished_at,
         "author": author_of(revision),
         "warnings": revision.update_warnings or warnings(revision),
         "commit": short_commit(revision),

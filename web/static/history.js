@@ -1,9 +1,10 @@
-// The History view: a stack's revisions, what each one changed, and rolling back to one after seeing the plan.
+// The History view: a stack's revisions and moments, what each revision changed, and rolling back to one after seeing the plan.
 
 import { act, fetchJson } from "./api.js";
 import { fileDiffs, revealButton, summary, waves } from "./changes.js";
 import { h } from "./dom.js";
 import { icon } from "./icons.js";
+import { fetchMoments, momentItem, warningLine } from "./moments.js";
 import { notify } from "./notices.js";
 import { badge, empty, linkTo, since, withCode } from "./parts.js";
 import { cancelButton, logButton } from "./release.js";
@@ -18,6 +19,7 @@ const STATES = {
   failed: { tone: "bad", label: "failed" },
   superseded: { tone: "idle", label: "superseded" },
 };
+const AT_CHECKPOINT = { tone: "busy", label: "taking a checkpoint" };
 const NOT_DEPLOYED = { tone: "bad", label: "not deployed" };
 const POLL_DURING_ROLLOUT = 1000; // milliseconds between reloads of the list
 const POLL_WHEN_IDLE = 5000;
@@ -25,7 +27,22 @@ const POLL_WHEN_IDLE = 5000;
 /** Identifies an entry in the address. A git commit that failed before it could become a revision has no number. */
 const idOf = (entry) => String(entry.number || entry.commit);
 const nameOf = (entry) => (entry.number ? `Revision ${entry.number}` : `Commit ${entry.commit}`);
-const warningLine = (text) => h("p", { class: "plan-warning break" }, withCode(text));
+
+function conditionOf({ number, state, is_at_checkpoint: isAtCheckpoint }) {
+  if (!number) return NOT_DEPLOYED;
+  return isAtCheckpoint ? AT_CHECKPOINT : (STATES[state] ?? { tone: "idle", label: state });
+}
+
+/** Returns both in one list, newest first. A revision counts from when it took effect, which is after its checkpoint. */
+function interleave(revisions, moments) {
+  const rest = [...moments].sort((a, b) => b.at - a.at);
+  const entries = [];
+  for (const revision of revisions) {
+    while (!revision.going && rest[0]?.at > (revision.settled_at || revision.started_at)) entries.push(rest.shift());
+    entries.push(revision);
+  }
+  return [...entries, ...rest];
+}
 
 // The address is /history/STACK[/REVISION]. `?rollback` shows the plan of a rollback, by default to the last good revision, and `?from=N` another comparison.
 customElements.define(
@@ -33,6 +50,7 @@ customElements.define(
   class extends View {
     ticks = true;
     #history = null; // {stack, revisions, current, target}
+    #listing = {}; // the `stack` and `version` of the latest request for moments, and the latest that were `found`
     #error = "";
     #timer = 0;
     #changes = { path: "" }; // the latest request for a diff or plan: its `path`, and its `found` or `error`
@@ -83,6 +101,7 @@ customElements.define(
         this.#history = { stack, ...found };
         this.#error = "";
         this.#loadChanges();
+        this.#loadMoments();
       } catch (error) {
         this.#error = error.message;
       }
@@ -90,6 +109,22 @@ customElements.define(
       clearTimeout(this.#timer);
       if (this.isConnected) this.#timer = setTimeout(() => this.#load(), this.#history?.revisions.some((each) => each.going) ? POLL_DURING_ROLLOUT : POLL_WHEN_IDLE);
     }
+
+    /** Fetches the moments again whenever a release advances, since it may have taken a checkpoint or replaced data. */
+    async #loadMoments() {
+      const { stack, revisions } = this.#history;
+      const version = revisions[0] && `${idOf(revisions[0])} ${conditionOf(revisions[0]).label}`;
+      const isSameStack = stack === this.#listing.stack;
+      if (!stack || (isSameStack && version === this.#listing.version)) return;
+      const listing = (this.#listing = { stack, version, found: isSameStack ? this.#listing.found : undefined });
+      listing.found = await fetchMoments(stack);
+      this.update();
+    }
+
+    #restoreEnded = () => {
+      this.#listing.version = null;
+      if (this.isConnected) this.#load();
+    };
 
     /** Fetches the chosen revision's changes. A rollback's plan is fetched again once another revision is current. */
     async #loadChanges() {
@@ -147,6 +182,7 @@ customElements.define(
     render() {
       const name = this.#stack;
       const history = this.#history?.stack === name ? this.#history : null;
+      const { moments = [], warnings = [] } = (history && this.#listing.found) ?? {};
       title(`History of ${name}`);
       return [
         h(
@@ -157,11 +193,12 @@ customElements.define(
           may("operator") && history?.target && h("a", { class: this.#rollingBack ? "button" : "button primary", href: this.#link(history.target, "?rollback") }, icon("back"), "Roll back"),
         ),
         this.#error && h("p", { class: "refused", role: "alert" }, this.#error),
-        history && (history.revisions.length ? h("div", { class: "columns" }, this.#list(history), this.#details(history)) : empty(`The stack ${name} has no history.`, h("p", {}, h("a", { href: "/stacks" }, "All stacks")))),
+        warnings.map(warningLine),
+        history && (history.revisions.length || moments.length ? h("div", { class: "columns" }, this.#list(history, moments), history.revisions.length > 0 && this.#details(history)) : (!name || this.#listing.found) && empty(`The stack ${name} has no history.`, h("p", {}, h("a", { href: "/stacks" }, "All stacks")))),
       ];
     }
 
-    #list({ revisions, current }) {
+    #list({ stack, revisions, current }, moments) {
       const item = (each) =>
         h(
           "li",
@@ -169,12 +206,13 @@ customElements.define(
           h(
             "a",
             { href: this.#link(idOf(each)), "aria-current": each === this.#chosen ? "true" : undefined },
-            h("span", { class: "row" }, h("strong", {}, nameOf(each)), each.number === current && h("span", { class: "muted small" }, "current"), h("span", { class: "grow" }), badge(each.number ? (STATES[each.state] ?? { tone: "idle", label: each.state }) : NOT_DEPLOYED)),
+            h("span", { class: "row" }, h("strong", {}, nameOf(each)), each.number === current && h("span", { class: "muted small" }, "current"), h("span", { class: "grow" }), badge(conditionOf(each))),
             h("span", { class: "break" }, each.description),
             h("span", { class: "muted small break" }, since(each.started_at), " ago", each.author && ` by ${each.author}`, each.number > 0 && each.commit && [" · ", h("code", {}, each.commit)]),
           ),
         );
-      return h("section", { class: "card", "aria-label": "Revisions" }, h("ol", { class: "revisions" }, revisions.map(item)));
+      const items = interleave(revisions, moments).map((each) => (each.kind ? momentItem(stack, each, this.#restoreEnded) : item(each)));
+      return h("section", { class: "card", "aria-label": "Revisions and backups" }, h("ol", { class: "revisions" }, items), !this.#listing.found && h("p", { class: "moment muted small" }, "Reading the backups …"));
     }
 
     #details(history) {

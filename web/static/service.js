@@ -14,7 +14,7 @@ import { usageCharts } from "./usage_charts.js";
 import { icon } from "./icons.js";
 import { alive, badge, conditionOf, conditionOfService, cores, elapsed, empty, facts, formatDuration, imageOf, isLost, linkTo, listTable, nodeLink, plural, problemCard, quoted, removalCard, shortName, shouldRun, since, size, stackOf, stateOf, updateOf } from "./parts.js";
 import { go, title } from "./router.js";
-import { may, mayReadValues } from "./session.js";
+import { may, mayOperate } from "./session.js";
 import { addressList } from "./summary.js";
 import { View } from "./view.js";
 
@@ -233,7 +233,7 @@ customElements.define(
     /** An operator's labels arrive unmasked, so the page hides their values until she asks. */
     #labels(service) {
       const spec = this.#shownSpec(service);
-      const hides = spec === service.spec && mayReadValues(stackOf(service), service.preview_of);
+      const hides = spec === service.spec && mayOperate(stackOf(service), service.preview_of);
       const labels = Object.entries(spec.labels ?? {}).filter(([name]) => !name.startsWith("com.docker.stack."));
       return labels.map(([name, value]) => [name, hides && value && !/^(pyswarm|com\.docker)\./.test(name) ? "(hidden)" : value]);
     }
@@ -241,7 +241,7 @@ customElements.define(
     #valuesButton(service) {
       const isRevealed = this.#shownSpec(service) !== service.spec;
       if (!isRevealed && !JSON.stringify([service.spec.task, this.#labels(service)]).includes("(hidden)")) return null;
-      if (!mayReadValues(stackOf(service), service.preview_of)) return h("p", { class: "small muted" }, "Only operators can see the hidden values.");
+      if (!mayOperate(stackOf(service), service.preview_of)) return h("p", { class: "small muted" }, "Only operators can see the hidden values.");
       const toggle = async () => {
         this.#revealed = isRevealed ? null : await act("GET", `/api/objects/service/${service.id}`);
         this.update();

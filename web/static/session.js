@@ -9,8 +9,8 @@ export function may(role) {
   return session.user !== null && RANK[session.user.role] >= RANK[role];
 }
 
-/** Returns whether the managers give the user the values of a stack's objects. A role for a stack covers its previews. */
-export function mayReadValues(stack, previewOf) {
+/** Returns whether the user may change a stack, and read the values of its objects. A role for a stack covers its previews. */
+export function mayOperate(stack, previewOf) {
   const { stacks = [] } = session.user ?? {};
   return may("operator") && (stacks.length === 0 || stacks.includes(stack) || stacks.includes(previewOf));
 }

@@ -17,5 +17,5 @@ export function addressList(addresses = [], limit = Infinity) {
 export function revisionText({ id, revision }) {
   if (!revision) return "";
   const { number, state, at } = revision;
-  return [h("a", { href: `${linkTo.history(id)}/${number}` }, `Revision ${number}`), OUTCOMES[state] ?? ` ${state}`, at > 0 && [", ", since(at), " ago"]];
+  return [h("a", { href: `${linkTo.history(id)}/${number}` }, `Revision ${number}`), revision.is_at_checkpoint ? " taking a checkpoint" : (OUTCOMES[state] ?? ` ${state}`), at > 0 && [", ", since(at), " ago"]];
 }

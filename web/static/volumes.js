@@ -6,12 +6,13 @@ import { cluster, nameOf } from "./cluster.js";
 import { h } from "./dom.js";
 import { icon } from "./icons.js";
 import { confirm, form, notifyError } from "./notices.js";
-import { badge, elapsed, empty, fixButtons, formatDuration, linkTo, listTable, nodeLink, since, size, stackOf, stateOfNode } from "./parts.js";
+import { badge, elapsed, empty, fixButtons, formatDuration, linkTo, listTable, nodeLink, plural, since, size, stackOf, stateOfNode } from "./parts.js";
 import { go, title } from "./router.js";
 import { may } from "./session.js";
 import { View } from "./view.js";
 
 const SLOT_OF = "pyswarm.slot-of";
+const KEPT_OF = "pyswarm.kept-of";
 const DISCARD = "pyswarm.anonymous-volume.discard";
 const RENEWED = "pyswarm.anonymous-volume.renewed";
 
@@ -28,6 +29,9 @@ function servicesUsing(volume) {
   const heir = volume.owner && services.find((service) => inherits(service, volume.owner));
   return services.filter((service) => mountsByName(service) || service === heir || (heir && shares(service, volume.owner)));
 }
+
+/** Returns whether the volume is a checkpoint or replaced data that no service has put to use. */
+const isKept = (volume) => KEPT_OF in (volume.spec.labels ?? {}) && servicesUsing(volume).length === 0;
 
 /** Returns whether the service's tasks get this owner's anonymous volume, like `of_service` in manager/mounts/replica_volumes.py. */
 function inherits(service, owner) {
@@ -176,23 +180,25 @@ customElements.define(
       this.#loadProtection();
       const [name] = this.route.parts;
       title(name ?? "Volumes and backups");
-      const volumes = cluster.all("volume").filter((each) => name === undefined || each.spec.name === name);
+      const volumes = cluster.all("volume").filter((each) => (name === undefined ? !each.is_scratch : each.spec.name === name));
       if (name !== undefined && volumes.length === 0) return [h("h1", {}, name), cluster.synced && empty(`There is no volume named ${name}.`, h("p", {}, h("a", { href: "/volumes" }, "All volumes")))];
       const [volume] = volumes;
+      const kept = name === undefined ? volumes.filter(isKept) : [];
+      const live = volumes.filter((each) => !kept.includes(each));
       const hasBackups = name !== undefined && may("operator") && this.#protection.some((entry) => entry.kind === "volume" && entry.name === name && entry.destination);
       return [
         h("div", { class: "row title" }, h("h1", { class: "grow" }, name ?? "Volumes and backups"), this.#buttons(name)),
         volumes.length === 0 && cluster.synced && empty("There are no volumes."),
-        h("div", { class: "stack" }, volumes.length > 0 && this.#table(volumes), hasBackups && backupsCard(volume, displayName(volume), neighbours(volume).map(displayName), this.#backupsOf(volume)), name === undefined && this.#protection.length > 0 && otherBackups(this.#protection.filter((entry) => entry.kind !== "volume"))),
+        h("div", { class: "stack" }, live.length > 0 && h("section", { class: "card", "aria-label": "Volumes" }, this.#table(live)), kept.length > 0 && this.#keptCard(kept), hasBackups && backupsCard(volume, displayName(volume), neighbours(volume).map(displayName), this.#backupsOf(volume)), name === undefined && this.#protection.length > 0 && otherBackups(this.#protection.filter((entry) => entry.kind !== "volume"))),
       ];
     }
 
     #table(volumes) {
-      return h(
-        "section",
-        { class: "card", "aria-label": "Volumes" },
-        listTable(["Volume", "Data", "Backup", "Used by", "Last written"], volumes.map((volume) => this.#row(volume)), { actions: true }),
-      );
+      return listTable(["Volume", "Data", "Backup", "Used by", "Last written"], volumes.map((volume) => this.#row(volume)), { actions: true });
+    }
+
+    #keptCard(volumes) {
+      return h("details", { class: "card", key: "kept" }, h("summary", {}, `Checkpoints and replaced data: ${plural(volumes.length, "volume")}`), this.#table(volumes));
     }
 
     #row(volume) {

@@ -43,6 +43,11 @@ class RestoredStack:
     undo_command: str | None
     """None if there was nothing to keep, as in a stack that had been removed."""
 
+    @property
+    def beyond_undo(self) -> list[ReplacedData]:
+        """Return the replaced data that `undo_command` does not bring back."""
+        return [data for data in self.replaced if not (self.undo_command and data.kept_in)]
+
 
 async def plan_restore(
     client: Client, request: PlanRestoreRequest, on_event: OnEvent = ignore

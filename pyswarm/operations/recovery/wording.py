@@ -1,4 +1,4 @@
-"""Words a stack's moments and a restore's plan, for the command line and the web UI. A `zone` of None is this machine's."""
+"""Words moments and restore plans for the command line and the web UI. A `zone` of None is this machine's."""
 
 from __future__ import annotations
 

@@ -468,6 +468,8 @@ WEB = (
     Web("+ + ? + + - -", "GET /api/stacks/shop/revisions/2/diff"),
     Web("- + - + + - -", "GET /api/stacks/shop/revisions/1/rollback"),
     Web("- + - + + - -", "POST /api/stacks/shop/revisions/1/rollback"),
+    Web("+ + ? + + - -", "GET /api/stacks/shop/moments"),
+    Web("- + - + + - -", "WS /api/stacks/shop/restore?undo=true", fails="nothing to undo"),
     Web("- + + + + - -", "POST /api/stacks/shop/cancel", {"number": 2}, fails="has already ended"),
     Web("- + - + + - -", "GET /api/stacks/shop/release-log"),
     Web("+ + ? + + - -", "GET /api/stacks/shop/outside-files"),
