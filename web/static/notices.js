@@ -73,6 +73,13 @@ export function dialog(title, content, { wide = false } = {}) {
       box.remove();
       resolve(value);
     });
+    // The first half of a double click may have changed the content, and the second must not hit what is there now.
+    let pressed = null;
+    const ignoreStrayClick = (event) => {
+      if (event.detail <= 1) pressed = event.target;
+      else if (event.target !== pressed) event.stopImmediatePropagation();
+    };
+    box.addEventListener("click", ignoreStrayClick, { capture: true });
     box.addEventListener("click", (event) => event.target === box && !box.querySelector(UNSAVED) && close());
     // A browser lets a page prevent the key every time, but the `cancel` event only once.
     box.addEventListener("keydown", async (event) => {
