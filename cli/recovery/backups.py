@@ -23,8 +23,6 @@ from pyswarm.operations.recovery import wording
 from pyswarm.rules.recovery.omissions import describe_omission
 from pyswarm.rules.recovery.times import format_time
 from pyswarm.rules.stacks.names import check_name
-from pyswarm.rules.volumes.volume_owners import display_name
-from pyswarm.rules.volumes.volume_titles import bound_path
 
 if TYPE_CHECKING:
     from pyswarm.client import Client
@@ -50,7 +48,7 @@ async def backups(client: Client, name: str, format: str, quiet: bool) -> None:
     check_name(name)
     listing = await client.moments(name)
     volumes = [volume for volume in await client.volumes() if stack_of(volume) == name]
-    titles = {volume.spec.name: bound_path(volume) or display_name(volume) for volume in volumes}
+    titles = wording.name_volumes(volumes)
     rows = [(moment.at, _moment_row(moment, titles)) for moment in listing.moments]
     rows += [(log.end, _range_row(log, titles)) for log in wording.select_ranges(listing)]
     if not (rows or volumes or await client.revisions(name)):

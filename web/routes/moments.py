@@ -51,6 +51,7 @@ def _read_zone(call: Call) -> tzinfo:
 async def moments(call: Call) -> web.StreamResponse:
     """Return what `pyswarm stack backups` lists. A log's range has no `id`, and its time is that of its end."""
     zone, listing = _read_zone(call), await call.client.moments(call.part("name"))
+    titles = wording.name_volumes(await call.client.volumes())
     entries = [
         {
             "id": moment.id,
@@ -67,7 +68,7 @@ async def moments(call: Call) -> web.StreamResponse:
             "kind": "log",
             "at": span.end,
             "time": format_time(span.end, zone),
-            "volume": span.volume,
+            "volume": titles.get(span.volume, span.volume),
             "notes": wording.describe_range(span, zone),
         }
         for span in wording.select_ranges(listing)

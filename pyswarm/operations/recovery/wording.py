@@ -3,16 +3,18 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from datetime import tzinfo
 
 from pyswarm.api import LogRange, MomentsResponse, RestoredVolume, RestorePlan, StayingCause, StayingData
 from pyswarm.docker import human
-from pyswarm.objects import StackMoment
+from pyswarm.objects import StackMoment, Volume
 from pyswarm.plumbing.printable import escaped
 from pyswarm.rules.recovery.omissions import describe_omission
 from pyswarm.rules.recovery.times import format_time
+from pyswarm.rules.volumes.volume_owners import display_name
+from pyswarm.rules.volumes.volume_titles import bound_path
 
 _ORIGINS = {
     "backup": "a backup",
@@ -88,6 +90,11 @@ def describe_source(plan: RestorePlan, source: RestoredVolume, zone: tzinfo | No
 
 def describe_staying(data: StayingData) -> str:
     return f"stays as it is: {_STAYING[data.cause]}"
+
+
+def name_volumes(volumes: Iterable[Volume]) -> dict[str, str]:
+    """Return the names that users see, by the real names."""
+    return {volume.spec.name: bound_path(volume) or display_name(volume) for volume in volumes}
 
 
 def describe_moment(moment: StackMoment) -> str:
