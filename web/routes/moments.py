@@ -28,12 +28,12 @@ from web.routes.backups import PROGRESS_PERIOD
 
 log = logging.getLogger(__name__)
 
-_RESTORES = web.AppKey("restores", Background)
+RESTORES = web.AppKey("restores", Background)
 
 
 async def running_restores(app: web.Application) -> AsyncIterator[None]:
     """An aiohttp cleanup context that owns the restores. Stopping the server interrupts them as Ctrl-C would."""
-    app[_RESTORES] = restores = Background()
+    app[RESTORES] = restores = Background()
     yield
     await restores.end()
 
@@ -109,7 +109,7 @@ async def restore(call: Call) -> web.StreamResponse:
         accepted = tuple(risk_id(risk) for risk in risks if risk_name(risk.code) in names)
         client, progress = call.client.with_consent(Consent(lambda _: None, accepted=accepted)), _Progress()
         # It outlasts the connection: a closed tab must not keep the migrations from running after the switch.
-        running = call.request.app[_RESTORES].start(
+        running = call.request.app[RESTORES].start(
             _carry_out(client, plan, progress), f"restoring {plan.stack}"
         )
         while not running.done():

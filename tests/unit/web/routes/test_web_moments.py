@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import asyncio
 from contextlib import asynccontextmanager
+from itertools import count
+from unittest.mock import Mock
 
 import pytest
 from aiohttp.test_utils import TestClient, TestServer
@@ -15,8 +17,10 @@ from tests.unit.cli.releases.test_checkpoints import run
 from tests.unit.cli.releases.test_stack_restore import list_restored, read_image, release, shop, swap  # noqa: F401
 from tests.unit.stack_releases import history, pinned
 from tests.unit.web_client import WebClient
-from web.app import application
+from web import main
+from web.app import application, serving
 from web.auth.authenticator import TokenAuth
+from web.routes.moments import RESTORES
 
 
 @pytest.fixture
@@ -78,6 +82,18 @@ async def test_a_restore_runs_once_and_outlasts_its_connection(released, monkeyp
             await asyncio.to_thread(released._call, swap)
     assert read_image(released) == pinned(1)
     assert [revision.restores for revision in history(released)] == [0, 0, 1]
+
+
+async def test_a_managers_web_ui_is_not_idle_during_a_restore(monkeypatch):
+    monkeypatch.setattr(main, "IDLE", 0.002)
+    monkeypatch.setattr(main, "CHECK_PERIOD", 0.001)
+    app, checks, has_ended = application(TokenAuth(Mock(), "ann"), SystemClock()), count(), asyncio.Event()
+    idle, runner = main.IdleConnections(app), await serving(app)
+    app[RESTORES].start(has_ended.wait())
+    certificate = Mock(renew=lambda: next(checks) == 20 and has_ended.set())
+    await main._run_until_idle(runner, certificate, idle)
+    await runner.cleanup()
+    assert has_ended.is_set()
 
 
 async def test_an_unknown_zone_is_replaced_by_its_offset(released):
