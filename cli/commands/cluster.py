@@ -484,9 +484,10 @@ def _local_info(app: App) -> tuple[str, InfoResponse] | None:
         return None
     version = __version__
     try:
-        if not (app.state_dir / "node.json").exists():
-            return "inactive", InfoResponse(version=version)
+        (app.state_dir / "node.json").stat()  # since Python 3.14, `exists` hides a denied access
         config = nodeconfig.load(app.state_dir)
+    except (FileNotFoundError, NotADirectoryError):
+        return "inactive", InfoResponse(version=version)
     except OSError:
         return None
     if config.role == "manager" and not nodeconfig.locked(config):

@@ -67,7 +67,9 @@ class DiskReader:
                 return Content("file", {"": supplied})
         kind: Literal["file", "directory"] = "directory"
         try:
-            if not top.exists():
+            try:
+                top.stat()  # since Python 3.14, `exists` hides a denied access
+            except (FileNotFoundError, NotADirectoryError):
                 return Content()
             if not top.is_dir() and not top.is_file():
                 return Content("special")
