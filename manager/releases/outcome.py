@@ -103,7 +103,11 @@ def health(view: View, services: Sequence[Service], now: float) -> Health:
     routed = [task for service in services for task in list_serving_tasks(view, service)]
     routes = {address for task in routed for address in serving.list_answered_routes(task)}
     failing_routes = {failure.address for task in routed for failure in serving.list_route_failures(task)}
-    return Health(healthy, proven, failing, held, routes - failing_routes, failing_routes)
+    stopped = {
+        id for volume in view.refilled_volumes() if volume.refill for id in volume.refill.held_services
+    }
+    paused = {service.spec.name for service in services if service.id in stopped}
+    return Health(healthy, proven, failing, held, routes - failing_routes, failing_routes, paused)
 
 
 def size(view: View, revision: StackRevision) -> int:

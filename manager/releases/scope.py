@@ -35,6 +35,8 @@ class Health:
     working_routes: Set[str] = frozenset()
     failing_routes: Set[str] = frozenset()
     """The addresses of the services' routes, by the last evidence about them."""
+    paused: Set[str] = frozenset()
+    """The services that are stopped while their data is replaced, which says nothing about their health."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -172,7 +174,7 @@ def _is_another_attempt(new: RevisionViews, previous: RevisionViews) -> bool:
 def judged(baseline: Baseline, changed: Set[str], guard: InheritedChanges | None) -> set[str]:
     """Return the services that decide a release's outcome: those that it changes, those that it could break, and those
     of the previous release that it takes over."""
-    names = {*changed, *baseline.health.healthy, *(guard.services if guard else ())}
+    names = {*changed, *baseline.health.healthy, *baseline.health.paused, *(guard.services if guard else ())}
     if baseline.revision is None:
         return names if changed else set(baseline.running)
     previous = views(baseline.revision)

@@ -77,6 +77,7 @@ def test_code_and_data_go_back_and_forth_together(shop, project):
 
     assert "`pyswarm stack restore shop --undo`" in restore(shop)
     assert (read_image(shop), list_restored(shop)) == (pinned(1), ["shop_data", "shop_uploads"])
+    assert history(shop)[-1].services == ("shop_db", "shop_web"), "it stopped both, so it answers for both"
     restore(shop, "stack restore shop --undo")
     assert read_image(shop) == pinned(2)
     assert [revision.restores for revision in history(shop)] == [0, 0, 1, 2]
