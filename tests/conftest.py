@@ -17,6 +17,7 @@ from tests.suites import CORE, GUEST, LONG
 pytest_plugins = ["tests.durations", "tests.inherited", "tests.parts"]
 # Failed assertions in these support modules show their values, as those in test modules do.
 pytest.register_assert_rewrite(
+    "tests.e2e.backup_lab",
     "tests.e2e.example_stacks",
     "tests.e2e.rolling_upgrade",
     "tests.e2e.terminal_process",
@@ -152,6 +153,14 @@ def swarm(tmp_path, project):
 
     with running(tmp_path / "run") as manager:
         yield manager
+
+
+@pytest.fixture
+def restorable_shop(tmp_path, project):
+    from tests.unit.stack_moments import running_shop
+
+    with running_shop(tmp_path / "run", project) as swarm:
+        yield swarm
 
 
 @pytest.fixture

@@ -3,16 +3,14 @@
 from __future__ import annotations
 
 import subprocess
-from collections.abc import Iterator
-from contextlib import contextmanager
 from pathlib import Path
 
 import pytest
 
-from cli.machine.lab import isolation_flags
 from pyswarm.restic.repository import Repository
 from pyswarm.rules.volumes.backup_rules import data_location, data_secret
 from tests.e2e import backup_servers
+from tests.e2e.backup_lab import FIXTURES, PASSWORD, destroy_and_restore, lab
 from tests.e2e.cluster import busybox_context
 from tests.e2e.lab_cluster import LabCluster
 
@@ -30,15 +28,6 @@ services:
 volumes:
   rows:
 """
-FIXTURES = Path(__file__).parents[1] / "fixtures"
-PASSWORD = "RESTIC_PASSWORD=12345\n"
-
-
-@contextmanager
-def lab(workers: int) -> Iterator[LabCluster]:
-    """The last worker is the empty machine."""
-    with LabCluster("j", 1, workers) as swarm:
-        yield swarm
 
 
 def deploy(swarm: LabCluster, project: Path, stack: str) -> None:
@@ -48,20 +37,6 @@ def deploy(swarm: LabCluster, project: Path, stack: str) -> None:
     busybox_context(project)
     (project / "compose.yml").write_text(stack)
     swarm.cli("stack", "deploy", "-p", "shop", str(project / "compose.yml"))
-
-
-def destroy_and_restore(swarm: LabCluster, to: str, secret: Path) -> None:
-    *old, new = swarm.lab.machines
-    for machine in old:
-        machine.kill()
-        machine.clear()
-    restored = new.exec(
-        *("pyswarm", "restore", "--from", to, "--secret-file", str(secret), "--take-over", "--lost", "all"),
-        *("--advertise-addr", new.address, *isolation_flags(new)),
-        timeout=300,
-    )
-    print(restored.stdout, restored.stderr)
-    assert restored.returncode == 0
 
 
 def locks(repository: Repository) -> bytes:

@@ -5,7 +5,6 @@ from __future__ import annotations
 import os
 import signal
 import time
-from datetime import UTC, datetime
 from functools import partial
 from pathlib import Path
 
@@ -14,51 +13,14 @@ import pytest
 from pyswarm.host import supervisor
 from pyswarm.objects import NodeState
 from tests.databases import images
+from tests.e2e.backup_lab import PASSWORD, destroy_and_restore, lab
 from tests.e2e.cluster import until
 from tests.e2e.lab_cluster import LabCluster
-from tests.e2e.test_backup_round_trip import PASSWORD, destroy_and_restore, lab
+from tests.e2e.postgres_log import STACK, insert, log_status, next_second, sql
 
 pytestmark = [pytest.mark.e2e, pytest.mark.root, pytest.mark.extended, pytest.mark.timeout(1200)]
 
-STACK = """
-services:
-  db:
-    image: postgres:15
-    read_only: true
-    tmpfs: [/run, /tmp]
-    environment: {POSTGRES_USER: shop, POSTGRES_PASSWORD: secret}
-    volumes: [data:/var/lib/postgresql/data]
-    healthcheck: {test: pg_isready -h 127.0.0.1, interval: 2s, retries: 90}
-volumes:
-  data:
-"""
 SLOT = "SELECT count(*), current_setting('max_slot_wal_keep_size') FROM pg_replication_slots"
-
-
-def sql(machine, statement: str) -> str:
-    return machine.pyswarm("exec", "shop_db", "psql", "-qAt", "-U", "shop", "-c", statement).strip()
-
-
-def insert(machine, count: int) -> None:
-    """Add rows, and wait until the destination has them. Only then does the slot advance."""
-    sql(machine, f"INSERT INTO t SELECT generate_series(1, {count})")
-    position = sql(machine, "SELECT pg_current_wal_flush_lsn() - 1")
-    is_sent = f"SELECT restart_lsn >= '{position}' FROM pg_replication_slots"
-    until(lambda: sql(machine, is_sent) == "t", "the rows are at the destination", 200)
-
-
-def next_second() -> str:
-    """Return a time after all commits so far, and before all later ones."""
-    second = int(time.time()) + 1
-    until(lambda: time.time() > second, "that second has begun")
-    return datetime.fromtimestamp(second, UTC).isoformat()
-
-
-def log_status(machine) -> str:
-    rows = machine.exec(
-        "pyswarm", "backup", "--status", "--format", "{{.Kind}} {{.Status}}: {{.Detail}}"
-    ).stdout
-    return next((row.removeprefix("log ") for row in rows.splitlines() if row.startswith("log ")), "")
 
 
 def test_a_lost_cluster_gets_its_database_back_to_the_end_of_the_log(tmp_path: Path) -> None:

@@ -11,10 +11,10 @@ import pytest
 
 from pyswarm.objects import NodeState
 from tests.databases import images
+from tests.e2e.backup_lab import FIXTURES, PASSWORD, destroy_and_restore, lab
 from tests.e2e.cluster import busybox_context, until
 from tests.e2e.database_upgrades import DATA, Project
 from tests.e2e.lab_cluster import LabCluster
-from tests.e2e.test_backup_round_trip import FIXTURES, PASSWORD, destroy_and_restore, lab
 
 pytestmark = [pytest.mark.e2e, pytest.mark.root, pytest.mark.extended, pytest.mark.timeout(1500)]
 

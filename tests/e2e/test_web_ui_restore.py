@@ -8,10 +8,10 @@ import pytest
 from playwright.sync_api import expect
 
 from tests.databases import images
+from tests.e2e.backup_lab import PASSWORD, lab
 from tests.e2e.browser import check, open_web_ui, visit
 from tests.e2e.cluster import until
-from tests.e2e.test_backup_round_trip import PASSWORD, lab
-from tests.e2e.test_postgres_log import STACK, insert, log_status, next_second, sql
+from tests.e2e.postgres_log import STACK, insert, log_status, next_second, sql
 from tests.integration.web_pages import press
 
 pytestmark = [pytest.mark.e2e, pytest.mark.root, pytest.mark.extended, pytest.mark.timeout(900)]

@@ -5,66 +5,24 @@ from __future__ import annotations
 import asyncio
 import os
 import re
-from contextlib import aclosing, contextmanager, nullcontext, suppress
+from contextlib import contextmanager
 from dataclasses import replace
 from pathlib import Path
-from types import SimpleNamespace
 from unittest.mock import AsyncMock
 
 import pytest
 
 from manager.volumes.transfer import list_request
-from node_agent.commands.run import Commands
-from node_agent.commands.volumes import VolumeCommands
-from node_agent.volumes.backup import VolumeBackups
-from pyswarm.api import AnswerMessage
-from pyswarm.errors import Invalid, PyswarmError
+from pyswarm.errors import Invalid
 from pyswarm.objects import Cluster, Node, NodeDescription, NodeState, NodeStatus, Secret, Volume
-from pyswarm.plumbing.concurrency import run_concurrently
 from pyswarm.restic.repository import Repository, is_missing, run_once, run_restic
 from pyswarm.specs import STACK_LABEL, VolumeSpec
+from tests.integration.backup_agent import Agent, backing_up
 from tests.unit.cli_manager import NODE, CliManager
 
 pytestmark = [pytest.mark.root, pytest.mark.needs("restic")]
 
 PASSWORD = "the password of the state"
-
-
-class Agent:
-    """A node's volume commands. `mounts` maps a directory to the one that this node has at that path."""
-
-    def __init__(self, root: Path) -> None:
-        self.root, self.mounts, self.received = root, {}, []
-        moves = SimpleNamespace(
-            backups=VolumeBackups(root), data=lambda name: root / name, hold=lambda *_: nullcontext
-        )
-        self.commands = VolumeCommands(None, moves, None, dict, None)
-
-    async def serve(self, broker, node: str) -> None:
-        async def answer(demand) -> None:
-            inputs, arguments = asyncio.Queue(), demand.command.args
-            self.received.append(arguments)
-            for path, own in self.mounts.items():
-                arguments = arguments.replace(path, own)
-
-            async def rest():
-                while True:
-                    yield await inputs.get()
-
-            async def messages():
-                yield AnswerMessage(demand_id=demand.id)
-                command = replace(demand.command, args=arguments)
-                async with aclosing(Commands(self.commands.handlers()).run(command, rest())) as replies:
-                    async for reply in replies:
-                        yield AnswerMessage(reply=reply)
-
-            with suppress(PyswarmError):  # the client no longer waits
-                async for message in broker.answer(node, messages()):
-                    inputs.put_nowait(message.command)
-
-        async with asyncio.TaskGroup() as group:
-            async for demand in broker.listen(node):
-                group.create_task(answer(demand))
 
 
 def volume(name: str, **labels: str) -> Volume:
@@ -86,24 +44,6 @@ def cluster(directory: Path, *volumes: Volume):
     with CliManager(directory, objects=[Cluster(id="cluster"), node, manager, *volumes]) as swarm:
         with backing_up(swarm, agent, "w1", NODE):
             yield swarm, agent
-
-
-@contextmanager
-def backing_up(swarm: CliManager, agent: Agent, *nodes: str):
-    """Run the backup scheduler, with `agent` answering for these nodes."""
-    done = asyncio.Event()
-
-    async def work() -> None:
-        serving = (agent.serve(swarm.parts.dispatcher.broker, node) for node in nodes)
-        async with run_concurrently(*serving, swarm.workers["volume backups"]()):
-            await done.wait()
-
-    running = asyncio.run_coroutine_threadsafe(work(), swarm._loop)
-    try:
-        yield
-    finally:
-        swarm._loop.call_soon_threadsafe(done.set)
-        running.result(60)
 
 
 def test_one_setting_backs_up_the_volumes_without_the_states_password(tmp_path: Path) -> None:

@@ -13,7 +13,7 @@ import pytest
 from pyswarm.objects import Volume
 from pyswarm.operations.backups import on_request
 from pyswarm.rules.recovery.times import parse_time
-from tests.integration.test_backup_setting import Agent, backing_up
+from tests.integration.backup_agent import Agent, backing_up
 from tests.unit.service_data import DATA, POSTGRES_16, postgres, report_content
 from tests.unit.stack_releases import NODES, service, write
 

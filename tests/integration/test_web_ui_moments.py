@@ -19,13 +19,13 @@ from pyswarm.rules.recovery.times import format_time
 from pyswarm.transport.rpc import Peer
 from tests.e2e.browser import check, open_web_ui, visit
 from tests.integration.web_pages import MARKUP, check_on_phone, press
-from tests.unit.cli.releases.test_checkpoints import intercept, run
-from tests.unit.cli.releases.test_stack_restore import (
+from tests.unit.stack_moments import (
     ROLLBACK,
+    intercept,
     list_restored,
     read_image,
     release,
-    shop,  # noqa: F401
+    run,
     swap,
     write_shop,
 )
@@ -35,9 +35,9 @@ ZONE = "Asia/Tokyo"
 
 
 @pytest.fixture
-def released(shop, project, monkeypatch):  # noqa: F811
+def released(restorable_shop, project, monkeypatch):
     """The stack has a checkpoint of its first release, and lists a log's range from long before."""
-    release(shop, project)
+    release(restorable_shop, project)
     list_moments = MomentCatalog.list
 
     async def list_with_range(*arguments, **options):
@@ -45,7 +45,7 @@ def released(shop, project, monkeypatch):  # noqa: F811
         return replace(await list_moments(*arguments, **options), ranges=ranges)
 
     monkeypatch.setattr(MomentCatalog, "list", list_with_range)
-    return shop
+    return restorable_shop
 
 
 @contextmanager

@@ -15,25 +15,15 @@ from pyswarm.errors import Invalid, NoSpace
 from pyswarm.objects import DatabaseFiles, Node, StackVariables, Volume
 from pyswarm.rules.volumes.kept_data import CHECKPOINT_LIFETIME
 from tests.unit.service_data import DATA, POSTGRES_16, postgres, report_content
+from tests.unit.stack_moments import VERB, intercept, mark_stored, run
 from tests.unit.stack_releases import history, hooked, pinned, service, settled, specs, write
 
 WAY_BACK = "`pyswarm stack rollback --with-data shop`"
-VERB = "volume.checkpoint"
-
-
-def run(swarm, command: str, code: int | None = 0) -> str:
-    result = swarm(*command.split(), code=code)
-    return " ".join((result.stdout + result.stderr).split())
 
 
 def write_shop(project, web, db=None, **top):
     services = {"db": db or postgres(16), "web": {**web, "volumes": ["uploads:/uploads"]}}
     write(project, services, name="shop", volumes={"data": {}, "uploads": {}}, **top)
-
-
-def mark_stored(swarm):
-    for volume in swarm.objects(lambda view: list(view.volumes())):
-        swarm.note(volume, stored_on=volume.node_id)
 
 
 @pytest.fixture
@@ -57,24 +47,6 @@ def moments(swarm):
 
 def kept(swarm) -> list[Volume]:
     return swarm.objects(lambda view: [volume for volume in view.volumes() if volume.is_checkpoint])
-
-
-def intercept(shop, monkeypatch, before, *, surveys=False):
-    """Await `before(arguments)` ahead of each real copy, or else of each survey."""
-    play = shop.parts.streams.command
-
-    async def command(messages, peer):
-        first = await anext(messages)
-        if first.verb == VERB and ("dry_run" in first.args) == surveys:
-            await before(first.args)
-
-        async def again():
-            yield first
-
-        async for reply in play(again(), peer):
-            yield reply
-
-    monkeypatch.setattr(shop.parts.images, "_command", command)
 
 
 @pytest.mark.parametrize("web", [service(2), hooked(1)], ids=["image", "pre_deploy"])

@@ -2,71 +2,23 @@
 
 from __future__ import annotations
 
-from concurrent.futures import ThreadPoolExecutor, wait
-from dataclasses import replace
-
 import pytest
 
-from manager.mounts.volume_generations import kept_volume
-from pyswarm.objects import GitSettings, GitSource, Volume
-from pyswarm.rules.volumes.generations import generation_of
-from tests.unit.cli.releases.test_checkpoints import mark_stored, run
-from tests.unit.cli.releases.test_kept_protection import running_with_domains
-from tests.unit.service_data import DATA, POSTGRES_16, postgres, report_content
-from tests.unit.stack_releases import history, pinned, service, specs, write
-
-ROLLBACK = "stack rollback --with-data shop"
-
-
-def write_shop(project, version, files="uploads", **route):
-    domains = [{"host": "a.test", "port": 80, **route}]
-    web = service(version, volumes=[f"{files}:/uploads"], **{"x-pyswarm": {"domains": domains}})
-    write(project, {"db": postgres(16), "web": web}, name="shop", volumes={"data": {}, files: {}})
+from pyswarm.objects import GitSettings, GitSource
+from tests.unit.stack_moments import (
+    ROLLBACK,
+    list_restored,
+    read_image,
+    release,
+    restore,
+    run,
+)
+from tests.unit.stack_releases import history, pinned, specs
 
 
 @pytest.fixture
-def shop(tmp_path, project):
-    with running_with_domains(tmp_path / "run") as swarm:
-        swarm.played.answers |= {"volume.checkpoint": {}, "volume.seed": {}, "volume.copies": []}
-        write_shop(project, 1)
-        run(swarm, "deploy -d")
-        swarm.wait_for(lambda view: view.revisions("shop")[-1].state == "succeeded" or None)
-        report_content(swarm, "shop_db", DATA, POSTGRES_16)
-        mark_stored(swarm)
-        yield swarm
-
-
-def release(shop, project, **changes):
-    write_shop(project, 2, **changes)
-    run(shop, "deploy -d --yes")
-    shop.wait_for(lambda view: view.revisions("shop")[-1].state == "succeeded" or None)
-
-
-def swap(tx):
-    """Play the nodes that swap the data and keep the old."""
-    for volume in list(tx.view.refilled_volumes()):
-        if volume.move.phase == "finishing":
-            id = tx.view.new_id()
-            kept = kept_volume(id, volume, f"{volume.spec.name}.kept-{id}", volume.node_id)
-            tx.put(replace(kept, kept_moment=volume.move.since))
-            tx.put(replace(volume, move=replace(volume.move, phase="finished")))
-
-
-def restore(shop, command=ROLLBACK, accept="writes-lost") -> str:
-    with ThreadPoolExecutor() as pool:
-        running = pool.submit(run, shop, f"{command} --accept {accept}")
-        while wait([running], 0.02).not_done:
-            shop._call(swap)
-        return running.result()
-
-
-def list_restored(shop) -> list[str]:
-    volumes = shop.objects(lambda view: list(view.all(Volume)))
-    return sorted(volume.spec.name for volume in volumes if generation_of(volume).source)
-
-
-def read_image(shop) -> str:
-    return specs(shop)["shop_web"].task.container.image
+def shop(restorable_shop):
+    return restorable_shop
 
 
 def test_code_and_data_go_back_and_forth_together(shop, project):

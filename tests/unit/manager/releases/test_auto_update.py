@@ -18,9 +18,9 @@ from pyswarm.objects import GitSource, ImageWatch, NodeState
 from pyswarm.specs import with_container
 from pyswarm.transport.rpc import Peer
 from tests.unit import stack_releases
-from tests.unit.cli.releases.test_stack_restore import restore
 from tests.unit.leader_parts import call, part
 from tests.unit.service_data import DATA, POSTGRES_16, report_content
+from tests.unit.stack_moments import restore
 from tests.unit.stack_releases import history, pinned, service, specs, write
 from tests.unit.timing import eventually
 

@@ -13,8 +13,7 @@ from aiohttp.test_utils import TestClient, TestServer
 from pyswarm.client import Client
 from pyswarm.operations.recovery.restore import Filling
 from pyswarm.plumbing.clock import SystemClock
-from tests.unit.cli.releases.test_checkpoints import run
-from tests.unit.cli.releases.test_stack_restore import list_restored, read_image, release, shop, swap  # noqa: F401
+from tests.unit.stack_moments import list_restored, read_image, release, run, swap
 from tests.unit.stack_releases import history, pinned
 from tests.unit.web_client import WebClient
 from web import main
@@ -24,9 +23,9 @@ from web.routes.moments import RESTORES
 
 
 @pytest.fixture
-def released(shop, project):  # noqa: F811
-    release(shop, project)
-    return shop
+def released(restorable_shop, project):
+    release(restorable_shop, project)
+    return restorable_shop
 
 
 @asynccontextmanager
