@@ -14,7 +14,7 @@ from pathlib import Path
 from types import TracebackType
 from typing import TYPE_CHECKING, Self, TypeVar, cast
 
-from pyswarm import api
+from pyswarm import api, previous_release
 from pyswarm.api import (
     EventMessage,
     methods,
@@ -583,6 +583,10 @@ class Client:
     async def remove_stack(
         self, stack: str, *, only_preview: bool = False, volumes: bool = False
     ) -> api.DeployResponse:
+        if volumes:
+            previous_release.require_upgraded_managers(
+                await self.nodes(), f"deleting the data of stack {stack}"
+            )
         request = api.RemoveStackRequest(stack=stack, only_preview=only_preview, volumes=volumes)
         return await self._send_write(methods.REMOVE_STACK, request)
 

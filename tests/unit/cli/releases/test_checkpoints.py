@@ -285,6 +285,13 @@ def test_a_stack_is_removed_with_all_that_it_owns(shop, project):
     assert not shop.objects(lambda view: list(view.all(StackVariables)))
 
 
+def test_no_leader_is_asked_that_would_ignore_the_volumes(shop):
+    for node in shop.objects(lambda view: list(view.all(Node))):
+        shop.note(node, description=replace(node.description, engine_version="0.9.0"))
+    assert "run `pyswarm upgrade`" in run(shop, "stack rm -v --yes shop", 1)
+    assert "shop_web" in specs(shop)
+
+
 def test_the_data_of_a_removed_stack_can_be_deleted_later(shop):
     shop.note(shop.objects(lambda view: view.revisions("shop")[-1]), images=(pinned(1),))
     assert "`pyswarm stack rm --volumes shop` deletes it" in run(shop, "stack rm shop")
