@@ -19,7 +19,7 @@ from pyswarm.objects import (
     Volume,
     VolumeBackups,
 )
-from pyswarm.rules.data.contents import server_contents
+from pyswarm.rules.data.contents import holds_database, server_contents
 from pyswarm.rules.data.mounts import is_system_path, written_sources
 from pyswarm.rules.volumes.backup_rules import backup_settings
 from pyswarm.rules.volumes.generations import generation_of
@@ -105,7 +105,8 @@ def find_backed_up_volume(view: View, stack: str, entry: MomentVolume) -> Volume
 
 
 def has_database(volume: Volume) -> bool:
-    return bool(server_contents(volume.contents))
+    """SQLite does not count, because its volume often has the app's files too."""
+    return holds_database(server_contents(volume.contents))
 
 
 def list_binds(view: View, stack: str) -> list[Omission]:

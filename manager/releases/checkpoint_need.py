@@ -9,12 +9,12 @@ from manager.releases.scope import Baseline
 from manager.releases.views import views
 from manager.volumes.checkpoint_plan import (
     NO_DATABASE,
-    holds_database,
     list_database_services,
     plan_checkpoint,
 )
 from pyswarm import previous_release
 from pyswarm.objects import Checkpoint, Volume
+from pyswarm.rules.data.contents import holds_database
 from pyswarm.rules.data.mounts import share_data
 from pyswarm.rules.stacks.revisions import in_progress
 from pyswarm.specs import ServiceSpec

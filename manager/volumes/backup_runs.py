@@ -10,13 +10,15 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 
 from manager.core.state import View
-from manager.volumes.replication import STARTUP_POLL, backups_due, groups_to_back_up, is_starting
+from manager.volumes.replication import STARTUP_POLL, backups_due, groups_to_back_up, is_starting, is_untried
 from pyswarm.identity.stack_names import stack_of
 from pyswarm.objects import Omission, Volume
 from pyswarm.plumbing.grouping import group_by
+from pyswarm.rules.data.contents import holds_database
 from pyswarm.rules.stacks.revisions import in_progress
 from pyswarm.rules.volumes.backup_rules import backup_settings, exclusion
 from pyswarm.rules.volumes.changed_files import holds_unchanged_file
+from pyswarm.rules.volumes.generations import generation_of
 from pyswarm.status.reasons import backup_failure
 
 SHORT_FREEZE = 1.0
@@ -81,7 +83,7 @@ def _is_deploying(view: View, stack: str, now: float) -> bool:
 
 def _joins(view: View, group: Group, due: Sequence[Volume]) -> bool:
     """Return whether a group that is not due itself is backed up with these volumes of its stack."""
-    if any(is_starting(view, volume) for volume in group):
+    if any(_is_new(volume) and is_starting(view, volume) for volume in group):
         return False
     if _is_requested(due):
         return True
@@ -89,6 +91,12 @@ def _joins(view: View, group: Group, due: Sequence[Volume]) -> bool:
     causes = [v for v in due if not (backup_failure(v.backups) and v.backups.at >= v.backups.tried)]
     # A rarer schedule is kept: an hourly database does not make large files hourly.
     return any(_interval(view, group) <= _interval(view, [volume]) < math.inf for volume in causes)
+
+
+def _is_new(volume: Volume) -> bool:
+    """Return whether its service may still have to create its first files."""
+    began_empty = generation_of(volume).origin in ("first", "empty")
+    return began_empty and (not volume.backups.tried or is_untried(volume))
 
 
 def _interval(view: View, volumes: Iterable[Volume]) -> float:
@@ -109,7 +117,7 @@ def _in_freeze_order(groups: Sequence[Group]) -> list[Group]:
 
 
 def _has_database(volume: Volume) -> bool:
-    return any(content.database for content in volume.contents)
+    return holds_database(volume.contents)
 
 
 def merge_freezes(view: View, groups: Sequence[Group]) -> list[Group]:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
 from manager.core.state import View
@@ -11,9 +11,9 @@ from manager.volumes.groups import groups
 from pyswarm import previous_release
 from pyswarm.identity.stack_names import stack_of
 from pyswarm.identity.workloads import ONE_OFF, recorded_stack, workload_of
-from pyswarm.objects import Checkpoint, MountContent, Service, StackMoment, Volume
+from pyswarm.objects import Checkpoint, Service, StackMoment, Volume
 from pyswarm.plumbing.grouping import group_by
-from pyswarm.rules.data.contents import contents_of_service, server_contents
+from pyswarm.rules.data.contents import contents_of_service, holds_database, server_contents
 from pyswarm.rules.data.mounts import written_sources
 from pyswarm.rules.tasks.states import is_global
 from pyswarm.rules.volumes.generations import has_data
@@ -57,11 +57,6 @@ class CheckpointPlan:
 
 def title(volume: Volume) -> str:
     return bound_path(volume) or display_name(volume)
-
-
-def holds_database(contents: Iterable[MountContent]) -> bool:
-    """An object store has the files that a database refers to, and its size must not prevent that database's copy."""
-    return any(content.database and content.database.engine != "minio" for content in contents)
 
 
 def list_database_services(view: View, stack: str) -> list[Service]:

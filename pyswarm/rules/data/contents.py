@@ -51,3 +51,8 @@ def database_as_of(volume: Volume, subpath: str, at: float) -> DatabaseFiles | N
 def server_contents(contents: Iterable[MountContent]) -> list[MountContent]:
     """Return the contents that are a database server's files."""
     return [content for content in contents if is_server(content.database)]
+
+
+def holds_database(contents: Iterable[MountContent]) -> bool:
+    """Return whether these may refer to files elsewhere. An object store does not: it has such files."""
+    return any(content.database and content.database.engine != "minio" for content in contents)

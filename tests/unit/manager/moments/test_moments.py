@@ -13,7 +13,7 @@ from manager.moments.derived import derive_moments
 from manager.moments.recording import describe_volume, record_moment
 from manager.moments.retention import forget_pruned, select_spared
 from manager.volumes.backup_runs import merge_freezes, plan_runs
-from pyswarm.objects import DefinitionFile, Volume, VolumeBackups
+from pyswarm.objects import DatabaseFiles, DefinitionFile, TaskState, Volume, VolumeBackups
 from pyswarm.specs import BackupSpec
 from tests.unit.service_data import DATA, POSTGRES_16, postgres, report_content
 from tests.unit.stack_releases import pinned, service, write
@@ -77,6 +77,31 @@ def test_a_due_volume_takes_along_those_whose_schedule_is_not_rarer(shop, databa
     configure(shop, DATABASE, **database)
     configure(shop, FILES, **files)
     (run,), _ = shop.objects(lambda view: plan_runs(view, time.time()))
+    assert names_in(run.groups) == expected
+
+
+def test_an_object_store_has_files_and_follows_the_database(shop):
+    report_content(shop, "shop_web", "/files", DatabaseFiles(engine="minio"))
+    configure(shop, DATABASE, age=DAY)
+    configure(shop, FILES)
+    (run,), _ = shop.objects(lambda view: plan_runs(view, time.time()))
+    assert names_in(run.groups) == [[DATABASE], [FILES]]
+    assert not describe_volume(volume(shop, FILES), 0.0).has_database
+
+
+@pytest.mark.parametrize(("age", "expected"), [(0.0, [[DATABASE], [FILES]]), (None, [[DATABASE]])])
+def test_files_of_a_starting_service_join_unless_they_are_new(shop, age, expected):
+    configure(shop, DATABASE, age=DAY)
+    configure(shop, FILES)
+    if age is None:
+        shop.note(volume(shop, FILES), backups=VolumeBackups())
+
+    def plan_while_starting(tx):
+        for task in list(tx.view.tasks_of_service(tx.view.service_named("shop_web").id)):
+            tx.put(replace(task, status=replace(task.status, state=TaskState.STARTING)))
+        return plan_runs(tx.view, time.time())
+
+    (run,), _ = shop._call(plan_while_starting)
     assert names_in(run.groups) == expected
 
 
