@@ -34,7 +34,7 @@ from pyswarm.docker.labels import KEPT_OF
 from pyswarm.errors import Invalid, NotFound
 from pyswarm.identity.stack_names import member_key, stack_labels, stack_of
 from pyswarm.objects import SLOT_OF_LABEL, StackDefinition, StackMoment, Volume
-from pyswarm.rules.data.mounts import database_sources
+from pyswarm.rules.data.contents import contents_of_service, holds_database
 from pyswarm.rules.data.versions import server_of
 from pyswarm.rules.databases.database_remedies import can_pause
 from pyswarm.rules.recovery.choice import Candidate, Goal, Past, choose_goal, choose_sources
@@ -43,6 +43,7 @@ from pyswarm.rules.services.change_sentences import summarize_service
 from pyswarm.rules.stacks import revisions
 from pyswarm.rules.tasks.states import is_job, lost
 from pyswarm.rules.volumes.backup_rules import exclusion
+from pyswarm.rules.volumes.generations import generation_of
 from pyswarm.rules.volumes.volume_owners import display_name
 from pyswarm.rules.volumes.volume_writers import mounts_volume
 from pyswarm.specs import ContainerSpec, ServiceSpec, TaskSpec
@@ -148,7 +149,10 @@ def _choose_data(
     candidates = [
         _describe_candidate(view, volume, used) for volume in used.values() if is_on_one_node(volume)
     ]
-    databases = {path for service in contents.services_of(view, stack) for path in database_sources(service)}
+    found = (
+        content for service in contents.services_of(view, stack) for content in contents_of_service(service)
+    )
+    databases = {content.source for content in found if holds_database([content])}
     binds = [omission.name for omission in list_binds(view, stack)]
     sources = choose_sources(past, goal, candidates, has_other_database=not databases.isdisjoint(binds))
     if not sources:
@@ -184,12 +188,14 @@ def _describe_candidate(view: View, volume: Volume, used: Mapping[str, Volume]) 
         and _replica_of(other) == _replica_of(volume)
         and any(service.id in writers for service in list_writers(view, other))
     ]
+    emptied = volume.replaced_at if generation_of(volume).origin == "empty" else ()
     return Candidate(
         name=volume.spec.name,
         # A database that has opted out of backups is a cache, whose entries refer to nothing that must exist.
         has_database=has_database(volume) and exclusion(volume) != "opted-out",
         has_data=view.is_ready(volume.node_id) and not is_data_missing(view, volume),
         replaced_at=volume.replaced_at,
+        began_at=max((volume.meta.created_at, *emptied)),
         companions=companions,
     )
 

@@ -5,12 +5,13 @@ Times are compared in whole seconds where a user may have copied one from a list
 from __future__ import annotations
 
 import math
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 
 from pyswarm.api import LogRange, PlanRestoreRequest, RestoredVolume
 from pyswarm.errors import Conflict, NotFound
 from pyswarm.objects import MomentVolume, StackMoment, StackRevision
+from pyswarm.rules.data.contents import holds_database
 from pyswarm.rules.recovery.times import format_time
 
 
@@ -34,6 +35,20 @@ class Past:
         """Return the newest entry of each volume that some moment has, by its name."""
         return {volume.name: volume for moment in self.moments for volume in moment.volumes}
 
+    def without_stand_ins(self) -> Past:
+        """Return the past without the data of new volumes that stand in for lost ones, and may be empty.
+
+        Their backups are provisional, but their logs, checkpoints and replaced data have no such mark."""
+        trusted = [m for m in self.moments if m.kind == "backup" and not m.is_provisional]
+        if not trusted:
+            return self
+        stand_ins = _generations(m for m in self.moments if m.is_provisional) - _generations(trusted)
+        return replace(
+            self,
+            moments=[m for m in self.moments if not (m.is_provisional or stand_ins & _generations([m]))],
+            ranges=[span for span in self.ranges if span.generation not in stand_ins],
+        )
+
     def of_one_stack(self, removed_at: float, at: float = math.inf) -> Past:
         """Return the past without that of other stacks which have had the same name."""
         removals = (moment.removed_at for moment in self.moments if moment.removed_at != removed_at)
@@ -43,6 +58,10 @@ class Past:
             moments=[moment for moment in self.moments if moment.removed_at == removed_at],
             ranges=[span for span in self.ranges if span.end > since],
         )
+
+
+def _generations(moments: Iterable[StackMoment]) -> set[str]:
+    return {volume.generation for moment in moments for volume in moment.volumes if volume.generation}
 
 
 @dataclass(frozen=True, slots=True)
@@ -66,6 +85,8 @@ class Candidate:
     """Whether it is on a node that is up, so that it can stay as it is."""
     replaced_at: Sequence[float] = ()
     """As in `Volume`."""
+    began_at: float = 0.0
+    """When it was created, or last started empty. It has none of the files from before."""
     companions: Collection[str] = ()
     """The other volumes that its database's server writes to."""
 
@@ -126,17 +147,21 @@ def _named(past: Past, moment_id: str) -> Goal:
 def _latest_until(past: Past, at: float) -> Goal:
     if named := [moment for moment in past.moments if math.floor(moment.at) == at]:
         return Goal(named[-1].at, named[-1])
-    # Replaced data is a state that the stack has left on purpose, so only its own time selects it.
-    saved = [m for m in past.moments if m.kind != "replaced" and m.at <= at and past.is_reachable(m)]
-    # A provisional backup is of a new volume that stands in for a lost one, and may be empty.
-    trusted = [moment for moment in saved if not moment.is_provisional]
-    goals = [Goal(moment.at, moment) for moment in trusted or saved]
-    goals += [Goal(min(at, span.end)) for span in past.ranges if span.start <= at]
+    if any(span.start <= at < span.end for span in past.ranges):
+        return Goal(at)
+    goals = _list_goals(past.without_stand_ins(), at) or _list_goals(past, at)
     if not goals:
         raise _not_found(
             past, "has no backup" + ("" if at == math.inf else f" from {format_time(at)} or earlier")
         )
     return max(goals, key=lambda goal: goal.at)
+
+
+def _list_goals(past: Past, at: float) -> list[Goal]:
+    # Replaced data is a state that the stack has left on purpose, so only its own time selects it.
+    saved = (m for m in past.moments if m.kind != "replaced" and m.at <= at and past.is_reachable(m))
+    ends = (min(at, span.end) for span in past.ranges if span.start <= at)
+    return [*(Goal(moment.at, moment) for moment in saved), *map(Goal, ends)]
 
 
 def _not_found(past: Past, problem: str) -> NotFound:
@@ -158,7 +183,9 @@ def choose_sources(
         if database.name not in chosen:
             chosen |= {source.name: source for source in _choose_database(past, goal, database)}
     stays = has_other_database or any(database.name not in chosen for database in databases)
-    since = max((source.at for source in chosen.values()), default=0.0)
+    # SQLite is restored like files, but refers to others as any database does.
+    exact = (v for v in goal.moment.volumes if holds_database(v.contents)) if goal.moment else ()
+    since = max((source.at for source in (*chosen.values(), *exact)), default=0.0)
     for files in candidates:
         if (
             files.name not in chosen
@@ -212,14 +239,16 @@ def _choose_files(past: Past, goal: Goal, files: Candidate, since: float) -> Res
         is_recorded = goal.moment is not None and bool(goal.moment.definition)
         return replace(exact, is_too_old=exact.at < since and not is_recorded)
     copies = list(_list_copies(past, files.name))
-    later = next((copy for copy in copies if copy.at >= goal.at), None)
+    later = next((c for c in _list_copies(past.without_stand_ins(), files.name) if c.at >= goal.at), None)
     earlier = next((c for c in reversed(copies) if c.at < goal.at and c.kind != "replaced"), None)
     if earlier and earlier.at >= since:
         return earlier
-    # A restore or failover in between has taken the files back, perhaps to before the database's time.
-    went_back = any(goal.at < time < (later.at if later else math.inf) for time in files.replaced_at)
+    until = later.at if later else math.inf
+    if earlier and goal.at < files.began_at < until:
+        return replace(earlier, is_too_old=True)
     if later:
-        return replace(later, is_too_old=went_back)
+        # A restore or failover in between has taken the files back, perhaps to before the database's time.
+        return replace(later, is_too_old=any(goal.at < time < until for time in files.replaced_at))
     if earlier and not files.has_data:
         return replace(earlier, is_too_old=True)
     return None

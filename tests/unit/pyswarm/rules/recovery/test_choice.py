@@ -8,7 +8,7 @@ import pytest
 
 from pyswarm.api import LogBase, LogRange, PlanRestoreRequest
 from pyswarm.errors import Conflict, NotFound
-from pyswarm.objects import MomentVolume, StackMoment, StackRevision
+from pyswarm.objects import DatabaseFiles, MomentVolume, MountContent, StackMoment, StackRevision
 from pyswarm.rules.recovery.choice import Candidate, Past, choose_goal, choose_sources
 
 DB, FILES = Candidate(name="db", has_database=True), Candidate(name="files")
@@ -80,6 +80,41 @@ def test_another_engine_returns_to_its_last_copy():
 )
 def test_some_moments_are_chosen_only_by_their_own_time(newest):
     assert [goal(past(moment(100), newest), at=at).at for at in (0, 200)] == [100, 200]
+
+
+def of_generation(generation, moment):
+    return replace(moment, volumes=tuple(replace(v, generation=generation) for v in moment.volumes))
+
+
+def test_the_log_and_checkpoints_of_an_empty_stand_in_are_not_the_newest_data():
+    emptied = past(
+        of_generation("lost", moment(100)),
+        of_generation("empty", moment(200, is_provisional=True)),
+        of_generation("empty", moment(250, "checkpoint")),
+        ranges=[replace(log(100, 150), generation="lost"), replace(log(200, 300), generation="empty")],
+    )
+    assert sources(emptied, DB, replace(FILES, began_at=190)) == [
+        ("db100", 150),
+        ("files100", 101, "too old"),
+    ]
+    assert goal(emptied, at=280).at == 280
+
+
+def test_a_new_stack_with_an_old_name_gets_its_newest_backup():
+    assert goal(past(moment(100, "checkpoint"), moment(200, is_provisional=True))).at == 200
+
+
+@pytest.mark.parametrize("later", [(), (moment(200),)], ids=["present files", "later backup"])
+def test_a_volume_that_began_empty_since_lacks_the_files(later):
+    logged = past(moment(100), *later, ranges=[log(100, 150)])
+    assert sources(logged, DB, replace(FILES, began_at=190), at=140)[1] == ("files100", 101, "too old")
+
+
+def test_files_do_not_go_back_further_than_sqlite():
+    contents = (MountContent(target="/data", database=DatabaseFiles(engine="sqlite")),)
+    sqlite = MomentVolume(name="db", at=200, kept="db200", contents=contents)
+    without_files = replace(moment(200, "checkpoint"), volumes=(sqlite,))
+    assert sources(past(moment(100), without_files), Candidate(name="db"), FILES) == [("db200", 200)]
 
 
 def test_kept_data_on_a_lost_node_is_passed_over_or_refused():
