@@ -16,7 +16,7 @@ from pydantic import BaseModel, ValidationError
 
 from cli.backups.survivors import Verdicts
 from pyswarm.errors import Conflict, Fatal
-from pyswarm.host import durable, nodeconfig, supervisor
+from pyswarm.host import durable, nodeconfig, presence, supervisor
 from pyswarm.host.descriptors import closing_fd
 from pyswarm.host.nodeconfig import RESTORE_JOURNAL, NodeConfig
 from pyswarm.host.spooling import ON_DISK
@@ -52,7 +52,7 @@ class Journal(BaseModel):
 
 
 def existing_node(state: Path) -> NodeConfig | None:
-    return nodeconfig.load(state) if (state / "node.json").exists() else None
+    return nodeconfig.load(state) if presence.exists(state / "node.json") else None
 
 
 def read_journal(state: Path) -> Journal | None:

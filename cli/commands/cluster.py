@@ -25,6 +25,7 @@ from pyswarm import __version__
 from pyswarm.docker import human
 from pyswarm.docker.gotemplate import Struct
 from pyswarm.errors import Invalid, Locked, NotFound, PyswarmError, Unavailable
+from pyswarm.host import presence
 from pyswarm.plumbing import hostport
 
 if TYPE_CHECKING:
@@ -484,10 +485,9 @@ def _local_info(app: App) -> tuple[str, InfoResponse] | None:
         return None
     version = __version__
     try:
-        (app.state_dir / "node.json").stat()  # since Python 3.14, `exists` hides a denied access
+        if not presence.exists(app.state_dir / "node.json"):
+            return "inactive", InfoResponse(version=version)
         config = nodeconfig.load(app.state_dir)
-    except (FileNotFoundError, NotADirectoryError):
-        return "inactive", InfoResponse(version=version)
     except OSError:
         return None
     if config.role == "manager" and not nodeconfig.locked(config):

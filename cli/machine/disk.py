@@ -7,6 +7,7 @@ import tempfile
 from pathlib import Path
 
 from pyswarm.errors import Conflict, Fatal
+from pyswarm.host import presence
 from pyswarm.host.nodeconfig import RESTORE_JOURNAL, STATE_DIR, STATE_ENTRIES
 
 
@@ -17,17 +18,17 @@ def is_ours(state: Path) -> bool:
     could be the user's. Such a directory is accepted only if it has a node's `node.json`, or if it has none of
     pyswarm's entry names except `agent`, where `pyswarm leave` keeps volumes and images.
     """
-    marked = any((state / name).exists() for name in ("node.json", RESTORE_JOURNAL))
+    marked = any(presence.exists(state / name) for name in ("node.json", RESTORE_JOURNAL))
     if state == STATE_DIR or marked or not _is_shared(state):
         return True
-    return not any((state / name).exists() for name in STATE_ENTRIES if name != "agent") and (
-        not (state / "agent").exists()
+    return not any(presence.exists(state / name) for name in STATE_ENTRIES if name != "agent") and (
+        not presence.exists(state / "agent")
         or any((state / "agent" / name).is_dir() for name in ("volumes", "images"))
     )
 
 
 def _is_shared(state: Path) -> bool:
-    names = (path.name for path in state.iterdir()) if state.is_dir() else ()
+    names = (path.name for path in state.iterdir()) if presence.is_directory(state) else ()
     return any(
         name not in (*STATE_ENTRIES, "lost+found") and not name.startswith(".node.json.") for name in names
     )
@@ -37,7 +38,7 @@ def check_state_directory(state: Path) -> None:
     """Raise Conflict if a node would overwrite the user's files in the directory, or Fatal if its file system cannot
     hold containers."""
     if not is_ours(state):
-        names = ", ".join(name for name in STATE_ENTRIES if (state / name).exists())
+        names = ", ".join(name for name in STATE_ENTRIES if presence.exists(state / name))
         raise Conflict(
             f"{state} holds other files, and pyswarm would take over these entries: {names}. "
             "Choose an empty directory with --state-dir"

@@ -8,11 +8,12 @@ from cli.app import warn, warn_of_ignored
 from cli.consent import confirm_loss
 from cli.machine.initializing import InitOptions, InitResult, create_cluster
 from cli.machine.unlock_key import read_unlock_key
+from pyswarm.host import presence
 
 
 def init(options: InitOptions, flags: Sequence[str] = ()) -> InitResult:
     """Create a cluster or, with `force_new_cluster` on an existing node, recover its cluster, ignoring `flags`."""
-    if options.force_new_cluster and (options.state_dir / "node.json").exists():
+    if options.force_new_cluster and presence.exists(options.state_dir / "node.json"):
         warn_of_ignored("this machine", flags)
         return recover(options)
     if options.force_new_cluster:

@@ -23,7 +23,7 @@ from cli.machine import disk, leaving
 from cli.machine.privileges import ALTERNATIVES, missing_privilege
 from pyswarm.client import Client
 from pyswarm.errors import Conflict, Fatal, Invalid, Locked, PyswarmError, Unavailable
-from pyswarm.host import daemons, manager_findings, nodeconfig, tmpfs
+from pyswarm.host import daemons, manager_findings, nodeconfig, presence, tmpfs
 from pyswarm.host.addresses import can_listen, family_of, is_local, source_towards
 from pyswarm.host.daemons import choose_service_manager, last_log_lines, start, stop
 from pyswarm.host.nodeconfig import CgroupDriver, NodeConfig, Ports
@@ -143,7 +143,7 @@ def create_cluster(
     from manager.startup import bootstrap
 
     backup = state_backups.read(options.restore, options.passphrase) if options.restore else None
-    created = not options.state_dir.exists()
+    created = not presence.exists(options.state_dir)
     try:
         disk.create_state_directory(options.state_dir)
         before_writing(config)
@@ -207,7 +207,7 @@ def _loads(library: str) -> bool:
 
 def check_unused(state: Path) -> None:
     """Raise Conflict if this machine is already a node."""
-    if (state / "node.json").exists():
+    if presence.exists(state / "node.json"):
         raise Conflict(
             "this node is already part of a swarm: use `pyswarm leave` to leave it and join another one"
         )

@@ -25,7 +25,7 @@ from node_agent.network.tunnel import device as wireguard
 from pyswarm.api import Empty, IssueRequest, IssueResponse, methods
 from pyswarm.api.methods import RequestT, ResponseT, Unary
 from pyswarm.errors import Fatal, Invalid, PermissionDenied, PyswarmError, Unavailable, Untrusted
-from pyswarm.host import addresses, daemons, manager_findings, nodeconfig, tmpfs
+from pyswarm.host import addresses, daemons, manager_findings, nodeconfig, presence, tmpfs
 from pyswarm.host.nodeconfig import NodeConfig, write_private
 from pyswarm.plumbing import hostport
 from pyswarm.plumbing.clock import RandomIds
@@ -93,7 +93,7 @@ def join(options: JoinOptions) -> NodeConfig:
     )
     if config.role == "manager":
         initializing.check_ports(config)
-    created = not options.state_dir.exists()
+    created = not presence.exists(options.state_dir)
     try:
         _write(config, admission)
         tmpfs.ensure(config.run)

@@ -33,7 +33,7 @@ from pathlib import Path
 from cli.machine.lab_hardware import CGROUPS, Disk, Memory, call, unmount_below
 from cli.machine.privileges import ALTERNATIVES
 from pyswarm.errors import Conflict, Fatal, Invalid, MissingProgram, NoSuchObject, Unavailable
-from pyswarm.host import supervisor
+from pyswarm.host import presence, supervisor
 from pyswarm.host.daemons import systemd_runs
 
 DIRECTORY = Path("/var/lib/pyswarm-lab")
@@ -408,7 +408,7 @@ class Lab:
         _check_hardware(disk, memory)
         directory = _lab_directory(name, directory)
         private_dirs = _checked_private_dirs(private_dirs, directory)
-        if (directory / "lab.json").exists():
+        if presence.exists(directory / "lab.json"):
             raise Conflict(f"lab {name} is already up: run `pyswarm lab down` first")
         lab = cls(
             name=name,
@@ -423,7 +423,9 @@ class Lab:
             forwarding=_FORWARDING.read_text().strip() if internet else "",
             bridges=_bridges() if internet else (),
         )
-        if directory.is_dir() and any(path.name != "lost+found" for path in directory.iterdir()):
+        if presence.is_directory(directory) and any(
+            path.name != "lost+found" for path in directory.iterdir()
+        ):
             raise Conflict(
                 f"{directory} is not empty, and `lab down` would delete its files: choose another --lab-dir"
             )

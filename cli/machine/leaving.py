@@ -30,7 +30,7 @@ from pyswarm.api import Empty, methods
 from pyswarm.api.methods import Unary
 from pyswarm.client import Client
 from pyswarm.errors import Conflict, Fatal, Locked, NotFound, PyswarmError, Removed, Unavailable
-from pyswarm.host import clones, nodeconfig, tmpfs
+from pyswarm.host import clones, nodeconfig, presence, tmpfs
 from pyswarm.host.daemons import choose_service_manager, delete, stop, wait_until
 from pyswarm.host.nodeconfig import NodeConfig
 from pyswarm.objects import Node
@@ -119,7 +119,7 @@ def leave(
         needed = asyncio.run(
             check_volumes(ask, status, manager=manager, force=force, abandon=abandon, purge=purge)
         )
-    if not clone and (state / "agent" / "images").is_dir():
+    if not clone and presence.is_directory(state / "agent" / "images"):
         needed += _image_warnings(config, purge=purge)
     check_losses(needed)
     dns: Sequence[str] = []

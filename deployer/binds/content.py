@@ -15,7 +15,7 @@ from deployer.binds.declared import Bind
 from deployer.checkout import Checkout
 from pyswarm.api import KEPT_SECRET
 from pyswarm.errors import Invalid
-from pyswarm.host import listed_files
+from pyswarm.host import listed_files, presence
 from pyswarm.host.path_status import PLACEHOLDERS
 from pyswarm.rules.bundles.names import MAX_FILES
 from pyswarm.rules.data.engines import DATABASE_SUFFIXES, SERVER_FILES
@@ -67,9 +67,7 @@ class DiskReader:
                 return Content("file", {"": supplied})
         kind: Literal["file", "directory"] = "directory"
         try:
-            try:
-                top.stat()  # since Python 3.14, `exists` hides a denied access
-            except (FileNotFoundError, NotADirectoryError):
+            if not presence.exists(top):
                 return Content()
             if not top.is_dir() and not top.is_file():
                 return Content("special")

@@ -18,7 +18,7 @@ from pydantic import TypeAdapter, ValidationError
 from deployer.migration.inventory import Engine
 from deployer.migration.plan import Group, VolumeCopy
 from pyswarm.errors import Conflict, Fatal
-from pyswarm.host import durable
+from pyswarm.host import durable, presence
 
 
 class Phase(StrEnum):
@@ -83,7 +83,7 @@ class Journal:
     def records(self) -> list[Record]:
         """Return all records. Raises Fatal for a damaged one."""
         found: list[Record] = []
-        for path in sorted(self._directory.iterdir()) if self._directory.exists() else ():
+        for path in sorted(self._directory.iterdir()) if presence.exists(self._directory) else ():
             try:
                 found += [_FORMAT.validate_json(path.read_bytes())] if path.suffix == ".json" else []
             except ValidationError:

@@ -15,6 +15,7 @@ from manager.core.broker import LogBroker
 from manager.volumes.transfer import ask_node
 from pyswarm.api.node_commands import CheckRepository
 from pyswarm.errors import Invalid, PyswarmError
+from pyswarm.host import presence
 from pyswarm.restic.repository import Repository, check_repository, is_missing, run_once
 from pyswarm.rules.backups.secret_file import check_new_password
 from pyswarm.rules.volumes.backup_rules import data_location, data_secret
@@ -129,7 +130,10 @@ def _missing_directories(to: str) -> Sequence[Path]:
     """Return the directories that creating a repository at `to` creates, innermost first."""
     if not to.startswith("/"):
         return ()
-    return list(takewhile(lambda path: not path.exists(), (Path(to), *Path(to).parents)))
+    try:
+        return list(takewhile(lambda path: not presence.exists(path), (Path(to), *Path(to).parents)))
+    except OSError:  # the directory may hold backups, and restic will name the error
+        return ()
 
 
 def _remove(new_directories: Sequence[Path]) -> None:

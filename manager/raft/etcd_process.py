@@ -27,7 +27,7 @@ from manager.raft.versions import Version, check_data, check_version, parse_vers
 from manager.raft.write_ahead_log import impossible_record
 from manager.store.etcd_client import EtcdClient
 from pyswarm.errors import Fatal, Unavailable
-from pyswarm.host import full_disk
+from pyswarm.host import full_disk, presence
 from pyswarm.host.deadline import IdleDeadline, any_busy
 from pyswarm.host.descriptors import closing_fd
 from pyswarm.host.nodeconfig import write_private
@@ -213,7 +213,7 @@ class EtcdProcess:
             directory.chmod(0o700)
         self._write_tls()
         revoked = self.config.directory / "tls/crl.pem"
-        if not revoked.exists():
+        if not presence.exists(revoked):
             self.set_revoked((), _EMPTY_CRL_DATE)
         elif (known := revoked.read_bytes()).startswith(b"-----BEGIN"):
             self._write_revoked(known)
@@ -257,12 +257,12 @@ class EtcdProcess:
     def _check_data(self) -> None:
         """Raise Fatal if the write-ahead log is missing (etcd would silently start empty) or damaged, or the data is
         from an incompatible version."""
-        if not (self.config.directory / "begun").exists():
+        if not presence.exists(self.config.directory / "begun"):
             return
         self._check_log()
         assert self._program is not None
         version_file = self._version_file
-        check_data(version_file.read_text() if version_file.exists() else "", self._program[1])
+        check_data(version_file.read_text() if presence.exists(version_file) else "", self._program[1])
 
     def _check_log(self) -> None:
         wal = self.config.data_dir / "member/wal"
@@ -342,7 +342,7 @@ class EtcdProcess:
     def _record_initialized(self, member_id: str) -> None:
         """Record that the data directory is initialized, and its member id."""
         member = self.config.directory / "member"
-        if not member.exists():
+        if not presence.exists(member):
             write_private(member, member_id.encode())
         _write_changed(self.config.directory / "begun", b"")
         assert self._program is not None

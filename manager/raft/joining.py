@@ -24,7 +24,7 @@ from manager.store.etcd_client import EtcdClient
 from pyswarm.api import JoinRaftRequest, JoinRaftResponse, methods
 from pyswarm.api.methods import RequestT, ResponseT, Unary
 from pyswarm.errors import Conflict, PermissionDenied, Unavailable
-from pyswarm.host import durable
+from pyswarm.host import durable, presence
 from pyswarm.host.nodeconfig import write_private
 from pyswarm.objects import SCHEMA_VERSION
 from pyswarm.plumbing.clock import in_step
@@ -120,7 +120,7 @@ async def _check_members(config: EtcdConfig, answer: JoinRaftResponse) -> None:
 
 def is_initialized(config: EtcdConfig) -> bool:
     """Return whether this manager's etcd has run before and its data is still valid, so that it knows its cluster."""
-    return (config.directory / "begun").exists() and not (config.directory / "removed").exists()
+    return presence.exists(config.directory / "begun") and not presence.exists(config.directory / "removed")
 
 
 def record_removal(config: EtcdConfig) -> None:
@@ -134,7 +134,7 @@ def record_removal(config: EtcdConfig) -> None:
 
 def stored_member_id(config: EtcdConfig) -> str:
     """Return the id of the etcd member that the data on disk belongs to, or "" if there is no valid data."""
-    if (config.directory / "removed").exists():
+    if presence.exists(config.directory / "removed"):
         return ""
     with contextlib.suppress(FileNotFoundError):
         return (config.directory / "member").read_text().strip()
@@ -159,7 +159,7 @@ def set_data_aside(config: EtcdConfig) -> None:
     directory.mkdir(mode=0o700, parents=True, exist_ok=True)
     for marker in ("member", "begun"):
         (directory / marker).unlink(missing_ok=True)
-    if (config.data_dir / "member").exists():
+    if presence.exists(config.data_dir / "member"):
         for spare in config.data_dir.glob(SPARE_LOGS):
             spare.unlink()
         shutil.rmtree(directory / "former", ignore_errors=True)

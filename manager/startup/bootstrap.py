@@ -19,7 +19,7 @@ from manager.mounts.volume_generations import from_backup
 from manager.store import Put, Records
 from manager.store.backup import Backup
 from pyswarm.errors import Invalid
-from pyswarm.host import nodeconfig
+from pyswarm.host import nodeconfig, presence
 from pyswarm.host.nodeconfig import SEAL_KEY, NodeConfig, write_private
 from pyswarm.objects import (
     Cluster,
@@ -201,7 +201,7 @@ def replace_lost_root(config: NodeConfig, clock: Clock) -> bool:
     Fatal if the node's private key is locked (autolock).
     """
     unstored = config.state / _UNSTORED_ROOT
-    interrupted = unstored.exists() and unstored.read_bytes() == config.cert("ca.pem")
+    interrupted = presence.exists(unstored) and unstored.read_bytes() == config.cert("ca.pem")
     node_pair = pki.KeyPair(config.cert("node.pem"), config.cert("node.key"))
     if not interrupted and not tls_check.handshake_error(node_pair, config.cert("ca.pem")):
         return False
@@ -247,7 +247,7 @@ async def store_new_root(config: NodeConfig, store: Records, sealer: Sealer, clo
 def is_first(state: Path) -> bool:
     """Return whether this is the first manager of a new cluster and it has not yet written the initial records to the
     store."""
-    return (state / RECORDS).exists()
+    return presence.exists(state / RECORDS)
 
 
 def first_records(state: Path, sealer: Sealer) -> list[Object]:

@@ -24,6 +24,7 @@ from node_agent.volumes.docker_volumes import DockerVolumes
 from pyswarm.api import node_commands as ask
 from pyswarm.docker import dockerd
 from pyswarm.errors import Conflict, Invalid
+from pyswarm.host import presence
 from pyswarm.rules.validate import MAX_SECRET
 
 
@@ -104,7 +105,7 @@ def compare_bind(pid: int, source: str, target: str) -> ask.BindState:
     directory, a socket or a device. Raises Invalid if either cannot be read.
     """
     try:
-        if not Path(source).exists():
+        if not presence.exists(Path(source)):
             return "missing"
         if not pid or not target:
             return "same"

@@ -16,6 +16,7 @@ from typing import NamedTuple
 
 from node_agent.interfaces import Finding
 from node_agent.storage import confined
+from pyswarm.host import presence
 from pyswarm.host.descriptors import closing_fd
 from pyswarm.host.path_status import PLACEHOLDERS
 from pyswarm.objects import DatabaseFiles
@@ -45,11 +46,11 @@ def inspect(source: Path, subpath: str = "") -> Finding:
 
 
 def _inspect_pinned(root: Path) -> Finding:
-    if root.is_file():
+    if presence.is_file(root):
         with confined.open_regular(root) as file:
             head = file.read(_HEAD_SIZE)
         return Finding(bool(head), _sqlite_from(head))
-    if not root.is_dir() or not holds_files(root):
+    if not presence.is_directory(root) or not holds_files(root):
         return Finding()
     # After an upgrade in place, the older version's files lie beside those in use.
     return Finding(True, max(_find_databases(root), key=_precedence, default=None))

@@ -22,7 +22,7 @@ from node_agent.interfaces import Paths
 from node_agent.storage import confined, mounts
 from node_agent.volumes.store import remove_tree, tree_size
 from pyswarm.errors import Invalid
-from pyswarm.host import durable
+from pyswarm.host import durable, presence
 from pyswarm.objects import Task
 
 DOCKERENV = "/.dockerenv"
@@ -110,7 +110,7 @@ class Layers:
                 remove_tree(base)
 
     def _write_metadata(self, task: Task, base: Path, image_id: str) -> None:
-        new = not (base / _IMAGE).exists()
+        new = not presence.exists(base / _IMAGE)
         if task.id == task.kept_container:
             if new:
                 (base / _UNUSED).touch()

@@ -18,6 +18,7 @@ from node_agent.volumes.copies import VolumeCopies
 from node_agent.volumes.store import LocalVolume, VolumeStore, check_name, from_spec
 from node_agent.volumes.uses import VolumeUses
 from pyswarm.errors import Invalid, PyswarmError, reworded
+from pyswarm.host import presence
 from pyswarm.objects import Task, Volume
 from pyswarm.objects.anonymous_volumes import clean_path, generated_name
 from pyswarm.plumbing.clock import Clock
@@ -161,7 +162,7 @@ class TaskMounts:
             source = self._engine_socket(source)
         elif (mapped := self._map_docker_path(source)) is not None:
             source = mapped
-        elif not source.exists():
+        elif not presence.exists(source):
             if not mount.bind_create_host_path or _meant_as_file(source, target, work.lower):
                 raise BindSourceMissing(str(source))
             source.mkdir(parents=True, exist_ok=True)

@@ -13,7 +13,7 @@ from typing import Any
 from node_agent.interfaces import VolumeDataMissing
 from node_agent.threads import in_thread
 from node_agent.volumes.store import is_empty
-from pyswarm.host import durable, json_records
+from pyswarm.host import durable, json_records, presence
 from pyswarm.host.subprocesses import spawn
 from pyswarm.objects import Generation, Task, Volume
 from pyswarm.plumbing.clock import Clock, rfc3339
@@ -51,11 +51,11 @@ def stored_data(directory: Path) -> StoredData | None:
     Data that has replaced `_data` without a new mark has no generation: the mark names the inode that it describes."""
     data = directory / "_data"
     # An empty directory with nothing beside it was made by hand or by a bind mount, in place of a lost volume.
-    if not data.exists() or (list(directory.iterdir()) == [data] and is_empty(data)):
+    if not presence.exists(data) or (list(directory.iterdir()) == [data] and is_empty(data)):
         return None
     mark = json_records.read(directory / GENERATION, dict[str, Any]) or {}
     generation = from_json(mark or None)
-    if generation is None and (directory / GENERATION).exists():
+    if generation is None and presence.exists(directory / GENERATION):
         return StoredData()  # with a damaged mark, nothing shows that it may be overwritten
     # In a copy of the whole directory, both inodes differ, and the mark still holds.
     if mark.get("directory_inode") == directory.stat().st_ino and mark.get("inode") != data.stat().st_ino:

@@ -51,7 +51,7 @@ from node_agent.volumes.store import LocalVolume, VolumeStore, check_name, is_em
 from node_agent.volumes.trash import Trash
 from pyswarm.docker.labels import KEPT_OF
 from pyswarm.errors import Conflict, PyswarmError, Unavailable
-from pyswarm.host import durable, full_disk
+from pyswarm.host import durable, full_disk, presence
 from pyswarm.objects import Generation
 from pyswarm.plumbing.clock import Clock, RandomIds
 from pyswarm.plumbing.concurrency import run_concurrently, unbroken, until_first
@@ -111,7 +111,7 @@ class VolumeMoves:
             except (OSError, ValueError, TypeError, KeyError, AttributeError, PyswarmError) as error:
                 log.warning("cannot finish an interrupted update of volume replicas (%s): %s", journal, error)
         partial_copies = (
-            each for each in self._root.glob("*/arriving") if not (each.parent / RECEIVED).exists()
+            each for each in self._root.glob("*/arriving") if not presence.exists(each.parent / RECEIVED)
         )
         scratch = ("*/sent/*.work", "*/sent/still", "*/sent/still.tar", ".*.backup")
         for path in [self._memory, *partial_copies, *chain.from_iterable(map(self._root.glob, scratch))]:
@@ -298,9 +298,8 @@ class VolumeMoves:
             await in_thread(home.mkdir, parents=True, exist_ok=True)
             arriving = home / "arriving"
             try:
-                if since and not await in_thread(
-                    arriving.exists
-                ):  # the previous replica has to stay complete
+                # The previous replica has to stay complete.
+                if since and not await in_thread(presence.exists, arriving):
                     await clone_links(self._store.data(name), arriving)
                 with self.backups.metering(name) as meter:
                     yield VolumeReceiver(arriving, home / "receiving", blocks=blocks, meter=meter)
@@ -320,7 +319,7 @@ class VolumeMoves:
         """Return the directory that holds the data received for a volume. This is the staging directory `arriving`
         until the data is swapped into place, and the volume's data directory afterwards."""
         arriving = self._root / name / "arriving"
-        return arriving if arriving.exists() else self._store.data(name)
+        return arriving if presence.exists(arriving) else self._store.data(name)
 
     async def digest(self, name: str, *, arriving: bool = False, links: bool = True, of: str = "") -> str:
         """Return a digest of the volume's files, for comparing copies on different nodes (see `copy.digest`).
@@ -396,7 +395,7 @@ class VolumeMoves:
                 )
 
     def _has_arrived(self, name: str) -> bool:
-        return all((self._root / check_name(name) / part).exists() for part in (RECEIVED, "arriving"))
+        return all(presence.exists(self._root / check_name(name) / part) for part in (RECEIVED, "arriving"))
 
     def _replace_data(
         self,
@@ -455,10 +454,10 @@ class VolumeMoves:
         earlier attempt may also have left old data behind, which this call may save as a separate volume."""
         home = self._root / name
         data, arriving = home / "_data", home / "arriving"
-        if not arriving.exists():
+        if not presence.exists(arriving):
             return
         self._clear_replaced(name)
-        if not data.exists():
+        if not presence.exists(data):
             durable.rename(arriving, data)
             return
         if arriving.stat().st_ino == inode:
@@ -488,7 +487,7 @@ class VolumeMoves:
         The old data is deleted if it is empty, or if `_replace_data` has left it marked as a replica. Otherwise it
         is kept as a separate volume."""
         replaced = self._root / name / "replaced"
-        if not replaced.exists():
+        if not presence.exists(replaced):
             return
         if (self._root / name / COPIED).exists() or is_empty(replaced):
             remove_tree(replaced)
@@ -509,7 +508,7 @@ class VolumeMoves:
     def _register_kept(self, name: str) -> str:
         """Return the volume with the data that the last swap has kept, or "". Gives it its record if it has none."""
         kept = _read_mark(self._root / name / _KEPT)
-        if not kept or not self._store.data(kept).exists():
+        if not kept or not presence.exists(self._store.data(kept)):
             return ""
         self._store.create(LocalVolume(name=kept, labels={KEPT_OF: name}, created=self._clock.now()))
         return kept
@@ -527,7 +526,7 @@ class VolumeMoves:
 
 
 def _read_mark(path: Path) -> str:
-    return path.read_text(errors="replace") if path.exists() else ""
+    return path.read_text(errors="replace") if presence.exists(path) else ""
 
 
 async def _prepend(first: Piece, rest: AsyncIterator[Piece]) -> AsyncGenerator[Piece]:

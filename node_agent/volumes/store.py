@@ -23,7 +23,7 @@ from pathlib import Path
 from node_agent.storage import confined, mounts
 from node_agent.storage.tree_copy import copy_tree
 from pyswarm.errors import Conflict, Fatal, Invalid, NoSuchObject, NotFound
-from pyswarm.host import durable, json_records
+from pyswarm.host import durable, json_records, presence
 from pyswarm.objects.anonymous_volumes import ANONYMOUS, OWNER_SERVICE_LABEL
 from pyswarm.rules.secrets.values import hide_url
 from pyswarm.rules.tasks.node_paths import bound_device
@@ -117,7 +117,7 @@ class VolumeStore:
             names = sorted(
                 entry.name for entry in os.scandir(self._root) if entry.is_dir() and _NAME.match(entry.name)
             )
-            return [self.describe(name) for name in names if (self._root / name / _RECORD).exists()]
+            return [self.describe(name) for name in names if presence.exists(self._root / name / _RECORD)]
         return []
 
     def create(self, volume: LocalVolume, *, change: bool = False) -> LocalVolume:
@@ -195,7 +195,7 @@ class VolumeStore:
         if it is empty, or if an earlier copy was interrupted."""
         home = self._root / name
         # The marker is checked last, because another thread may start the copy between the two checks.
-        return is_empty(home / "_data") or (home / _MARKER).exists()
+        return is_empty(home / "_data") or presence.exists(home / _MARKER)
 
     def fill(self, name: str, lower: Path, target: str) -> None:
         """Populate a volume with the files that the image has at the mount path `target`. `lower` is the image's root
@@ -261,7 +261,7 @@ class VolumeStore:
         the unchanged files copied from the image has none.
         """
         home = self._root / name
-        if self.get(name).options or not (home / "_data").is_dir() or self.needs_filling(name):
+        if self.get(name).options or not presence.is_directory(home / "_data") or self.needs_filling(name):
             return False
         changed = ["find", str(home / "_data"), "-cnewer", str(home / _ORIGIN)]
         for path in self._changed_by_mounting(name):
@@ -341,7 +341,7 @@ def _check_options(volume: LocalVolume) -> None:
 
 
 def _is_mounted(data: Path) -> bool:
-    return data.exists() and str(data) in mounts.mount_points()
+    return presence.exists(data) and str(data) in mounts.mount_points()
 
 
 def _is_stale_bind(volume: LocalVolume, data: Path) -> bool:

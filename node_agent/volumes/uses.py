@@ -15,7 +15,7 @@ from node_agent.volumes.store import LocalVolume, VolumeStore
 from node_agent.volumes.trash import Trash
 from pyswarm.docker.labels import ANONYMOUS, KEPT_OF
 from pyswarm.errors import Conflict, NotFound, PyswarmError
-from pyswarm.host import durable, json_records
+from pyswarm.host import durable, json_records, presence
 
 MAX_REPORTED = 2_000
 """Maximum number of volumes that the agent reports to the managers when it connects."""
@@ -135,7 +135,7 @@ class VolumeUses:
                 is_removed = stored.generation.volume_id == volume_id
             else:  # per-node data, and data that a client has just loaded, have no generation
                 received = directory / RECEIVED
-                loaded_at = received.stat().st_mtime if received.exists() else 0.0
+                loaded_at = received.stat().st_mtime if presence.exists(received) else 0.0
                 is_removed = max(volume.created, loaded_at) <= removed_at
             if is_removed and skips_trash:
                 self.remove(name)

@@ -15,7 +15,7 @@ from pathlib import Path
 
 from node_agent.task_storage.disks.inspection import inspect_path, mount_points_of
 from node_agent.task_storage.disks.rules import PathRecord, PathState
-from pyswarm.host import durable, json_records
+from pyswarm.host import durable, json_records, presence
 
 _log = logging.getLogger(__name__)
 
@@ -49,12 +49,12 @@ class PathRecords:
 
     def _as_volume(self, path: Path, state: PathState) -> tuple[PathState, Path]:
         own_file, mount_point = self._file_of(path), state.file_system.mount_point
-        if own_file.exists() and not os.path.lexists(path.parent):
+        if presence.exists(own_file) and not os.path.lexists(path.parent):
             own_file.unlink(missing_ok=True)  # the volume has been removed
         of_state, of_volumes = mount_points_of(self._state, self._volumes)
         if mount_point == of_state:
             state = replace(state, is_tracked=False)
-        has_own_disk = own_file.exists() or mount_point != of_volumes
+        has_own_disk = presence.exists(own_file) or mount_point != of_volumes
         return state, own_file if has_own_disk else self._file_of(self._volumes)
 
     def _file_of(self, path: Path) -> Path:

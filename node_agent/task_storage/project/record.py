@@ -15,7 +15,7 @@ from typing import Any, NamedTuple
 from node_agent.storage import confined
 from node_agent.task_storage.project import tree
 from pyswarm.errors import Invalid
-from pyswarm.host import durable
+from pyswarm.host import durable, presence
 from pyswarm.rules.bundles.names import CONTENT
 
 _DIRECTORY = ".pyswarm"
@@ -140,7 +140,7 @@ def directory(root: Path) -> Generator[Path]:
 
 def _read(root: Path, name: str) -> Any:  # JSON, which the callers check
     with confined.pinned(root, f"{_DIRECTORY}/{name}") as path:
-        if path is None or not path.is_file():
+        if path is None or not presence.is_file(path):
             return {}
         with confined.open_regular(path) as file:
             return json.loads(file.read(min(path.stat().st_size, _MAX_BYTES)))
