@@ -223,12 +223,7 @@ class VolumeBackups:
         meter.phase = "uploading"
         paths = (MIRROR, DUMPS) if job.write_dumps else (MIRROR,)
         output = await self._run(repository, directory, "backup", *options, *paths, meter=meter)
-        id = str(json.loads(output.strip().splitlines()[-1])["snapshot_id"])
-        if _FULL_ID.fullmatch(id):
-            return id
-        # restic 0.14 reports only the start of the id, which would match no listed backup.
-        found = await self._run(repository, directory, "snapshots", "--no-lock", "--json", id)
-        return str(json.loads(found)[0]["id"])
+        return str(json.loads(output.strip().splitlines()[-1])["snapshot_id"])
 
     async def prune(self, *jobs: BackupJob, pace: Pace | None = None) -> Mapping[str, Sequence[str]]:
         """Delete the expired backups of a group's volumes, except those that the leader spares through `pace`. Returns

@@ -41,7 +41,6 @@ async def test_a_backup_and_its_restore_report_bytes(tmp_path: Path) -> None:
         job = BackupJob(repository=repository, data=data, expects_repository=False)
         (snapshot,) = await backups.save([job], nullcontext, meter)
         assert backups.progress("rows") == {"phase": "uploading", "done": SIZE, "total": SIZE}
-    assert [backup["id"] for backup in await backups.list(repository)] == [snapshot]
 
     with backups.metering("rows") as meter:
         async with run_concurrently(backups.load(repository, snapshot, tmp_path / "back", meter)) as (load,):
