@@ -14,7 +14,7 @@ from tests.routines.shells import Project
 NEW_PASSWORD = "it's $new"
 _FIRST_NOTES = ("generates and stores", "anonymous volume")
 _CLUSTER_CA = "pyswarm domain ca"
-STAGING_NOTES = (*_FIRST_NOTES, _CLUSTER_CA)
+STAGING_NOTES = (*_FIRST_NOTES, _CLUSTER_CA, "stack staging.* loses its data")
 
 
 def deploy(project: Project) -> None:
@@ -147,6 +147,7 @@ def remove(project: Project) -> None:
 
 def delete_stack(project: Project, stack: str) -> None:
     project.may_accept("stack-data-deleted")  # a terminal would ask
+    project.may_warn(f"stack {stack} loses for good")
     (remove_stack,) = project.commands("Delete an app and its data", {"staging": stack})
     project.run(f"{remove_stack} --accept stack-data-deleted")
     assert f"{stack}_" not in project.run("pyswarm volume ls")

@@ -170,6 +170,7 @@ def _may_go_back(shop: Project, *, to: float, times: int = 1) -> None:
     shop.may_restart(*shop.app.own_services, times=times)
     shop.may_restart("db", "redis")
     shop.may_accept("writes-lost")
+    shop.may_warn("goes back in time")
     shop.allowed.writes_lost_since = to
 
 
