@@ -76,6 +76,23 @@ async def test_a_replay_has_exactly_the_commits_before_its_target(node: Node) ->
 
 
 @pytest.mark.extended
+async def test_a_database_returns_that_was_dropped_before_the_next_commit(node: Node) -> None:
+    before_any_commit = time.time()
+    node.server.sql("CREATE DATABASE shop")
+    target = time.time()
+    node.server.sql("SELECT pg_switch_wal()", "DROP DATABASE shop")
+    await node.ship()
+
+    server, _ = await node.restore(node.base, target)
+    server.start()
+    try:
+        assert server.sql(r"\connect shop", "SELECT current_database()") == "shop"
+    finally:
+        server.kill()
+    assert await node.query_at(node.base, before_any_commit, "SELECT count(*) FROM pg_database") == "3"
+
+
+@pytest.mark.extended
 async def test_the_log_continues_after_each_kind_of_failure(node: Node) -> None:
     history = node.history
 

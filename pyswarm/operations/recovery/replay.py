@@ -35,10 +35,46 @@ unset PGOPTIONS PGPORT
 cd "$data"
 control() {{ pg_controldata . | sed -n "s/^$1: *//p"; }}
 
+locate() {{
+    low=$((0x${{1#*/}}))
+    segment=$(printf %.8s%08X%08X "$last" "0x${{1%/*}}" $((low / segment_size)))
+}}
+resize() {{ dd if=/dev/null of={FETCHED_LOG}/$1 bs=1 seek="$2" 2> /dev/null; }}
+list_records() {{ TZ=UTC pg_waldump --path={FETCHED_LOG} "$@" 2> /dev/null; }}
+
 # The base copy may have more of the last segment than the log has, and those changes may already be in its tables.
-size=$(wc -c < {FETCHED_LOG}/$last)
-[ ! -f pg_wal/$last ] || tail -c "+$((size + 1))" pg_wal/$last >> {FETCHED_LOG}/$last
-dd if=/dev/null of={FETCHED_LOG}/$last bs=1 seek="$segment_size" 2> /dev/null
+end_log() {{
+    resize "$1" "$2"
+    [ ! -f pg_wal/$1 ] || tail -c "+$(($2 + 1))" pg_wal/$1 >> {FETCHED_LOG}/$1
+    resize "$1" "$segment_size"
+}}
+end_log "$last" $(($(wc -c < {FETCHED_LOG}/$last)))
+
+# PostgreSQL would replay all that precedes the first commit after the target, even the deletions of a DROP DATABASE.
+# So the log ends with the last commit before it. The first record stands in if there is none.
+outcome=${{target:+reached}}
+first=$(ls {FETCHED_LOG} | head -n 1)
+if [ -n "$target" ] && commit=$(list_records --rmgr=Transaction "$first" "$last" | awk -v target="$target" '
+    match($0, /desc: COMMIT[A-Z_]* ([0-9]+: )?/) {{
+        if (substr($0, RSTART + RLENGTH, 26) > target) {{ is_later = 1; exit }}
+        commit = $0
+    }}
+    END {{ print commit; exit !is_later }}'); then
+    read_position() {{ tail -n 1 | cut -d , -f 3 | sed 's/.* //'; }}
+    if [ -n "$commit" ]; then
+        commit=$(echo "$commit" | read_position)
+        locate "$commit"
+        locate "$(list_records --start="$commit" --limit=2 "$segment" "$last" | read_position)"
+    else
+        locate "$(list_records --limit=1 "$first" "$last" | read_position)"
+    fi
+    for name in $(ls -r {FETCHED_LOG}); do
+        [ "$name" != "$segment" ] || break
+        rm {FETCHED_LOG}/$name
+    done
+    end_log "$segment" $((low % segment_size))
+    target=
+fi
 
 [ ! -f postmaster.opts ] || cp postmaster.opts $work
 rm -f postmaster.pid standby.signal
@@ -64,7 +100,6 @@ recover() {{
         --recovery_target_lsn= --recovery_target_time="$1"
 }}
 
-outcome=${{target:+reached}}
 if ! recover "$target" 2> $work/errors; then
     # PostgreSQL knows that it has reached a time only from a later commit. Without one, the whole log is wanted.
     grep -q 'FATAL.*before configured recovery target' $work/log || {{ cat $work/errors >&2; exit 1; }}
@@ -81,8 +116,7 @@ history=pg_wal/$(printf %08X "$(control "Latest checkpoint's TimeLineID")").hist
 position=$(grep . "$history" | tail -n 1 | cut -f 2)
 
 # The next record begins with its length, after the header of its page or segment.
-low=$((0x${{position#*/}}))
-segment=$(printf %.8s%08X%08X "$last" "0x${{position%/*}}" $((low / segment_size)))
+locate "$position"
 offset=$((low % segment_size == 0 ? 40 : low % segment_size + (low % {_PAGE_SIZE} == 0 ? {_PAGE_HEADER} : 0)))
 echo "${{outcome:-ended}} $position $(od -A n -t u4 -j $offset -N 4 {FETCHED_LOG}/$segment 2> /dev/null)"
 
