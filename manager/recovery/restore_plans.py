@@ -16,6 +16,7 @@ from manager.moments.definitions import find_definition_at, find_definition_of
 from manager.moments.recording import has_database, list_binds
 from manager.releases import contents, restores
 from manager.releases.scope import Specs, changed_services
+from manager.volumes.checkpoint_plan import title
 from manager.volumes.copies import list_writers
 from manager.volumes.notes import volume_warnings
 from manager.volumes.users import is_data_missing
@@ -163,9 +164,7 @@ def _choose_data(
     restored = {source.name for source in sources}
     mounted = {name for spec in specs for name in named_volumes(spec.task)}
     staying = [
-        StayingData(
-            title=display_name(v), cause=_find_cause(view, past, goal, v) if name in used else "unused"
-        )
+        StayingData(title=title(v), cause=_find_cause(view, past, goal, v) if name in used else "unused")
         for name, v in sorted(own.items())
         if name not in restored and (v.node_id or v.scattered or v.spec.driver.options)
     ]
@@ -209,7 +208,7 @@ def _replica_of(volume: Volume) -> str:
 def _with_place(view: View, source: RestoredVolume, volume: Volume, node_id: str) -> RestoredVolume:
     new_node = view.hostname(node_id) if node_id != volume.node_id else ""
     database = _describe_server(view, volume) if source.log_of == source.name else None
-    return replace(source, title=display_name(volume), new_node=new_node, database=database)
+    return replace(source, title=title(volume), new_node=new_node, database=database)
 
 
 def _describe_server(view: View, volume: Volume) -> ServiceSpec:
