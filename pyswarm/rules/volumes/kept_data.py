@@ -6,7 +6,7 @@ Kept data is a checkpoint, or data that other data has replaced. Only what a use
 from __future__ import annotations
 
 import time
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 
 from pyswarm.docker.labels import KEPT_OF
 from pyswarm.objects import Node, NodeState, Service, Volume
@@ -32,12 +32,21 @@ def select_unmounted(volumes: Iterable[Volume], services: Iterable[Service]) -> 
 
 
 def without_spare_checkpoints(volumes: Iterable[Volume]) -> list[Volume]:
-    """Leave out the checkpoints of volumes that still exist. They need no backup, and hold up no node's removal."""
+    """Leave out the checkpoints of volumes that still exist. They hold up no node's removal."""
+    return _without_spare(volumes, lambda kept: kept.is_checkpoint)
+
+
+def without_expiring(volumes: Iterable[Volume]) -> list[Volume]:
+    """Leave out the checkpoints and the replaced data of volumes that still exist. Neither needs a backup."""
+    return _without_spare(volumes, lambda kept: bool(kept.expires_at))
+
+
+def _without_spare(volumes: Iterable[Volume], is_spare: Callable[[Volume], bool]) -> list[Volume]:
     by_name = {volume.spec.name: volume for volume in volumes}
     return [
         volume
         for volume in by_name.values()
-        if not volume.is_checkpoint or volume.uses or volume.spec.labels.get(KEPT_OF) not in by_name
+        if not is_spare(volume) or volume.uses or volume.spec.labels.get(KEPT_OF) not in by_name
     ]
 
 
