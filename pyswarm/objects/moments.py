@@ -47,7 +47,7 @@ class MomentVolume(Message):
 
     def is_among(self, snapshots: Iterable[str]) -> bool:
         """Return whether its backup has one of these full ids."""
-        return any(id.startswith(self.snapshot) for id in snapshots)
+        return bool(self.snapshot) and any(id.startswith(self.snapshot) for id in snapshots)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -204,3 +204,8 @@ def test_a_running_backup_is_not_listed(shop):
     assert [moment.at for moment in shop.objects(lambda view: derive_moments(view, "shop", backups))] == [
         100.0
     ]
+
+
+def test_kept_data_is_among_no_backups(shop):
+    kept = describe_volume(volume(shop, FILES), 0.0, kept="kept")
+    assert not kept.is_among(["a provisional backup's id"])
