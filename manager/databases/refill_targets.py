@@ -51,7 +51,10 @@ def _find_node(view: View, companions: Sequence[Volume]) -> str:
             return volume.node_id
     for node in eligible_nodes(view, companions):
         return node.id
-    raise Conflict(f"volume {display_name(companions[0])} cannot get new data: no node can run its services")
+    raise Conflict(
+        f"volume {display_name(companions[0])} cannot get new data: no node can run its services. "
+        "Change their constraints or a node's labels, and run this command again"
+    )
 
 
 def is_on_one_node(volume: Volume) -> bool:

@@ -19,6 +19,7 @@ from manager.mounts.mount_contents import find_contents
 from manager.releases import contents, history, order, rotated_secrets, scope, skipped_steps, stack_settings
 from manager.releases.scope import Baseline, Specs
 from manager.releases.views import RevisionOutcome, RevisionRequest, RevisionScope, updated
+from manager.scheduler.filters import node_reason
 from manager.services.desired import with_login
 from manager.stacks import changes as stack_changes
 from manager.stacks import notes as lasting_notes
@@ -320,6 +321,9 @@ def _planned_content(
             if keeps_count and spec.mode.kind == "replicated" and not (plan.automatic or spec.autoscale):
                 notes.add(_kept_count_warning(spec, count))
             spec = replace(with_replicas(spec, count), stopped=spec.stopped and running[name].stopped)
+            if plan.code and not _has_node(view, spec) and _has_node(view, running[name]):
+                spec = replace(spec, task=replace(spec.task, placement=running[name].task.placement))
+                notes.add(f"service {name} keeps its present placement, because no node fits the earlier one")
         if taken := _taken_routes(tx, plan.target.stack, spec):
             notes.update(
                 phrase("domain {} stays with service {}", address, owner) for address, owner in taken.items()
@@ -338,6 +342,10 @@ def _planned_content(
         declared=(target.declared or target.services) if target.sources else (),
     )
     return planned, sorted(notes)
+
+
+def _has_node(view: View, spec: ServiceSpec) -> bool:
+    return any(node_reason([spec.task.placement], node) is None for node in view.nodes())
 
 
 def _since_last_release(factory: ObjectFactory, plan: _Plan) -> _History:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from pyswarm.objects import GitSettings, GitSource
+from pyswarm.objects import GitSettings, GitSource, Volume
 from tests.unit.stack_moments import (
     ROLLBACK,
     list_restored,
@@ -41,6 +41,22 @@ def test_a_later_guard_stays_and_git_pauses(shop, project):
     restore(shop)
     assert read_image(shop) == pinned(1) and specs(shop)["shop_web"].domains[0].allow
     assert shop.objects(lambda view: view.stack("shop").repository.paused)
+
+
+def test_a_service_keeps_its_constraints_if_no_node_meets_the_old_ones(shop, project):
+    node = shop.objects(lambda view: view.node(view.by_name(Volume, "shop_uploads").node_id))
+    run(shop, f"node update --label-add server=old {node.id}")
+    run(shop, "service update --yes --constraint-add node.labels.server==old shop_web")
+    release(shop, project)
+    run(shop, f"node update --yes --label-add server=new {node.id}")
+    run(
+        shop,
+        "service update --yes --constraint-add node.labels.server==new shop_web",
+    )
+    assert "shop_web keeps its present placement" in run(shop, f"{ROLLBACK} --dry-run")
+    restore(shop)
+    assert read_image(shop) == pinned(1)
+    assert specs(shop)["shop_web"].task.placement.constraints == ("node.labels.server==new",)
 
 
 def test_a_renamed_volume_returns_and_its_successor_stays(shop, project):
