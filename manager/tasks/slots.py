@@ -294,10 +294,12 @@ def shut_down_exited(context: ServiceContext, slot: Slot) -> None:
 
 
 def _stop_for_pause(context: ServiceContext, slot: Slot) -> None:
-    """Stop the started tasks of a paused service. Their successors wait, and a job's run may finish."""
+    """Stop the started tasks of a paused service. Their successors wait, and a job's run may finish.
+
+    A waiting successor is exchanged if the spec changes, since an update would reach it only after its start."""
     if not is_job(context.service) and find_pause(context.view, context.service):
         for task in slot.live:
-            if task.desired_state > TaskState.READY:
+            if task.desired_state > TaskState.READY or not context.clean(task):
                 context.set_desired_state(slot, replace(task, stopped_by_refill=True), TaskState.SHUTDOWN)
 
 
@@ -448,8 +450,8 @@ def completed(slot: Slot) -> bool:
 
 def _restart_previous_version(context: ServiceContext, slot: Slot) -> bool:
     """Restart an interrupted replica in the version that it ran, if the current one has to wait, for example for a
-    migration that has failed. Returns whether it did."""
-    if context.waiting_for is None or slot.live:
+    migration that has failed. Returns whether it did. That version must not get a refill's new data."""
+    if context.waiting_for is None or slot.live or find_pause(context.view, context.service):
         return False
     view, service, old = context.view, context.service, resumption.find_last_run(slot.tasks)
     if old is None or up_to_date(service, old):
