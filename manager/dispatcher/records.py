@@ -148,7 +148,7 @@ def report(tx: Transaction, updates: Iterable[TaskStatusUpdate], peer: Peer) -> 
             reported = replace(task, status=status)
             tx.put(reported)
             # In the same transaction, so that no successor is created or placed without them.
-            for volume in replica_volumes.new_records(tx.view, reported):
+            for volume in replica_volumes.new_records(tx.view, reported, task.status.written_volumes):
                 tx.put(volume)
             for volume in replica_volumes.changed_files(tx.view, reported):
                 tx.put(volume)

@@ -4,7 +4,7 @@ replicas' next tasks. See `pyswarm.objects.anonymous_volumes` and `pyswarm.rules
 from __future__ import annotations
 
 import shlex
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from dataclasses import replace
 
 from manager.core.state import View
@@ -26,8 +26,10 @@ from pyswarm.rules.volumes.project_volumes import project_volumes
 from pyswarm.rules.volumes.volume_owners import answers_to, display_name, inherited_volume, with_owner
 
 
-def new_records(view: View, task: Task) -> Iterator[Volume]:
-    """Yield a record for each volume that the task has reported as written, unless it has one."""
+def new_records(view: View, task: Task, known: Collection[str]) -> Iterator[Volume]:
+    """Yield a record for each volume that the task has reported as written, unless it has one.
+
+    The `known` paths were reported earlier. If their records are gone, a user has removed them with the stack."""
     if (heir := heir_of(task)) is None:
         return
     service_name, replica = heir
@@ -36,7 +38,7 @@ def new_records(view: View, task: Task) -> Iterator[Volume]:
         return
     for path in task.status.written_volumes:
         name = generated_name(task.id, path)
-        if view.by_name(Volume, name) is not None:
+        if path in known or view.by_name(Volume, name) is not None:
             continue
         owner = VolumeOwner(
             service=service_name,

@@ -359,7 +359,9 @@ def test_an_inherited_volume_blocks_an_external_volumes_failover_until_the_servi
 def test_a_replica_returns_to_a_volume_that_a_removed_services_task_reports_late(stage, home_is_down):
     play(stage, "create db image=a:1")
     (old,) = running(stage)
-    (record,) = new_records(stage.view, replace(old, status=replace(old.status, written_volumes=("/data",))))
+    (record,) = new_records(
+        stage.view, replace(old, status=replace(old.status, written_volumes=("/data",))), ()
+    )
     play(stage, "remove db", "down n1", "create db image=a:1")
     if not home_is_down:
         play(stage, "up n1")
