@@ -280,7 +280,7 @@ class Access:
         if not name or self.may("operator") or is_member_name(stack, name):
             return
         adopts_data = isinstance(obj, Volume) and any(name in n.description.volumes for n in view.nodes())
-        if adopts_data or not self.may_name(view, stack, name):
+        if adopts_data or not (_is_named_by_managers(view, obj) or self.may_name(view, stack, name)):
             raise PermissionDenied(
                 f"{self.name} may not name a {kind_of(obj)} {name}: names in stack {stack} must begin with {stack}_"
             )
@@ -391,6 +391,14 @@ def _authorize_domains(view: View, before: Object | None, after: Service) -> Non
                 f"service {spec.name} may not use the domain {host}, which a service outside stack "
                 f"{stack} uses: sharing a domain requires the operator role for the whole cluster"
             )
+
+
+def _is_named_by_managers(view: View, obj: Object) -> bool:
+    """Return whether this is a scratch volume, or a removed anonymous volume that a restore of its stack brings back."""
+    if not isinstance(obj, Volume):
+        return False
+    saved = (entry for moment in view.stack(stack_of(obj)).moments for entry in moment.volumes)
+    return obj.is_scratch or any(entry.owner and entry.name == obj.spec.name for entry in saved)
 
 
 def _authorize_owners(view: View, spec: ServiceSpec, used: Iterable[_Lendable]) -> None:
