@@ -7,6 +7,7 @@ from dataclasses import replace
 
 from manager.core.factory import ObjectFactory
 from manager.core.planner import Transaction
+from manager.core.staged import Staged
 from manager.moments.recording import leave_moments
 from manager.releases import contents, history, order, scope
 from manager.releases.views import RevisionScope, updated
@@ -43,6 +44,8 @@ def record_changes(tx: Transaction, factory: ObjectFactory) -> None:
     recorded = {
         new.stack for old, new in (change.of(StackRevision) for change in tx.changes) if new and not old
     }
+    if restore := Staged(tx, factory).find_restore():  # its data's risks were not known when it was made
+        tx.put(replace(restore, accepted_risks=name_refusing(tx.risks)))
     for stack in sorted(edited - recorded):
         untouched = [
             service for service in contents.services_of(tx.view, stack) if service.id not in originals
