@@ -14,7 +14,7 @@ from manager.core.planner import Transaction
 from manager.core.state import Changed, View
 from manager.store import Deposed
 from manager.volumes.checkpoints import Checkpoints
-from pyswarm.errors import PyswarmError
+from pyswarm.errors import PyswarmError, Unavailable
 from pyswarm.objects import Checkpoint, StackRevision
 from pyswarm.plumbing.concurrency import within
 from pyswarm.rules.stacks.checkpoints import describe_obstacle, is_at_checkpoint
@@ -58,7 +58,7 @@ class CheckpointSteps:
     async def _take(self, revision: StackRevision) -> None:
         try:
             checkpoint = await self.checkpoints.take(revision.stack, f"before revision {revision.number}")
-        except Deposed:
+        except (Deposed, Unavailable):  # this leader or the next tries again
             return
         except Exception as error:  # the deploy goes on and says so, whatever has failed
             log.exception("the checkpoint of stack %s has failed", revision.stack)
