@@ -150,6 +150,7 @@ sim: .venv/installed-dev ## Simulate clusters, stacks, releases and DNS records 
 	$(BIN)/python -m tests.sim --seeds $(or $(SEEDS),2000)
 	$(BIN)/python -m tests.sim.stacks --seeds $(or $(SEEDS),300)
 	$(BIN)/python -m tests.sim.stacks --first 1000000 --seeds $(or $(SEEDS),300)
+	$(BIN)/python -m tests.sim.stacks --first 4000000 --seeds $(or $(SEEDS),100)
 	$(BIN)/python -m tests.sim.releases --seeds $(or $(SEEDS),2000)
 	$(BIN)/python -m tests.sim.dns --seeds $(or $(SEEDS),2000)
 

@@ -660,12 +660,14 @@ def _check_updates(
             stopped[new.service_id].append(new)
     by_service = after.by_service() if stopped else {}
     moving = {volume.spec.name for volume in after.volumes.values() if volume.move is not None}
+    # A restore stops whole services for its switch.
+    paused = {id for volume in after.volumes.values() if volume.refill for id in volume.refill.held_services}
     for service_id, tasks in stopped.items():
         service, previous = after.services.get(service_id), before.services.get(service_id)
         if service is None or previous is None or service.spec.mode.kind not in ("replicated", "global"):
             continue
         status = service.update_status
-        if status is None:
+        if status is None or service_id in paused:
             continue
         config = _or_defaults(
             service.spec.rollback if status.state.startswith("rollback") else service.spec.update

@@ -57,9 +57,9 @@ def _deploy_command(team: Team, flags: str) -> str:
     return f"stack git deploy {STACK}"
 
 
-def _release(team: Team, command: str) -> Result:
+def release(team: Team, command: str) -> Result:
     """Run a command that may replace any service."""
-    team.release_promises(VERSION, REPLICAS, "stack")
+    team.release_promises(VERSION, REPLICAS, "stack", "restore")
     job = team.spec(REPORT)
     result = team.run(command)
     if team.spec(REPORT) != job:
@@ -81,7 +81,7 @@ def deploy_files(team: Team, flags: str = "") -> Result:
     project, before, whole = team.project, team.web_versions(), team.is_whole()
     old_web = team.spec(WEB)
     command = _deploy_command(team, flags)
-    result = _release(team, command)
+    result = release(team, command)
     works = (
         project.web.startswith("good") and project.panel.startswith("good") and project.migration != "fail"
     )
@@ -188,12 +188,12 @@ def cancel(team: Team, rng: Random):
     team.project = replace(team.project, web=_version(rng, "good"))
     deploy_files(team, "--detach")
     team.terminal.wait(rng.uniform(0.0, 10.0))
-    _release(team, f"stack cancel {rng.choice(('', '--detach'))} {STACK}")
+    release(team, f"stack cancel {rng.choice(('', '--detach'))} {STACK}")
 
 
 def roll_back(team: Team, rng: Random):
     command = rng.choice((f"stack rollback {STACK}", f"stack rollback {STACK}", f"service rollback {WEB}"))
-    if _release(team, command).code == 0:
+    if release(team, command).code == 0:
         versions = set(team.web_versions())
         team.promise(VERSION, command, lambda: len(versions | set(team.web_versions())) <= 1)
 
@@ -201,7 +201,7 @@ def roll_back(team: Team, rng: Random):
 def edit_outside_files(team: Team, rng: Random):
     version = _version(rng, "good", "good", "crash")
     command = f"service update --image {image('web', version)} {WEB}"
-    if _release(team, command).code == 0:
+    if release(team, command).code == 0:
         team.promise(VERSION, command, lambda: set(team.web_versions()) <= {version})
 
 
@@ -214,7 +214,7 @@ def stop_waiting(team: Team, rng: Random):
         f"service update --rollback {WEB}",
         f"service scale {WEB}=1",
     )
-    _release(team, f"{rng.choice(commands)} {rng.choice(('--detach', '--timeout 2s'))}")
+    release(team, f"{rng.choice(commands)} {rng.choice(('--detach', '--timeout 2s'))}")
 
 
 def promote_canary(team: Team, rng: Random):
@@ -222,7 +222,7 @@ def promote_canary(team: Team, rng: Random):
     flags = rng.choice(("", "--detach", "--timeout 2s"))
     deploy_files(team, "--detach")
     team.terminal.wait(5.0)
-    _release(team, f"service promote {flags} {WEB}")
+    release(team, f"service promote {flags} {WEB}")
 
 
 def pause_git(team: Team, rng: Random):
@@ -235,8 +235,8 @@ def pause_git(team: Team, rng: Random):
     team.repository.push(team.project)
     team.terminal.wait(2 * POLL)
     require("effect", not is_paused or team.project.web not in team.web_versions(), "a paused stack deploys")
-    _release(team, f"stack git resume {STACK}")
-    _release(team, f"stack git deploy --detach {STACK}")
+    release(team, f"stack git resume {STACK}")
+    release(team, f"stack git deploy --detach {STACK}")
     team.model.job_changed_at = team.now()
     return True
 
@@ -246,7 +246,7 @@ def set_variable(team: Team, rng: Random):
     deployed, features = deploy_files(team).code == 0, team.project.features
     if deployed and "git" in features and "autoscale" not in features and not team.disturbed:
         count, command = team.project.replicas + 1, f"stack env set --deploy {STACK} GREETING=again"
-        if _release(team, f"service scale {WEB}={count}").code == 0 and _release(team, command).code == 0:
+        if release(team, f"service scale {WEB}={count}").code == 0 and release(team, command).code == 0:
             require("effect", team.spec(WEB).mode.replicas == count, f"`{command}` undoes scaling")
 
 
@@ -266,10 +266,10 @@ def publish_image(team: Team, rng: Random):
 def remove_stack(team: Team, rng: Random):
     """Remove the stack, or only `web`, and deploy it again."""
     if rng.random() < 0.3:
-        _release(team, f"service rm {WEB}")
+        release(team, f"service rm {WEB}")
     else:
         team.previews.release()
-        if _release(team, f"stack rm {STACK}").code == 0:
+        if release(team, f"stack rm {STACK}").code == 0:
             team.promise("stack", "stack rm", lambda: not any(c.serves for c in team.outside.containers))
             require("effect", not team.previews.active(), "`stack rm` leaves a preview")
         team.run(f"stack env set {STACK} GREETING=back")  # the new stack would be refused the old one's

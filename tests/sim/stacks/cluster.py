@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
 from types import SimpleNamespace
@@ -47,6 +47,7 @@ WORKERS = (
     "disk check",
     "volume removals",
     "kept data",
+    "scratch volumes",
     "volume replicas",
     "volume backups",
     "releases",
@@ -132,8 +133,8 @@ class StackCluster(SimCluster):
         with running(Command(RISK_NAMES)):
             return await super().submit(mutation)
 
-    def client(self, peer: Peer = ADMIN) -> Client:
-        return Client("simulated", stub=_Stub(self, peer))
+    def client(self, peer: Peer = ADMIN, is_killed: Callable[[], bool] = bool) -> Client:
+        return Client("simulated", stub=_Stub(self, peer, is_killed))
 
     def lose(self, node_id: str, *, power: bool) -> None:
         """Cut a machine's power or its network, until `end_faults`."""
@@ -169,6 +170,8 @@ class _Stub:
 
     cluster: StackCluster
     peer: Peer
+    is_killed: Callable[[], bool]
+    """Whether its process has ended, and so can tell the managers nothing more."""
     started_work: StartedWork | None = None
 
     def recording(self, started_work: StartedWork) -> _Stub:
@@ -181,10 +184,12 @@ class _Stub:
         """There is no channel to close."""
 
     async def unary(self, method, request, timeout=None):
-        answer = call(self.cluster.api, method, request, self.peer)
+        answer = self.stream(method, request)
         return await (self.started_work.record(method, request, answer) if self.started_work else answer)
 
     def stream(self, method, request, timeout=None):
+        if self.is_killed():
+            raise asyncio.CancelledError
         return call(self.cluster.api, method, request, self.peer)
 
     duplex = stream

@@ -121,9 +121,7 @@ FLAGS_LEFT_OUT = {
         "stack env set": "env-file stdin",
         "backup": "secret-file",
     },
-    "it deletes on request what `volume rm` would; tests/unit/cli/releases/test_checkpoints.py has it": {
-        "stack rm": "volumes"
-    },
+    "it dumps and loads with a real server's tools": {"stack restore": "from"},
     "it skips a question that is asked only on a terminal": {"*": "yes"},
     "it concerns processes, files, networks or resources, which simulated containers lack": {
         "service update": (

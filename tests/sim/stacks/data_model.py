@@ -19,7 +19,12 @@ _MAY_STILL_WORK = re.compile(r"may still|may overlap|still be (running|working|w
 _LEAVES_DATA = re.compile(
     r"stays (in|on)|is kept in|starts? empty|with an empty|without its earlier|lacks newer"
 )
-_REPLACES_DATA = re.compile(r"^volume (restore|copy|update)|--renew-anon-volumes")
+_STAYS = re.compile(
+    r"stays in volume (\S+)(?: on \w+)?\. (?:\w+ has another [\w ]+\. )?To use it again, put the \w+ back"
+)
+_REPLACES_DATA = re.compile(
+    r"^volume (restore|copy|update)|--renew-anon-volumes|^stack (restore|rollback --with-data|rm --volumes)"
+)
 
 
 class DataModel:
@@ -45,7 +50,7 @@ class DataModel:
         self._recent += f" {text}"
         self._expects_loss |= bool(_LEAVES_DATA.search(text))
         self.advice += re.findall(r"`pyswarm (volume (?:copy|update --node) \S+ [^\s`]+)`", text)
-        left = re.findall(r"stays in volume (\S+)(?: on \w+)?\. To use it again, put the \w+ back", text)
+        left = _STAYS.findall(text)
         self.advice += (f"mount {volume}" for volume in left)
         self._disposable.update(
             re.findall(r"every new task starts with an empty anonymous volume at (/\w+)", text)
@@ -119,7 +124,7 @@ class DataModel:
 
     def _accept_promised_losses(self) -> None:
         self._give_up_disposable()
-        current = self._outside.newest_volumes().values()
+        current = set(self._outside.newest_volumes().values()).difference(self._removed)
         disks = self._storage.disks.values()
         in_use = {row for disk in disks for name in current for row in disk.get(name, ())}
         for (
@@ -127,6 +132,7 @@ class DataModel:
         ) in self._removed:  # the user has removed the volume, also if a node that is down keeps its files
             rows = self._storage.removed.pop(name, set()).union(*(disk.get(name, ()) for disk in disks))
             self._ledger.give_up(rows - in_use)
+            self._last_served -= rows - in_use
         self._removed.clear()
         while self._storage.failovers:
             volume, node, copied_at = self._storage.failovers.pop()

@@ -16,12 +16,13 @@ from unittest.mock import AsyncMock, patch
 from deployer import git_job
 from manager.core.child_process import Finished
 from pyswarm.api import GitJob
+from pyswarm.objects import DatabaseFiles
 from pyswarm.transport.wire import from_bytes, to_bytes
 from tests.sim import process
 from tests.sim.clock import VirtualLoop
 from tests.sim.history import Outcome
-from tests.sim.invariants import Violated
-from tests.sim.stacks import actions, guards, previews, risky_actions, volume_actions
+from tests.sim.invariants import Violated, World
+from tests.sim.stacks import actions, guards, previews, recovery_actions, risky_actions, volume_actions
 from tests.sim.stacks.advice import bring_back_rows
 from tests.sim.stacks.cluster import StackCluster
 from tests.sim.stacks.coverage import pair
@@ -38,6 +39,13 @@ FIRST_GUARD_SEED = 2_000_000
 """From this seed on, histories change the paths and guards of a domain instead."""
 FIRST_RISK_SEED = 3_000_000
 """From this seed on, histories lead each kind of writer to refusing risks."""
+FIRST_RECOVERY_SEED = 4_000_000
+"""From this seed on, histories take checkpoints and restore the whole stack."""
+RECOVERY_SHARES = (
+    {"known database": 1.0, "uploads": 0.8, "named volume": 0.7, "cluster backups": 0.7, "pre_deploy": 0.6}
+    | dict.fromkeys(("second volume", "depends_on", "operator", "failover"), 0.25)
+    | dict.fromkeys(("large volumes", "schedule", "per-slot volumes", "volumes_from", "global"), 0.1)
+)
 PREVIEW_SHARE = 0.25
 """Of the histories."""
 LATE_DISK_SHARE = 0.25
@@ -57,7 +65,13 @@ TIMINGS = {
 """Rarer polls than in production, where waiting would take most of a history's CPU time."""
 
 Action = Callable[[Team, Random], bool | None]
-COMMANDS = actions.COMMANDS | volume_actions.COMMANDS | guards.COMMANDS | risky_actions.COMMANDS
+COMMANDS = (
+    actions.COMMANDS
+    | volume_actions.COMMANDS
+    | guards.COMMANDS
+    | risky_actions.COMMANDS
+    | recovery_actions.COMMANDS
+)
 ACTIONS = actions.ACTIONS | volume_actions.ACTIONS
 OVERLAPPING = {
     volume_actions.prune_volumes: 1,
@@ -76,6 +90,9 @@ EVENTS = (
     | previews.ACTIONS
     | guards.COMMANDS
     | risky_actions.OWN_ACTIONS
+    | recovery_actions.ACTIONS
+    | recovery_actions.FAULTS
+    | {recovery_actions.recover_fully: 0}
     | {actions.mount_disk_late: 0, actions.deploy_older_file: 0}
 )
 DATA_FEATURES = ("named volume", "cluster backups", "copies", "failover", "pre_deploy", "canary")
@@ -110,11 +127,14 @@ class Step:
     fault: Action | None = None
     """A fault, Ctrl-C or another command, which strikes while the action runs."""
     answer: Answer = Answer.ACCEPT
+    phase: str = ""
+    """The fault strikes in this one of `recovery_actions.PHASES`, instead of at a time."""
 
     def __repr__(self) -> str:
         fault = f", {self.fault.__name__}" if self.fault else ""
         answer = "" if self.answer is Answer.ACCEPT else f", answer={self.answer}"
-        return f"Step({self.action.__name__}, {self.seed}{fault}{answer})"
+        phase = f", phase={self.phase!r}" if self.phase and self.fault else ""
+        return f"Step({self.action.__name__}, {self.seed}{fault}{answer}{phase})"
 
 
 @dataclass(frozen=True, slots=True)
@@ -126,6 +146,8 @@ class History:
 
     @staticmethod
     def generate(seed: int, length: int = STEPS_PER_HISTORY) -> History:
+        if seed >= FIRST_RECOVERY_SEED:
+            return History._generate_for_recovery(seed, length // 2)
         if seed >= FIRST_RISK_SEED:
             return History._generate_for_risks(seed, length // 2)
         if seed >= FIRST_GUARD_SEED:
@@ -174,6 +196,21 @@ class History:
         steps = (_choose_step(rng, risky_actions.ACTIONS, 0.3) for _ in range(length))
         return History(features, tuple(steps), seed)
 
+    @staticmethod
+    def _generate_for_recovery(seed: int, length: int) -> History:
+        rng = Random(seed)
+        features = tuple(feature for feature, share in RECOVERY_SHARES.items() if rng.random() < share)
+
+        def choose(weights: dict[Action, float]) -> Step:
+            step = _choose_step(rng, weights, 0.6, recovery_actions.FAULTS)
+            if step.action in recovery_actions.RELEASES:
+                return replace(step, phase=rng.choice(("", "checkpoint")))
+            is_restore = step.action in recovery_actions.RESTORES
+            return replace(step, phase=rng.choice(recovery_actions.PHASES) if is_restore else "")
+
+        steps = choose(recovery_actions.RELEASES), *(choose(recovery_actions.ACTIONS) for _ in range(length))
+        return History(features, (*steps, Step(recovery_actions.recover_fully)), seed)
+
     def with_previews(self, rng: Random) -> History:
         """Turn the feature on, and give it the first step and a third of the others."""
         without = () if "git" in self.features else (previews.push_branch, previews.delete_branch)
@@ -212,8 +249,11 @@ class History:
                 team.data.check_commit,
                 team.reach.note_commit,
                 team.omissions.note_commit,
+                team.recovery.check_commit,
             )
-            cluster.outside.on_start.append(team.data.note_start)
+            cluster.outside.on_start += team.data.note_start, team.recovery.note_start
+            if "known database" in self.features:
+                cluster.outside.database_files = DatabaseFiles(engine="postgresql", version="17")
             if "quiet site" in self.features:
                 cluster.outside.request_rate = 0.05  # a bad canary then lasts until its time is up
             if "large volumes" in self.features:
@@ -253,8 +293,10 @@ class History:
             yield replace(self, steps=tuple(replace(s, fault=None) if s is struck else s for s in self.steps))
 
 
-def _choose_step(rng: Random, weights: dict[Action, float], struck_share: float) -> Step:
-    action, fault = (rng.choices(list(table), list(table.values()))[0] for table in (weights, DISTURBANCES))
+def _choose_step(
+    rng: Random, weights: dict[Action, float], struck_share: float, faults: dict[Action, float] = DISTURBANCES
+) -> Step:
+    action, fault = (rng.choices(list(table), list(table.values()))[0] for table in (weights, faults))
     seed, is_struck = rng.randrange(100), action in COMMANDS and rng.random() < struck_share
     answer = Random(f"{seed} {action.__name__}").choices(list(ANSWERS), list(ANSWERS.values()))[0]
     return Step(action, seed, fault if is_struck else None, answer)
@@ -270,14 +312,23 @@ def _take(step: Step, team: Team, exercised: set[str]) -> None:
         if action(team, Random(step.seed)) is not False:
             exercised.update(pair(feature, action.__name__) for feature in features)
 
-    team.answer = step.answer
+    def strike_in_phase(_: World, world: World) -> None:
+        nonlocal is_armed
+        if is_armed and recovery_actions.is_in_phase(world, step.phase):
+            is_armed = False
+            team.terminal.loop.call_later((0.0, 0.0, 0.3, 1.0, 3.05)[step.seed % 5], act, step.fault)
+
+    team.answer, is_armed = step.answer, True
     team.disturbed, team.overlapped = step.fault is not None, step.fault in OVERLAPPING
     strikes_at = team.terminal.loop.time() + (0.02, 0.5, 1.5, 4.0, 12.0)[step.seed % 5]
     if team.overlapped:
         team.terminal.loop.call_at(strikes_at, team.terminal.overlap, partial(act, step.fault))
+    elif step.fault is not None and step.phase:
+        team.cluster.server.checks.append(strike_in_phase)
     elif step.fault is not None:
         team.terminal.loop.call_at(strikes_at, act, step.fault)
     act(step.action)
+    is_armed = False
     if team.overlapped:
         team.terminal.wait(strikes_at + 0.1 - team.terminal.loop.time())
     team.check()

@@ -7,7 +7,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 
 Rows = tuple[int | str, ...]
-"""The content of a volume. A number is a write. A text is a database's first row, or the name of a preview's stack."""
+"""The content of a volume. A number is a write. A text is a database's first row, a file, or a preview's stack."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -25,6 +25,8 @@ class Ledger:
         self.writes: dict[int, Write] = {}
         self.owed: set[int] = set()
         """The rows that must be served, or be brought back by a command that the user was given."""
+        self.with_files: set[int] = set()
+        """The rows that refer to an uploaded file."""
         self._numbers = itertools.count(1)
 
     def acknowledge(self, write: Write) -> int:

@@ -16,8 +16,8 @@ from cli import interrupts
 from cli.backups import recovery
 from cli.compose.run import Foreground
 from manager import query
-from manager.auth import permissions
-from manager.databases import password_risks
+from manager.auth import permissions, rbac
+from manager.databases import password_risks, scratch_remover
 from manager.dispatcher.proxy_table import ProxyTracker
 from manager.domains.routing import targets
 from manager.mounts import replica_volumes, volume_generations
@@ -30,8 +30,8 @@ from manager.startup import bootstrap
 from manager.tasks import records as task_records
 from manager.tasks import slots, stop_order
 from manager.volumes import changes as volume_changes
+from manager.volumes import checkpoints, expiry, left_data
 from manager.volumes import failover as volume_failover
-from manager.volumes import left_data
 from manager.volumes import operation_risks as volume_risks
 from manager.volumes import previews as preview_volumes
 from manager.volumes.restore_members import members_to_restore
@@ -40,8 +40,9 @@ from pyswarm.api import ALL_RISKS
 from pyswarm.client import Client
 from pyswarm.diagnosis import backup_protection
 from pyswarm.docker import container_state
-from pyswarm.objects import Node, Preview
+from pyswarm.objects import Node, Preview, Refill
 from pyswarm.operations.volumes.copies import arrived
+from pyswarm.rules.recovery import choice
 from pyswarm.rules.services import jobs
 from pyswarm.rules.services.canary import versions
 from pyswarm.rules.services.convergence import progress
@@ -69,8 +70,16 @@ from tests.sim.stacks.actions import (
     toggle_autoscale,
 )
 from tests.sim.stacks.agent import StackAgent
-from tests.sim.stacks.history import FIRST_DATA_SEED, FIRST_GUARD_SEED, FIRST_RISK_SEED, History, Step
+from tests.sim.stacks.history import (
+    FIRST_DATA_SEED,
+    FIRST_GUARD_SEED,
+    FIRST_RECOVERY_SEED,
+    FIRST_RISK_SEED,
+    History,
+    Step,
+)
 from tests.sim.stacks.previews import deploy_preview, let_previews_expire, remove_preview
+from tests.sim.stacks.recovery_actions import recover_fully, remove_database_volume, roll_back_with_data
 from tests.sim.stacks.risky_actions import (
     close_port_with_a_crash,
     deploy_database_port,
@@ -122,6 +131,8 @@ class Mutant:
                 first = FIRST_GUARD_SEED
             elif self in RISK_MUTANTS.values():
                 first = FIRST_RISK_SEED
+            elif self in RECOVERY_MUTANTS.values():
+                first = FIRST_RECOVERY_SEED
             generated = map(History.generate, range(first, first + FIRST_DATA_SEED))
             histories = islice(filter(self._is_promising, generated), 100)
         return next((h for h in histories if self.is_found_by(h) and h.play().error is None), None)
@@ -516,7 +527,60 @@ MUTANTS = DATA_MUTANTS | {
         stop_order, "stop_deadline", lambda task: task.meta.updated_at + 3600.0, "too late"
     ),
 }
-MUTANTS |= RISK_MUTANTS
+_UNDONE_RELEASE = History(("known database", "uploads"), (Step(deploy), Step(roll_back_with_data)), 1)
+_ALL_MOMENTS = History(("known database", "operator"), (Step(deploy), Step(recover_fully)))
+
+
+def _files_first(view, stack, plan_checkpoint=checkpoints.plan_checkpoint):
+    plan = plan_checkpoint(view, stack)
+    return replace(plan, databases=plan.files, files=plan.databases)
+
+
+def _keep_waiting_tasks(context, slot, stop_for_pause=slots._stop_for_pause):
+    with patch.object(context, "clean", _always(True)):
+        stop_for_pause(context, slot)
+
+
+RECOVERY_MUTANTS = {
+    "a waiting replica keeps the undone release": Mutant(
+        slots, "_stop_for_pause", _keep_waiting_tasks, "on the data of", _UNDONE_RELEASE
+    ),
+    "services start during the swap": Mutant(
+        Refill,
+        "held_services",
+        property(lambda refill: () if refill.state in ("filling", "committed") else refill.paused),
+        "still have their old data",
+        _UNDONE_RELEASE,
+    ),
+    "a checkpoint copies the files first": Mutant(
+        checkpoints, "plan_checkpoint", _files_first, "refer to missing files", _UNDONE_RELEASE
+    ),
+    "a restore copies the live data": Mutant(
+        choice,
+        "_source",
+        lambda moment, volume, source=choice._source: source(moment, replace(volume, kept=volume.name)),
+        "did not have at that time",
+        _UNDONE_RELEASE,
+    ),
+    "an operator may not restore an anonymous volume": Mutant(
+        rbac, "_is_named_by_managers", _always(False), "does not restore", _ALL_MOMENTS
+    ),
+    "scratch volumes stay": Mutant(
+        scratch_remover,
+        "_find_unused",
+        _always([]),
+        "stay after all faults",
+        History(("known database",), (Step(deploy), Step(roll_back_with_data), Step(recover_fully))),
+    ),
+    "the checkpoint of a removed volume expires": Mutant(
+        expiry,
+        "list_expired",
+        lambda view, now: [volume for volume in view.volumes() if 0 < volume.expires_at <= now],
+        "only copy",
+        History(("known database",), (Step(deploy), Step(remove_database_volume))),
+    ),
+}
+MUTANTS |= RISK_MUTANTS | RECOVERY_MUTANTS
 
 
 def main() -> int:

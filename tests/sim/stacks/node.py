@@ -31,6 +31,7 @@ from pyswarm.errors import PyswarmError
 from pyswarm.objects import (
     Assignments,
     ContainerStats,
+    DatabaseFiles,
     MountContent,
     ProxyReport,
     RouteAnswer,
@@ -39,6 +40,7 @@ from pyswarm.objects import (
     TaskTraffic,
     Volume,
 )
+from pyswarm.rules.data.contents import declared_place
 from pyswarm.rules.tasks.route_checks import checked_routes
 from pyswarm.specs import STACK_LABEL
 from pyswarm.status.codes import Code
@@ -49,7 +51,7 @@ from tests.sim.releases.project import image_name
 from tests.sim.stacks.agent import Assigned, StackAgent
 from tests.sim.stacks.data_disk import DataDisk
 from tests.sim.stacks.ledger import Rows, Write
-from tests.sim.stacks.project import DATA, PREVIEW_PREFIX, STACK, STAGING
+from tests.sim.stacks.project import DATA, PREVIEW_PREFIX, STACK, STAGING, UPLOADS
 from tests.sim.stacks.storage import Storage, VolumeCommands
 
 REPORT_PERIOD = 10.0
@@ -125,6 +127,8 @@ class Outside:
     request_rate: float = 5.0
     """Of each `web` container, per second."""
     copy_seconds: float = SMALL_COPY
+    database_files: DatabaseFiles | None = None
+    """What the nodes recognize in the database's volume."""
     on_start: list[Callable[[Container], None]] = field(default_factory=list)
 
     def _databases(self) -> Iterator[Container]:
@@ -161,7 +165,7 @@ def version_of(reference: str) -> str:
 
 def _volumes(task: Task) -> dict[str, str]:
     named = {mount.target: name for mount in task.spec.container.mounts if (name := volume_name(task, mount))}
-    return {DATA: anonymous_volume(task, DATA), **named} if _role(task) == "db" else {}
+    return {"db": {DATA: anonymous_volume(task, DATA), **named}, "files": named}.get(_role(task), {})
 
 
 class Node(StackAgent):
@@ -189,6 +193,10 @@ class Node(StackAgent):
     def _update_status(self, local: LocalTask, **changes: object) -> None:
         if _role(local.task) == "db" and changes.get("state") == TaskState.READY:
             changes["image_volumes"] = (DATA,)
+        database = self._outside.database_files
+        if database and _role(local.task) == "db" and changes.get("state") == TaskState.RUNNING:
+            place = declared_place(local.task.spec.container.mounts, DATA)
+            changes["contents"] = (replace(place, has_content=True, database=database),)
         is_stateful = _role(local.task) and version_of(local.task.spec.container.image).startswith("stateful")
         if is_stateful and changes.get("state") == TaskState.RUNNING:
             changes |= {"image_volumes": (DATA,), "contents": (MountContent(target=DATA, has_content=True),)}
@@ -221,9 +229,8 @@ class Node(StackAgent):
                 await self._end(local, TaskState.REJECTED, start_error(VolumeDataMissing(name)))
                 return
         args = task.spec.container.args
-        container = Container(
-            self, local, version_of(task.spec.container.image), {} if args else _volumes(task), now
-        )
+        volumes = _volumes(task) if _role(task) == "db" and not args else {}
+        container = Container(self, local, version_of(task.spec.container.image), volumes, now)
         local.container = "started"
         if container.version.startswith("crash") or args == ("fail",):
             local.dies_at, local.exit_code = now + 1.0, 1
@@ -304,10 +311,15 @@ class Node(StackAgent):
 
     def write(self, database: Container, path: str, schema: str | None = None) -> None:
         write = Write(path, database.volumes[path], self.node_id, self._clock.now(), schema)
-        self._append(write.volume, self._outside.storage.ledger.acknowledge(write))
+        ledger = self._outside.storage.ledger
+        row = ledger.acknowledge(write)
+        self._append(write.volume, row)
+        for server in self._outside.serving(f"{STACK}_files") if database.serves and path == DATA else ():
+            server.node._append(_volumes(server.local.task)[UPLOADS], f"file {row}")
+            ledger.with_files.add(row)
 
     def _append(self, volume: str, row: int | str) -> None:
-        self.volumes.disk[volume] = (*self.volumes.disk.get(volume, ()), row)
+        self._outside.storage.store(self.node_id, volume, (*self.volumes.disk.get(volume, ()), row))
 
     async def keep_if_written(self, task: Task, path: str) -> bool:
         return bool(_role(task)) or await super().keep_if_written(task, path)
@@ -384,7 +396,9 @@ class Node(StackAgent):
         return ExecOutputMessage(kind="exit", data=b"%d" % local.exit_code)
 
     def _duration(self, verb: str, arguments: dict) -> float:
-        if verb not in ("send", "clone", "restore", "backup-group"):
+        if verb not in ("send", "clone", "restore", "backup-group", "seed", "checkpoint") or arguments.get(
+            "dry_run"
+        ):
             return 0.01
         is_fetched = verb == "restore" and arguments["name"] in self.volumes.arriving
         is_whole = not (verb == "backup-group" or is_fetched or arguments.get("since"))

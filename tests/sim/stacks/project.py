@@ -11,6 +11,7 @@ from pathlib import Path
 STACK, STAGING = "app", "staging"
 DATA, LOG = "/data", "/log"
 """The database writes each row to both paths. Its image declares `DATA` as a volume."""
+UPLOADS = "/uploads"
 JOB_PERIOD = 120.0
 JOB_TIMEOUT = 100.0
 FAILOVER = 60.0
@@ -56,7 +57,16 @@ VARIABLE_FEATURES = (
 """They hold for a whole history too, and do not affect which steps a seed chooses."""
 RARE_FEATURES = ("disposable volumes",)
 """Only a few of the histories for data have them, because they leave little data to check."""
-FEATURES = (*FIXED_FEATURES, *FILE_FEATURES, *VARIABLE_FEATURES, *RARE_FEATURES, "previews")
+RECOVERY_FEATURES = ("known database", "uploads")
+"""The nodes recognize the database, so that deploys take checkpoints. Another service keeps a file for each row."""
+FEATURES = (
+    *FIXED_FEATURES,
+    *FILE_FEATURES,
+    *VARIABLE_FEATURES,
+    *RARE_FEATURES,
+    *RECOVERY_FEATURES,
+    "previews",
+)
 """With `previews`, some of a history's steps give way to those of `previews.py`."""
 
 
@@ -118,6 +128,8 @@ class Project:
         services |= {} if "per-slot volumes" in self.features else self._with("volumes_from", dump=reader)
         updates = {"auto_update": {"every": f"{POLL}s"}}
         services |= self._with("auto_update", api={"image": image("api", "latest"), "x-pyswarm": updates})
+        files = {"image": image("files", "good0"), "restart": "always", "volumes": [f"uploads:{UPLOADS}"]}
+        services |= self._with("uploads", files=files)
         generate = [{"name": "DB_PASSWORD", "length": 24, "alphabet": "symbols"}]
         previews = {
             "domain": "try.test",
@@ -126,7 +138,7 @@ class Project:
             "tls": "off",
         }
         top = self._with("generated value", generate=generate) | self._with("previews", previews=previews)
-        volumes = dict.fromkeys(self._volumes().values(), self._volume())
+        volumes = dict.fromkeys(self._volumes().values(), self._volume()) | self._with("uploads", uploads={})
         if self.rows_volume:
             volumes["rows"] = self.rows_volume | ({} if "external" in self.rows_volume else volumes["rows"])
         return {

@@ -5,7 +5,7 @@ from __future__ import annotations
 import hashlib
 import json
 from collections import defaultdict
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, field
 
 from pyswarm.errors import Conflict, NotFound, Unavailable
@@ -55,6 +55,24 @@ class Storage:
     """Whether the repositories answer."""
     in_transit: dict[tuple[str, str], Rows] = field(default_factory=dict)
     """By volume and transfer."""
+    states: dict[tuple[str, str], list[tuple[float, Rows]]] = field(default_factory=lambda: defaultdict(list))
+    """What each volume has had on each node, and since when."""
+    swapped: dict[str, Rows] = field(default_factory=dict)
+    """The rows that a copy has put in place, by the name of its source."""
+    superseded: set[int | str] = field(default_factory=set)
+    """The rows that a copy or a restore has taken out of a volume."""
+    checkpoints: set[str] = field(default_factory=set)
+    """The names of the checkpoints' volumes."""
+
+    def store(self, node: str, name: str, rows: Rows) -> None:
+        self.disks[node][name] = rows
+        self.states[node, name].append((VirtualClock().now(), rows))
+
+    def states_around(self, name: str, time: float) -> Iterator[Rows]:
+        """Yield what a volume has had within a second of this time."""
+        for states in (self.states[node, name] for node in self.disks):
+            yield next((rows for since, rows in reversed(states) if since < time - 1.0), ())
+            yield from (rows for since, rows in states if abs(since - time) <= 1.0)
 
     def places_of(self, rows: set[int]) -> list[tuple[str, str]]:
         """Return the nodes and volumes that have some of these rows."""
@@ -86,6 +104,7 @@ class VolumeCommands:
         self.stacks: dict[str, str] = {}
         """The stack in the label of each volume that a preview's task has created."""
         self.arriving: dict[str, tuple[str, Rows]] = {}
+        self._cloned_from: dict[str, str] = {}
 
     def _stored(self, name: str) -> generations.StoredData | None:
         stored = generations.StoredData(
@@ -195,9 +214,23 @@ class VolumeCommands:
         self.arriving[name] = source, self._storage.in_transit[name, number]
 
     def clone(self, name, source, **_):
-        if source not in self.disk:
-            raise NotFound(f"volume {source} is not on this node")
-        self.arriving[name] = "", self.disk[source]
+        self.arriving[name], self._cloned_from[name] = ("", self._read(source)), source
+
+    def _read(self, name: str) -> Rows:
+        if name not in self.disk:
+            raise NotFound(f"volume {name} is not on this node")
+        return self.disk[name]
+
+    def checkpoint(self, copies, dry_run=False, **_):
+        if not dry_run:
+            self.disk |= {kept: self._read(name) for name, kept in copies.items()}
+            self._storage.checkpoints.update(copies.values())
+
+    def seed(self, name, source, **_):
+        self.disk[name] = self._read(source)
+
+    def swap_obstacle(self, name):
+        return ""
 
     def digest(self, name, arriving=False, of="", **_):
         if arriving:
@@ -221,7 +254,11 @@ class VolumeCommands:
                 kept = f"{name}.kept-{VirtualClock().now():.0f}-{self._node}"
                 self.disk[kept] = self.disk[name]
             replaced = self.disk.get(name, ())
-            source, self.disk[name] = self.arriving.pop(name)
+            source, rows = self.arriving.pop(name)
+            self._storage.store(self._node, name, rows)
+            if not source:
+                self._storage.superseded |= set(replaced) - set(rows)
+                self._storage.swapped[self._cloned_from.pop(name, "")] = rows
             self._storage.check_survival(replaced)
             self._storage.replacements += not copied
             if source and not copied:
@@ -243,7 +280,7 @@ class VolumeCommands:
 
     def backup_group(self, volumes, **_):
         ids = [self._back_up(**json.loads(volume)) for volume in volumes]
-        return {"snapshots": ids, "freeze": 0.1, "prune_error": ""}
+        return {"snapshots": ids, "freeze": 0.1, "prune_error": "", "at": VirtualClock().now()}
 
     def _back_up(self, name, to, series="", provisional=False, group=(), **_) -> str:
         self._snapshots(name, to)

@@ -22,14 +22,16 @@ from tests.sim.stacks.omission_model import OmissionModel
 from tests.sim.stacks.preview_model import PreviewModel
 from tests.sim.stacks.project import STACK, Project
 from tests.sim.stacks.reach_model import ReachModel
+from tests.sim.stacks.recovery_model import RecoveryModel
 from tests.sim.stacks.repository import BranchedRepository
-from tests.sim.stacks.terminal import INTERRUPTED, Result, Terminal
+from tests.sim.stacks.terminal import INTERRUPTED, KILLED, Result, Terminal
 from tests.sim.stacks.views import Report, Views
 
 SETTLE = 80.0
 """Seconds between an action and the look at its result."""
 _GOES_ON = re.compile(
     r"continue|may (?:not )?have|may still|in progress|background|being rolled back|keeps? (?:re)?trying|as soon as"
+    r"|managers finish|either its old or"
 )
 
 
@@ -54,6 +56,7 @@ class Team:
         self.project = Project(features, replicas=1 if "quiet site" in features else 2)
         self.data = DataModel(self.outside, features)
         self.reach = ReachModel(self.cluster.rules.exercised)
+        self.recovery = RecoveryModel(self.cluster, self.now)
         self.omissions = OmissionModel()
         self.repository = BranchedRepository()
         self.previews = PreviewModel(self.cluster, self.now)
@@ -116,9 +119,12 @@ class Team:
             if "git" not in command or "--accept" in command:  # a commit must ask by itself
                 self.reach.hear(result.text)
             self.data.note_command(command)
+            self.recovery.note_command(command)
         require("end", not result.is_overdue or command.startswith("stack run"), f"`{command}` never ends")
         is_final = (
-            result.code != 0 and not _GOES_ON.search(result.text) and not (self.overlapped or was_releasing)
+            result.code not in (0, KILLED)
+            and not _GOES_ON.search(result.text)
+            and not (self.overlapped or was_releasing)
         )
         is_interrupted = result.code == INTERRUPTED
         self._after_error = (command, self.settings()) if is_final and not is_interrupted else None
@@ -231,6 +237,7 @@ class Team:
         self.reach.check_tables(sorted(self.cluster.agents.keys() - self.cluster.lost_nodes()))
         self.previews.check(began)
         self.data.check()
+        self.recovery.check_files()
         if self.outside.storage.snapshots:
             self.data.check_protection(self.views.read_protection())
         self._check_passwords()

@@ -24,7 +24,7 @@ from tests.sim.stacks.refusals import Command, running
 
 PATIENCE = 900.0
 """Seconds after which the user presses Ctrl-C."""
-INTERRUPTED = 130
+INTERRUPTED, KILLED = 130, 137
 
 
 @dataclass(frozen=True, slots=True)
@@ -57,7 +57,8 @@ class _App(App):
     async def connection(self, *, synchronous=False):
         if synchronous:
             raise NotUnderstood("the command has to use the event loop")
-        async with self._terminal.cluster.client(self._peer) as client:
+        process = _PROCESS.get()
+        async with self._terminal.cluster.client(self._peer, lambda: process.is_killed) as client:
             yield with_consent(client)
 
 
@@ -71,6 +72,7 @@ class _Process:
     signal_handlers: dict[int, Callable[[], None]] = field(default_factory=dict)
     task: asyncio.Task | None = None
     is_overdue: bool = False
+    is_killed: bool = False
 
     def interrupt(self) -> None:
         self.signal_handlers.get(signal.SIGINT, self.task.cancel)()
@@ -91,7 +93,7 @@ class _Output(io.BytesIO):
         self._is_stdout = is_stdout
 
     def write(self, data: bytes) -> int:
-        if process := _PROCESS.get(None):
+        if (process := _PROCESS.get(None)) and not process.is_killed:
             process.both += data
             process.stdout += data if self._is_stdout else b""
         return len(data)
@@ -130,12 +132,20 @@ class Terminal:
         text = " ".join(process.both.decode().split())
         self.cluster.raise_errors()
         assert code != 2 and "a bug in pyswarm" not in text, f"{command}: {text}"
+        code = KILLED if process.is_killed else code
         return Result(code, process.stdout.decode(), text, process.is_overdue, own.changed)
 
     def interrupt(self) -> bool:
         """Press Ctrl-C, and return whether a command was running."""
         for process in self._waiting:
             process.interrupt()
+        return bool(self._waiting)
+
+    def kill(self) -> bool:
+        """Send SIGKILL, and return whether a command was running."""
+        for process in self._waiting:
+            process.is_killed = True
+            process.task.cancel()
         return bool(self._waiting)
 
     def overlap(self, action: Callable[[], None]) -> None:

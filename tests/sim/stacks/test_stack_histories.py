@@ -9,11 +9,12 @@ from unittest.mock import patch
 
 import pytest
 
-from tests.sim.stacks import actions, coverage, previews, sign_in, volume_actions
+from tests.sim.stacks import actions, coverage, previews, recovery_actions, sign_in, volume_actions
 from tests.sim.stacks.history import (
     EVENTS,
     FIRST_DATA_SEED,
     FIRST_GUARD_SEED,
+    FIRST_RECOVERY_SEED,
     FIRST_RISK_SEED,
     History,
     Step,
@@ -103,6 +104,13 @@ REGRESSIONS = {
     "a slot starts from its replica beside a cut-off writer": History(
         (*MOVING_SLOT, "copies"), (Step(actions.partition),)
     ),
+    "an anonymous volume outlasts `stack rm --volumes`, or its operator cannot restore it": History(
+        ("known database", "operator", "cluster backups"), (Step(recovery_actions.remove_with_volumes),)
+    ),
+    "a checkpoint is given up when its leader is deposed": History(
+        ("known database", "pre_deploy"),
+        (Step(actions.deploy, 55, actions.change_leader, phase="checkpoint"),),
+    ),
 }
 
 
@@ -151,6 +159,16 @@ TOUR = (
     *(
         History((), (*repeat(volume_actions.move_volume, 0, 1, 5), Step(volume_actions.clear_trash, seed)))
         for seed in (0, 1, 5)
+    ),
+    History(
+        ("known database",),
+        (
+            Step(actions.deploy),
+            Step(recovery_actions.roll_back_with_data),
+            Step(recovery_actions.undo_restore),
+            Step(recovery_actions.restore_stack),
+            Step(recovery_actions.remove_with_volumes),
+        ),
     ),
 )
 """Together they give each command and flag that a step can choose. A step's own seed makes that choice."""
@@ -223,6 +241,12 @@ def test_nothing_opens_without_a_request(seed: int) -> None:
 @pytest.mark.parametrize("seed", range(30))
 def test_no_writer_goes_ahead_without_an_acceptance(seed: int) -> None:
     passed(History.generate(FIRST_RISK_SEED + seed))
+
+
+@pytest.mark.sim
+@pytest.mark.parametrize("seed", parameters(range(24), extended=range(1, 24)))
+def test_a_stack_goes_back_whole(seed: int) -> None:
+    passed(History.generate(FIRST_RECOVERY_SEED + seed))
 
 
 @pytest.mark.sim

@@ -195,12 +195,15 @@ def reassign_volumes(team: Team, rng: Random):
 # -------------------------------------------------------------------------------------------- removals
 
 
-def _run_removal(team: Team, command: str, peer: Peer) -> None:
+def run_removal(team: Team, command: str, peer: Peer) -> Result:
     """The command prints what it has removed, unless it is cut short."""
     listed = {volume.spec.name for volume in team.own_volumes()}
+    team.recovery.is_removing = True
     result = team.run(command, peer)
+    team.recovery.is_removing = False
     gone = listed - {volume.spec.name for volume in team.own_volumes()}
-    team.data.note_removal(gone if result.code else result.stdout.split())
+    team.data.note_removal(gone if result.code or command.startswith("stack rm") else result.stdout.split())
+    return result
 
 
 def remove_volume(team: Team, rng: Random):
@@ -208,13 +211,13 @@ def remove_volume(team: Team, rng: Random):
     names = sorted(volume.spec.name for volume in team.own_volumes())
     if not names:
         return False
-    _run_removal(team, f"volume rm {flags} {rng.choice(names)}", team.user)
+    run_removal(team, f"volume rm {flags} {rng.choice(names)}", team.user)
     return True
 
 
 def prune_volumes(team: Team, rng: Random):
     flags = rng.choice(("--all", "--all", "", f"--all --filter label=com.docker.stack.namespace={STACK}"))
-    _run_removal(team, f"volume prune --force {flags}", ADMIN)
+    run_removal(team, f"volume prune --force {flags}", ADMIN)
 
 
 def clear_trash(team: Team, rng: Random):

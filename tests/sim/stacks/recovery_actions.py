@@ -1,0 +1,142 @@
+"""How the team returns its whole stack to an earlier time. An action that cannot apply returns False."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import replace
+from random import Random
+
+from manager.core.planner import Transaction
+from pyswarm.objects import StackMoment
+from tests.sim.invariants import World
+from tests.sim.stacks import actions, volume_actions
+from tests.sim.stacks.model import WEB, require
+from tests.sim.stacks.project import DATA, STACK
+from tests.sim.stacks.team import Team
+from tests.sim.stacks.terminal import Result
+
+CLEAN_UP = 400.0
+"""Seconds within which the managers remove what an interrupted checkpoint or restore has left."""
+PHASES = ("filling", "pausing", "stopping", "open", "committed", "committed")
+"""The states of a refill. A deploy has the phase `checkpoint`."""
+
+
+def is_in_phase(world: World, phase: str) -> bool:
+    return any(
+        volume.refill.state == phase
+        if volume.refill
+        else phase == "checkpoint" and volume.is_checkpoint and not volume.kept_moment
+        for volume in world.volumes.values()
+    )
+
+
+def _list_moments(team: Team) -> Sequence[StackMoment]:
+    async def ask() -> Sequence[StackMoment]:
+        async with team.cluster.client() as client:
+            return (await client.moments(STACK)).moments
+
+    return team.terminal.loop.run_until_complete(ask())
+
+
+def _restore(team: Team, command: str) -> Result:
+    """The command has switched the stack if, and only if, it says so."""
+    earlier = len(team.recovery.restores)
+    team.data.replaced_at.clear()
+    result = actions.release(team, command)
+    has_switched = len(team.recovery.restores) > earlier
+    if result.code == 0:
+        require("effect", has_switched != ("--dry-run" in command), f"`{command}` does not do what it says")
+    elif "is unchanged" in result.text:
+        team.promise("restore", command, lambda: len(team.recovery.restores) == earlier)
+    return result
+
+
+def restore_stack(team: Team, rng: Random):
+    if not (moments := _list_moments(team)):
+        return False
+    at = f"--at {int(rng.choice(moments).at) + rng.choice((0, 0, 2))}"
+    _restore(team, f"stack restore {rng.choice((at, at, at, at, '', '', '--dry-run'))} {STACK}")
+    return True
+
+
+def undo_restore(team: Team, rng: Random):
+    _restore(team, f"stack restore --undo {STACK}")
+
+
+def roll_back_with_data(team: Team, rng: Random):
+    _restore(team, f"stack rollback --with-data {STACK}")
+
+
+def remove_with_volumes(team: Team, rng: Random):
+    """Remove the stack with its data, and bring it back from a backup, or else from its files."""
+    team.release_promises(*team.model.promises)
+    if volume_actions.run_removal(team, f"stack rm --volumes {STACK}", team.user).code == 0:
+        left = [volume.spec.name for volume in team.own_volumes()]
+        require("effect", not left, f"`stack rm --volumes` leaves {left}")
+    team.check()
+    could_restore = team.is_whole() and bool(_list_moments(team))
+    if (result := _restore(team, f"stack restore {STACK}")).code != 0:
+        is_excused = result.refused or "data was replaced" in result.text or not could_restore
+        require("listed", is_excused, f"a removed stack does not come back: {result.text}")
+        actions.deploy_files(team)
+
+
+def remove_database_volume(team: Team, rng: Random):
+    """Leave only the kept data of the database for two weeks, and start anew."""
+    actions.release(team, f"stack rm --detach=false --timeout 1m {STACK}")
+    volume_actions.run_removal(team, f"volume rm {team.outside.newest_volumes()[DATA]}", team.user)
+    let_data_expire(team, rng)
+    team.check()
+    actions.deploy_files(team)
+
+
+def let_data_expire(team: Team, rng: Random):
+    """Two weeks pass, as far as kept data can tell."""
+
+    def age(tx: Transaction) -> None:
+        for volume in list(tx.view.volumes()):
+            if volume.expires_at and volume.kept_moment:
+                tx.put(replace(volume, expires_at=min(volume.expires_at, tx.now)))
+
+    team.record("all kept data is due to expire")
+    team.terminal.loop.create_task(team.cluster.submit(age))
+
+
+def kill_client(team: Team, rng: Random):
+    return team.terminal.kill()
+
+
+def recover_fully(team: Team, rng: Random):
+    """End all faults, see that nothing is left of them, and restore each moment that is listed."""
+    actions.repair(team, rng)
+    team.check()
+    if any(team.recovery.list_leftovers()):
+        team.terminal.wait(CLEAN_UP)
+    left = list(team.recovery.list_leftovers())
+    require("leftover", not left, f"{left} stay after all faults have ended")
+    if _works(team, team.now()):
+        require("leftover", team.outside.database() and team.web_versions(), "the stack stays paused")
+    for moment in _list_moments(team):
+        if moment in _list_moments(team):  # a restore may end what has kept another one from expiring
+            result = _restore(team, f"stack restore --at {int(moment.at)} {STACK}")
+            is_there = team.recovery.restores and int(team.recovery.restores[-1].at) == int(moment.at)
+            is_done = is_there and (result.code == 0 or not _works(team, moment.at))
+            require("listed", is_done, f"a {moment.kind} moment does not restore: {result.text}")
+            team.recovery.check_files()
+
+
+def _works(team: Team, at: float) -> bool:
+    return team.recovery.code_at(at).get(WEB, "").startswith("good")
+
+
+RESTORES = {restore_stack: 6, undo_restore: 2, roll_back_with_data: 3}
+COMMANDS = RESTORES | {remove_with_volumes: 1, remove_database_volume: 0.5}
+RELEASES = {actions.deploy: 4, actions.deploy_broken: 2}
+ACTIONS = (
+    COMMANDS
+    | RELEASES
+    | {let_data_expire: 2, volume_actions.back_up: 2, volume_actions.move_volume: 1, actions.rename: 0.5}
+    | {actions.cut_power: 1, actions.partition: 1, actions.repair: 2}
+)
+FAULTS = actions.FAULTS | {kill_client: 3, actions.interrupt: 2, let_data_expire: 1}
+"""The weight of each action, and of what strikes during a command."""

@@ -1,0 +1,162 @@
+"""The rules of a stack's restores and kept data, from the manual."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass
+
+from pyswarm.objects import NodeState, StackMoment, StackRevision, Volume
+from pyswarm.specs import STACK_LABEL
+from tests.sim.invariants import World
+from tests.sim.stacks.cluster import StackCluster
+from tests.sim.stacks.model import REPORT, require
+from tests.sim.stacks.node import Container, version_of
+from tests.sim.stacks.project import DATA, STACK, UPLOADS
+
+_EXCUSES_FILES = re.compile(r"^volume (restore|copy|update|rm)|files-older-than-database")
+"""The user changes a single volume, or accepts the risk."""
+
+Code = dict[str, str]
+"""The version of each service, by name."""
+
+
+@dataclass(frozen=True, slots=True)
+class Restore:
+    revision: int
+    at: float
+    """The time that the stack returns to."""
+    scratch: dict[str, str]
+    """The volume with the new data, by the name of the volume that gets it."""
+    moment: StackMoment | None
+
+
+class RecoveryModel:
+    def __init__(self, cluster: StackCluster, now: Callable[[], float]) -> None:
+        self._cluster, self._now, self._exercised = cluster, now, cluster.rules.exercised
+        self._outside, self._storage = cluster.outside, cluster.outside.storage
+        self.restores: list[Restore] = []
+        self.is_removing = False
+        """Whether a user is deleting volumes."""
+        self._codes: list[tuple[float, Code]] = [(0.0, {})]
+        """What the stack's specs have been, and since when."""
+        self._may_lack_files = False
+        self._excused: set[int] = set()
+        """The rows whose files a user has given up."""
+
+    def note_command(self, command: str) -> None:
+        self._may_lack_files |= bool(_EXCUSES_FILES.search(command))
+
+    def code_at(self, time: float) -> Code:
+        """A replaced moment has the time of the commit that ends its code."""
+        return next(code for since, code in reversed(self._codes) if since < time)
+
+    def _records(self, kind: type) -> list:
+        objects = self._cluster.server.read(None).objects
+        return [obj for obj in objects if isinstance(obj, kind) and obj.stack == STACK]
+
+    # ------------------------------------------------------------------------------------ as it happens
+
+    def check_commit(self, before: World, after: World) -> None:
+        code = _read_code(after)
+        if code != self._codes[-1][1]:
+            self._codes.append((self._now(), code))
+        if (scratch := _list_switching(after)) and not _list_switching(before):
+            self._note_restore(scratch, code)
+        elif not scratch and _list_switching(before):
+            self._check_data(self.restores[-1])
+        for id, old in before.volumes.items():
+            if id not in after.volumes and old.expires_at and not self.is_removing:
+                self._check_expiry(old, after)
+
+    def _note_restore(self, scratch: dict[str, str], code: Code) -> None:
+        revision = max(self._records(StackRevision), key=lambda revision: revision.number, default=None)
+        is_new = revision and revision.restored_to and revision.started_at > self._now() - 1.0
+        require("mix", is_new, "the data is switched without its code")
+        at = revision.restored_to
+        require("mix", code == self.code_at(at), f"the data of {self.code_at(at)} gets the code {code}")
+        moment = next((moment for moment in self._records(StackMoment) if moment.at == at), None)
+        self.restores.append(Restore(revision.number, at, scratch, moment))
+        self._exercised.add(f"restore: to a moment of the kind {moment and moment.kind}")
+
+    def _check_data(self, restore: Restore) -> None:
+        for entry in restore.moment.volumes if restore.moment else ():
+            if (rows := self._storage.swapped.get(restore.scratch.get(entry.name))) is not None:
+                is_right = rows in self._storage.states_around(entry.name, entry.at)
+                require("moment", is_right, f"{entry.name} gets {rows}, which it did not have at that time")
+
+    def note_start(self, container: Container) -> None:
+        if not self.restores or container.is_stopping or not container.serves:
+            return
+        restore = self.restores[-1]
+        old = sorted(
+            name for name, scratch in restore.scratch.items() if scratch not in self._storage.swapped
+        )
+        require("mix", not old, f"{container.service} starts while {old} still have their old data")
+        if all(revision.number <= restore.revision for revision in self._records(StackRevision)):
+            code = self.code_at(restore.at)
+            for other in (c for c in self._outside.containers if c.serves and c.service in code):
+                # A scheduled run that has begun may finish.
+                is_restored = other.version == code[other.service] or (
+                    other.service == REPORT and other is not container
+                )
+                require("mix", is_restored, f"{other.service} runs {other.version} on the data of {code}")
+
+    def _check_expiry(self, kept: Volume, world: World) -> None:
+        """Its original has data on a node that is up, and only rows that a user has replaced are lost with it."""
+        name, disks, ledger = kept.spec.name, self._storage.disks, self._storage.ledger
+        if kept.is_checkpoint and not kept.kept_moment:  # it was never completed
+            return
+        volumes = {volume.spec.name: volume for volume in world.volumes.values()}
+        original = volumes.get(name.rpartition(".kept-")[0])
+        home = original and world.nodes.get(original.node_id)
+        is_spare = home and home.status.state == NodeState.READY and original.spec.name in disks[home.id]
+        require("only copy", is_spare, f"{name} expires, although its original is out of reach")
+        others = (rows for disk in disks.values() for other, rows in disk.items() if other in volumes)
+        lost = ledger.writes.keys() & set(disks[kept.node_id].get(name, ())).difference(*others)
+        unasked = lost - self._storage.superseded
+        require("only copy", not unasked, f"{name} expires with {ledger.describe(unasked)}")
+        ledger.give_up(lost)
+        self._exercised.add(f"expiry: {'a checkpoint' if kept.is_checkpoint else 'replaced data'}")
+
+    # ------------------------------------------------------------------------------------ after each step
+
+    def check_files(self) -> None:
+        database = self._outside.database()
+        for server in self._outside.serving(f"{STACK}_files") if database else ():
+            ledger, files = self._storage.ledger, server.content()[UPLOADS]
+            rows = ledger.with_files.intersection(database.content()[DATA]) - self._excused
+            lacking = {row for row in rows if f"file {row}" not in files}
+            problem = f"{ledger.describe(lacking)} refer to missing files"
+            require("older files", self._may_lack_files or not lacking, problem)
+            self._excused |= lacking
+            self._may_lack_files = False
+
+    def list_leftovers(self) -> Iterator[str]:
+        """Yield what an unfinished checkpoint or restore holds."""
+        volumes = {volume.spec.name: volume for volume in self._cluster.server.world.volumes.values()}
+        for name, volume in volumes.items():
+            if volume.refill or volume.is_scratch or (volume.is_checkpoint and not volume.kept_moment):
+                yield f"the record of {name}"
+        for node, disk in self._storage.disks.items():
+            unknown = {n for n in disk if n in self._storage.checkpoints or ".new-" in n} - volumes.keys()
+            yield from (f"{name} on {node}" for name in sorted(unknown))
+        yield from (
+            f"a pending moment of the kind {m.kind}" for m in self._records(StackMoment) if m.is_pending
+        )
+
+
+def _read_code(world: World) -> Code:
+    return {
+        service.spec.name: version_of(service.spec.task.container.image)
+        for service in world.services.values()
+        if re.fullmatch(rf"{STACK}_[a-z]+", service.spec.name) and not service.pending_delete
+    }
+
+
+def _list_switching(world: World) -> dict[str, str]:
+    return {
+        volume.spec.name: volume.move.source
+        for volume in world.volumes.values()
+        if volume.refill and volume.refill.state == "committed" and volume.spec.labels[STACK_LABEL] == STACK
+    }
