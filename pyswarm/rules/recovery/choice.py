@@ -112,10 +112,12 @@ def choose_goal(past: Past, request: PlanRestoreRequest) -> Goal:
 
 
 def _last_replaced(past: Past) -> Goal:
+    # A restore keeps nothing of a lost node, and an earlier moment would undo another command.
+    last_restore = max((r.applied_at for r in past.revisions if r.restored_to), default=0.0)
     for moment in reversed(past.moments):
-        if moment.kind == "replaced":
+        if moment.kind == "replaced" and moment.at >= last_restore:
             return Goal(moment.at, moment)
-    raise _not_found(past, "has nothing to undo, because no replaced data is kept")
+    raise _not_found(past, "has nothing to undo, because the data that was last replaced is not kept")
 
 
 def _last_checkpoint(past: Past, revision: int) -> Goal:

@@ -174,3 +174,10 @@ def test_an_undo_marks_files_that_go_back_without_their_database():
     assert sources(past(replace(both, volumes=both.volumes[1:])), goal="undo") == [
         ("files100", 100, "too old")
     ]
+
+
+def test_an_undo_does_not_pass_over_a_restore_that_kept_nothing():
+    restores = [revision(2, applied_at=100, restored_to=50), revision(3, applied_at=200, restored_to=190)]
+    assert goal(past(moment(100, "replaced"), revisions=restores[:1]), goal="undo").at == 100
+    with pytest.raises(NotFound, match="nothing to undo"):
+        goal(past(moment(100, "replaced"), revisions=restores), goal="undo")
