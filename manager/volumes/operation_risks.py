@@ -20,7 +20,7 @@ from pyswarm.objects import SLOT_OF_LABEL, Node, Reason, Volume, VolumeMove, vol
 from pyswarm.objects.anonymous_volumes import mounts_of
 from pyswarm.rules.backups.reference import LATEST, BackupReference
 from pyswarm.rules.tasks.states import running
-from pyswarm.rules.volumes.backup_rules import exclusion
+from pyswarm.rules.volumes.backup_rules import exclusion, find_logged_stack
 from pyswarm.rules.volumes.data_loss import second_writer_warning
 from pyswarm.rules.volumes.generations import generation_of, has_data
 from pyswarm.rules.volumes.held_volumes import title
@@ -104,6 +104,8 @@ def _describe_way_to_data(view: View, volume: Volume, target: Node | None) -> st
         and not is_disk_awaited(view, volume)
     ):
         return f"To move it with its data, run `pyswarm volume move {name} {host}`"
+    if stack := find_logged_stack(volume):
+        return f"To start from its backup and its log, run `pyswarm stack restore {stack}`"
     if volume.backups.at:
         return f"To start from its backup, run `pyswarm volume restore --node {host} {name}`"
     return f"To keep its data, bring back {view.hostname(volume.node_id)} with the disk that has it"

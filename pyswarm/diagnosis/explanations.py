@@ -68,6 +68,7 @@ from pyswarm.rules.tasks.states import (
 from pyswarm.rules.tasks.stopping import describe_kill
 from pyswarm.rules.tasks.up_to_date import Known
 from pyswarm.rules.volumes import group_messages, left_data
+from pyswarm.rules.volumes.backup_rules import find_logged_stack
 from pyswarm.rules.volumes.data_loss import removal_warnings, unused_inherited_volume
 from pyswarm.rules.volumes.generations import has_current_backup, outdated_replicas
 from pyswarm.rules.volumes.kept_data import find_expiries, is_kept, is_unfinished, without_spare_checkpoints
@@ -467,6 +468,7 @@ def _wait_with_group(state: Health, cluster: Snapshot) -> Reason | None:
         return wait
     group = group_messages.members(awaited, cluster.volumes)
     facts = {"backed_up": next((display_name(member) for member in group if member.backups.at), "")}
+    facts["logged_stack"] = max(map(find_logged_stack, group))
     if len(group) > 1:
         facts["members"] = ", ".join(map(display_name, group))
         facts["uncopied"] = ", ".join(
@@ -1074,6 +1076,8 @@ def _failover_caveats(group: Sequence[Volume], cluster: Snapshot) -> Iterable[st
 def _restore_advice(found: Volume, cluster: Snapshot) -> str:
     if not (found.node_id and found.backups.at and lost(cluster.known.node(found.node_id))):
         return ""
+    if stack := find_logged_stack(found):
+        return f"`pyswarm stack restore {stack}` restores its backup and its log on another node."
     age = cluster.ago(found.backups.at) + (
         "" if has_current_backup(found) else ", before its data was replaced"
     )

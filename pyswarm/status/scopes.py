@@ -122,7 +122,7 @@ OWN_ARGUMENTS: Mapping[str, str] = {
     Code.WAITING_FOR_VOLUME_CHECK: "volume",
     Code.WAITING_FOR_VOLUME_COPY: "volume volume_alias",
     Code.WAITING_FOR_VOLUME_MOVE: "volume volume_alias",
-    Code.WAITING_FOR_VOLUME_NODE: "backed_up members uncopied volume volume_alias",
+    Code.WAITING_FOR_VOLUME_NODE: "backed_up logged_stack members uncopied volume volume_alias",
     Code.WAITING_FOR_VOLUME_REMOVAL: "volume",
     Code.WAITING_FOR_VOLUME_RESTORE: "volume volume_alias",
 }

@@ -616,7 +616,10 @@ def _start_elsewhere(fields: Fields) -> str:
             "If NODE has no copy, the volume starts empty."
         )
     if fields["backed_up"] and (fields["uncopied"] or not fields["copy"]):
-        text = "`pyswarm volume restore --node NODE {backed_up}` restores its backup. Otherwise, " + text
+        restore = "`pyswarm volume restore --node NODE {backed_up}` restores its backup"
+        if fields["logged_stack"]:
+            restore = "`pyswarm stack restore {logged_stack}` restores its backup and its log"
+        text = f"{restore}. Otherwise, {text}"
     return text.format_map(fields)
 
 

@@ -11,6 +11,7 @@ from typing import Literal
 from pyswarm.api.node_commands import Backup
 from pyswarm.docker.labels import BACKUP_LABEL, KEPT_OF
 from pyswarm.errors import Invalid, NotFound
+from pyswarm.identity.stack_names import stack_of
 from pyswarm.objects import Volume
 from pyswarm.plumbing.clock import rfc3339
 from pyswarm.rules.backups.reference import LATEST, BackupReference, restore_command
@@ -90,6 +91,11 @@ def has_log_base(volume: Volume) -> bool:
     """Return whether the recorded history has a base copy."""
     log, backups = volume.log, volume.backups
     return bool(log.history) and backups.tried_history == log.history and backups.at >= log.since
+
+
+def find_logged_stack(volume: Volume) -> str:
+    """Return the stack to restore after a loss of the volume, or "". A volume's own restore replays no log."""
+    return stack_of(volume) if volume.log.history else ""
 
 
 def holds_postgresql(volume: Volume) -> bool:

@@ -11,6 +11,7 @@ from pyswarm.diagnosis import explanations
 from pyswarm.diagnosis.explanations import Answer, Snapshot
 from pyswarm.objects import (
     Finding,
+    LogState,
     NodeState,
     NodeStatus,
     PathReport,
@@ -211,6 +212,10 @@ def test_a_service_shows_when_its_home_node_was_lost_and_the_age_of_the_replica(
     assert (found.summary, len(found.said)) == (" ".join(found.said[:3]), 4) and "The volume" in found.said[2]
     saved = replace(cluster(tasks, db, n1=down), volumes=[replace(data, backups=VolumeBackups(at=110.0))])
     assert "volume restore --node NODE data" in explanations.service(db, saved).todo[-1]
+    in_stack = replace(spec, labels={"com.docker.stack.namespace": "shop"})
+    logged = replace(saved.volumes[0], spec=in_stack, copies=(), log=LogState(history="h"))
+    advice = " ".join(explanations.service(db, replace(saved, volumes=[logged])).todo)
+    assert "`pyswarm stack restore shop`" in advice and "volume restore" not in advice
     after = replace(cluster([task(1, RUNNING)], db), volumes=[replace(data, copies=(), started_from=115.0)])
     assert "failed over to a copy from 1970-01-01 00:01:55" in explanations.service(db, after).said[-1]
 
