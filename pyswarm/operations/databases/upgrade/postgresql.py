@@ -26,6 +26,7 @@ from pyswarm.plumbing.concurrency import both
 from pyswarm.rules.data.engines import POSTGRESQL
 from pyswarm.rules.databases.dumps.postgresql import TOOLS
 from pyswarm.rules.databases.server_commands import find_server_command
+from pyswarm.rules.recovery.log_scripts import SLOT
 from pyswarm.specs import tag_of
 
 if TYPE_CHECKING:
@@ -154,7 +155,7 @@ def _find_problems(change: Change, survey: Survey) -> Iterator[str]:
 
 
 def _list_warnings(survey: Survey) -> Iterator[str]:
-    if slots := ", ".join(survey.server["replication_slots"]):
+    if slots := ", ".join(slot for slot in survey.server["replication_slots"] if slot != SLOT):
         yield f"the replication slot {slots} is not carried over, so its replica must be copied anew"
     if subscriptions := ", ".join(survey.server["subscriptions"]):
         yield f"the subscription {subscriptions} is carried over disabled: enable and refresh it afterwards"

@@ -9,6 +9,7 @@ import pytest
 from pyswarm.errors import Conflict, Invalid
 from pyswarm.identity.stack_names import stack_labels
 from pyswarm.objects import DatabaseFiles, MountContent, Service
+from pyswarm.operations.databases.upgrade import postgresql
 from pyswarm.operations.databases.upgrade.containers import (
     Place,
     list_changed_settings,
@@ -129,3 +130,10 @@ def test_the_plan_leaves_the_reserve_of_the_node_alone():
 def test_the_option_that_mysql_has_removed_is_refused_before_anything_stops(version, is_refused):
     container = ContainerSpec(args=("--default_authentication_plugin=mysql_native_password",))
     assert bool(find_removed_options(Server("mysql", version), container)) is is_refused
+
+
+@pytest.mark.parametrize(("slots", "count"), [(["pyswarm_log"], 0), (["pyswarm_log", "standby"], 1)])
+def test_only_a_users_replication_slot_is_a_warning(slots, count):
+    survey = postgresql.Survey(server={"replication_slots": slots, "subscriptions": []}, extensions={})
+    warnings = list(postgresql._list_warnings(survey))
+    assert len(warnings) == count and "pyswarm_log" not in str(warnings)
