@@ -8,7 +8,6 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable, Mapping
 from dataclasses import replace
-from os.path import commonprefix
 
 from compose.errors import ComposeErrors, Position, Problem
 
@@ -53,5 +52,10 @@ def _hide(message: str, variables: Mapping[str, str]) -> str:
 def _replace_shortened(message: str, value: str, placeholder: str) -> str:
     start, rest = value[:_SHORTEST_CUT], value[_SHORTEST_CUT:]
     first, *others = message.split(start)
-    tails = (text.removeprefix(commonprefix((text, rest))) for text in others)  # noqa: RUF071 (no paths)
+    tails = (text[_measure_common_start(text, rest) :] for text in others)
     return placeholder.join((first, *tails))
+
+
+def _measure_common_start(first: str, second: str) -> int:
+    differences = (index for index, (a, b) in enumerate(zip(first, second, strict=False)) if a != b)
+    return next(differences, min(len(first), len(second)))
