@@ -77,13 +77,11 @@ class Changed:
     by: str = ""
     """The user who requested the change, or "" for the managers' own changes. If one commit combines several users'
     changes to the object, their names are joined with "and"."""
+    obj: Object = field(init=False, repr=False, compare=False)
+    """The new object, or the old one if it was deleted. It is stored, because every reconciler reads it."""
 
-    @property
-    def obj(self) -> Object:
-        """The new object, or the old one if it was deleted."""
-        obj = self.after if self.after is not None else self.before
-        assert obj is not None
-        return obj
+    def __post_init__(self) -> None:
+        object.__setattr__(self, "obj", self.after if self.after is not None else self.before)
 
     def of(self, kind: type[ObjectT]) -> tuple[ObjectT | None, ObjectT | None]:
         """Return (before, after) if the object is of this kind, otherwise (None, None)."""
