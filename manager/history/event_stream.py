@@ -73,9 +73,8 @@ _EVENT_KINDS: tuple[Kind, ...] = (
     "cluster",
 )
 """The kinds whose events include the object."""
-_RECORD_KINDS = frozenset(KINDS) - frozenset(_EVENT_KINDS) - {"moment", "definition", "definitionfile"}
-"""The other kinds, except the copies that moments keep. They have events only for users' changes, and without the
-object, which may hold credentials."""
+_RECORD_KINDS = frozenset(KINDS) - frozenset(_EVENT_KINDS)
+"""The other kinds. They have events only for users' changes, and without the object, which may hold credentials."""
 
 
 class Events:

@@ -25,6 +25,7 @@ EXCEPTIONS = {
     "manager/raft/etcd_process.py": "log rotation",
     "pyswarm/host/supervisor.py": "log rotation",
     "node_agent/task_storage/project/delivery.py": "synced together at the end",
+    "node_agent/recovery/log_segments.py": "input of a replay, in a scratch volume",
     "node_agent/volumes/backup.py": "synced together at the end",
     "node_agent/volumes/copy.py": "synced together at the end",
     "node_agent/task_storage/task_files.py": "on a tmpfs",

@@ -58,7 +58,15 @@ _ACTIONS: dict[str, Description] = {
     "rm": ("removal was requested", "idle"),
     "prune": ("pruning was requested", "idle"),
 }
-_PARTS_OF_A_DEPLOY = ("revision", "stackorder", "bundle", "imagewatch")
+_PARTS_OF_A_DEPLOY = (
+    "revision",
+    "stackorder",
+    "bundle",
+    "imagewatch",
+    "moment",
+    "definition",
+    "definitionfile",
+)
 _PARTS = {"task": "task template", "mode": "mode", "endpoint": "ports"}
 
 

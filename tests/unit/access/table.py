@@ -238,7 +238,7 @@ ADMIN_VERBS = """
     volume.trash-removed
     volume.backup volume.backup-group volume.digest volume.discard volume.keep-replica volume.load volume.measure
     volume.receive volume.restore volume.save volume.send volume.settle volume.settle-group volume.snapshot
-    volume.checkpoint volume.clone volume.space
+    volume.checkpoint volume.clone volume.space log.ls log.release log.ship
     local.borrow local.paths local.rm local.stop
 """
 

@@ -14,6 +14,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from node_agent.commands.containers import ContainerCommands
+from node_agent.commands.database_logs import DatabaseLogCommands
 from node_agent.commands.databases import DatabaseCommands
 from node_agent.commands.dockerd import DockerCommands
 from node_agent.commands.images.backups import BackupCommands
@@ -130,6 +131,7 @@ def test_each_command_has_exactly_one_handler() -> None:
         PreviewCommands(*[nothing] * 5),
         PathCommands(nothing, nothing),
         DatabaseCommands(*[nothing] * 3),
+        DatabaseLogCommands(*[nothing] * 5),
         DockerCommands(Path(), *[nothing] * 3),
         MachineCommands(*[nothing] * 5),
         ProxyCommands(Path()),
