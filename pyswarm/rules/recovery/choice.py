@@ -177,7 +177,7 @@ def choose_sources(
 
     `has_other_database` says that the stack also has a database which no restore changes."""
     if goal.is_undo:
-        return _choose_replaced(goal, candidates, has_other_database)
+        return _choose_replaced(past, goal, candidates, has_other_database)
     saved = past.saved_volumes()
     databases = [c for c in candidates if saved.get(c.name, c).has_database]
     chosen: dict[str, RestoredVolume] = {}
@@ -199,14 +199,25 @@ def choose_sources(
 
 
 def _choose_replaced(
-    goal: Goal, candidates: Sequence[Candidate], has_other_database: bool
+    past: Past, goal: Goal, candidates: Sequence[Candidate], has_other_database: bool
 ) -> list[RestoredVolume]:
-    """Return only what the undone command has replaced. A database that stays may refer to later files."""
+    """Return what the undone command has replaced, and for its database the files that have gone back since.
+
+    A database that stays may refer to later files."""
     stays = has_other_database or any(c.has_database and not _in_goal(goal, c.name) for c in candidates)
-    sources = filter(None, (_in_goal(goal, name) for name in sorted(c.name for c in candidates)))
     # A database's companions, such as tablespaces, are not files that another database refers to.
     parts = {name for c in candidates if c.has_database for name in (c.name, *c.companions)}
-    return [replace(source, is_too_old=stays and source.name not in parts) for source in sources]
+    has_database = any(_in_goal(goal, name) for name in parts)
+    omitted = {omission.name for omission in goal.moment.omitted} if goal.moment else ()
+
+    def choose(candidate: Candidate) -> RestoredVolume | None:
+        name = candidate.name
+        if source := _in_goal(goal, name):
+            return replace(source, is_too_old=stays and name not in parts)
+        went_back = max(candidate.replaced_at, default=0.0) > goal.at and name not in (*parts, *omitted)
+        return _choose_files(past, goal, candidate, goal.at) if has_database and went_back else None
+
+    return list(filter(None, map(choose, sorted(candidates, key=lambda candidate: candidate.name))))
 
 
 def _choose_database(past: Past, goal: Goal, database: Candidate) -> list[RestoredVolume]:

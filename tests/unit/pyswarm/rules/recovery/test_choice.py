@@ -181,3 +181,10 @@ def test_an_undo_does_not_pass_over_a_restore_that_kept_nothing():
     assert goal(past(moment(100, "replaced"), revisions=restores[:1]), goal="undo").at == 100
     with pytest.raises(NotFound, match="nothing to undo"):
         goal(past(moment(100, "replaced"), revisions=restores), goal="undo")
+
+
+def test_a_replaced_database_gets_the_files_that_a_later_restore_took_away():
+    both = moment(100, "replaced")
+    kept = past(replace(both, volumes=both.volumes[:1]), moment(200, "replaced", files_after=0))
+    assert sources(kept, at=100) == [("db100", 100)]
+    assert sources(kept, DB, replace(FILES, replaced_at=[205]), at=100) == [("db100", 100), ("files200", 200)]
