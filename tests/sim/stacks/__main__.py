@@ -1,8 +1,8 @@
 """`python -m tests.sim.stacks` takes the same options as `python -m tests.sim`, and shrinks a failing history.
 
 The seeds from `FIRST_DATA_SEED` on give the histories that are biased to data, those from `FIRST_GUARD_SEED` on the
-histories for guards, those from `FIRST_RISK_SEED` on the histories for refusals, and those from `FIRST_RECOVERY_SEED` on
-the histories that restore the whole stack."""
+histories for guards, those from `FIRST_RISK_SEED` on the histories for refusals, and those from `FIRST_RECOVERY_SEED`
+on the histories that restore the whole stack."""
 
 import sys
 from collections import Counter

@@ -121,7 +121,6 @@ FLAGS_LEFT_OUT = {
         "stack env set": "env-file stdin",
         "backup": "secret-file",
     },
-    "it dumps and loads with a real server's tools": {"stack restore": "from"},
     "it skips a question that is asked only on a terminal": {"*": "yes"},
     "it concerns processes, files, networks or resources, which simulated containers lack": {
         "service update": (

@@ -46,6 +46,8 @@ RECOVERY_SHARES = (
     | dict.fromkeys(("second volume", "depends_on", "operator", "failover"), 0.25)
     | dict.fromkeys(("large volumes", "schedule", "per-slot volumes", "volumes_from", "global"), 0.1)
 )
+REFRESH_SHARE = 0.1
+"""Of those histories, which refresh another stack instead."""
 PREVIEW_SHARE = 0.25
 """Of the histories."""
 LATE_DISK_SHARE = 0.25
@@ -205,9 +207,12 @@ class History:
             step = _choose_step(rng, weights, 0.6, recovery_actions.FAULTS)
             if step.action in recovery_actions.RELEASES:
                 return replace(step, phase=rng.choice(("", "checkpoint")))
-            is_restore = step.action in recovery_actions.RESTORES
+            is_restore = step.action in (*recovery_actions.RESTORES, recovery_actions.refresh_staging)
             return replace(step, phase=rng.choice(recovery_actions.PHASES) if is_restore else "")
 
+        if Random(f"{seed} refresh").random() < REFRESH_SHARE:
+            steps = choose({recovery_actions.refresh_staging: 1}), Step(recovery_actions.recover_fully)
+            return History(("named volume",), steps, seed)
         steps = choose(recovery_actions.RELEASES), *(choose(recovery_actions.ACTIONS) for _ in range(length))
         return History(features, (*steps, Step(recovery_actions.recover_fully)), seed)
 

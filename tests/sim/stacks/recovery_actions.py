@@ -10,8 +10,9 @@ from manager.core.planner import Transaction
 from pyswarm.objects import StackMoment
 from tests.sim.invariants import World
 from tests.sim.stacks import actions, volume_actions
+from tests.sim.stacks.cluster import ADMIN
 from tests.sim.stacks.model import WEB, require
-from tests.sim.stacks.project import DATA, STACK
+from tests.sim.stacks.project import DATA, STACK, STAGING
 from tests.sim.stacks.team import Team
 from tests.sim.stacks.terminal import Result
 
@@ -65,6 +66,25 @@ def undo_restore(team: Team, rng: Random):
 
 def roll_back_with_data(team: Team, rng: Random):
     _restore(team, f"stack rollback --with-data {STACK}")
+
+
+def refresh_staging(team: Team, rng: Random):
+    """Deploy a second stack, give it production's data, and remove it again. A known database would need a dump."""
+    features, storage = team.project.features, team.outside.storage
+    if "known database" in features or "named volume" not in features or team.cluster.lost_nodes():
+        return False
+    directory, target = team.cluster.directory / STAGING, f"{STAGING}_rows"
+    replace(team.project, features=frozenset({"named volume"}), replicas=0, db_node=None).write(directory)
+    team.must(f"stack deploy -c {directory}/compose.yml -p {STAGING}")
+    served, result = team.data.served(), team.run(f"stack restore --from {STACK} {STAGING}", ADMIN)
+    require("effect", result.code == 0 or result.refused or team.disturbed, f"a refresh fails: {result.text}")
+    actions.repair(team, rng)
+    team.check()
+    rows = {row for disk in storage.disks.values() for row in disk.get(target, ())}
+    is_right = served <= rows if result.code == 0 else served <= rows or not rows
+    require("mix", is_right and not (rows and "is unchanged" in result.text), f"{target} has {rows}")
+    team.must(f"stack rm --volumes --accept stack-data-deleted {STAGING}")
+    return True
 
 
 def remove_with_volumes(team: Team, rng: Random):
@@ -130,7 +150,7 @@ def _works(team: Team, at: float) -> bool:
 
 
 RESTORES = {restore_stack: 6, undo_restore: 2, roll_back_with_data: 3}
-COMMANDS = RESTORES | {remove_with_volumes: 1, remove_database_volume: 0.5}
+COMMANDS = RESTORES | {remove_with_volumes: 1, remove_database_volume: 0.5, refresh_staging: 0}
 RELEASES = {actions.deploy: 4, actions.deploy_broken: 2}
 ACTIONS = (
     COMMANDS

@@ -15,6 +15,7 @@ from pyswarm.rules.volumes import generations
 from tests.sim.clock import VirtualClock
 from tests.sim.invariants import require
 from tests.sim.stacks.ledger import Ledger, Rows
+from tests.sim.stacks.project import STACK, STAGING
 
 
 @dataclass(frozen=True, slots=True)
@@ -209,9 +210,10 @@ class VolumeCommands:
             self._storage.in_transit[name, number] = self.disk.get(name, ())
 
     def receive(self, name, number, source, **_):
-        if (name, number) not in self._storage.in_transit:
+        sent = name.replace(STAGING, STACK).partition(".new-")[0] if ".new-" in name else name  # by a refresh
+        if (sent, number) not in self._storage.in_transit:
             raise Unavailable("the connection between the nodes was lost")
-        self.arriving[name] = source, self._storage.in_transit[name, number]
+        self.arriving[name] = source, self._storage.in_transit[sent, number]
 
     def clone(self, name, source, **_):
         self.arriving[name], self._cloned_from[name] = ("", self._read(source)), source

@@ -170,6 +170,7 @@ TOUR = (
             Step(recovery_actions.remove_with_volumes),
         ),
     ),
+    History(("named volume",), (Step(recovery_actions.refresh_staging),)),
 )
 """Together they give each command and flag that a step can choose. A step's own seed makes that choice."""
 
