@@ -23,7 +23,6 @@ Code = dict[str, str]
 
 @dataclass(frozen=True, slots=True)
 class Restore:
-    revision: int
     at: float
     """The time that the stack returns to."""
     scratch: dict[str, str]
@@ -51,6 +50,9 @@ class RecoveryModel:
         """A replaced moment has the time of the commit that ends its code."""
         return next(code for since, code in reversed(self._codes) if since < time)
 
+    def _find_newest_revision(self) -> StackRevision | None:
+        return max(self._records(StackRevision), key=lambda revision: revision.number, default=None)
+
     def _records(self, kind: type) -> list:
         objects = self._cluster.server.read(None).objects
         return [obj for obj in objects if isinstance(obj, kind) and obj.stack == STACK]
@@ -70,13 +72,13 @@ class RecoveryModel:
                 self._check_expiry(old, after)
 
     def _note_restore(self, scratch: dict[str, str], code: Code) -> None:
-        revision = max(self._records(StackRevision), key=lambda revision: revision.number, default=None)
+        revision = self._find_newest_revision()
         is_new = revision and revision.restored_to and revision.started_at > self._now() - 1.0
         require("mix", is_new, "the data is switched without its code")
         at = revision.restored_to
         require("mix", code == self.code_at(at), f"the data of {self.code_at(at)} gets the code {code}")
         moment = next((moment for moment in self._records(StackMoment) if moment.at == at), None)
-        self.restores.append(Restore(revision.number, at, scratch, moment))
+        self.restores.append(Restore(at, scratch, moment))
         self._exercised.add(f"restore: to a moment of the kind {moment and moment.kind}")
 
     def _check_data(self, restore: Restore) -> None:
@@ -93,7 +95,7 @@ class RecoveryModel:
             name for name, scratch in restore.scratch.items() if scratch not in self._storage.swapped
         )
         require("mix", not old, f"{container.service} starts while {old} still have their old data")
-        if all(revision.number <= restore.revision for revision in self._records(StackRevision)):
+        if (revision := self._find_newest_revision()) and revision.restored_to == restore.at:
             code = self.code_at(restore.at)
             for other in (c for c in self._outside.containers if c.serves and c.service in code):
                 # A scheduled run that has begun may finish.
