@@ -394,7 +394,7 @@ def _authorize_domains(view: View, before: Object | None, after: Service) -> Non
 
 
 def _is_named_by_managers(view: View, obj: Object) -> bool:
-    """Return whether this is a scratch volume, or a removed anonymous volume that a restore of its stack brings back."""
+    """Return whether this is a scratch volume, or a removed anonymous volume that its stack's restore brings back."""
     if not isinstance(obj, Volume):
         return False
     saved = (entry for moment in view.stack(stack_of(obj)).moments for entry in moment.volumes)
