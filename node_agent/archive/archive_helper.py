@@ -17,6 +17,7 @@ The container may be hostile, and its image may be empty. Therefore:
 
 from __future__ import annotations
 
+import array
 import bz2
 import ctypes
 import encodings.idna
@@ -42,9 +43,9 @@ from node_agent.archive.streams import CHUNK_SIZE, ForwardOnlyReader, receive_ar
 from node_agent.archive.tar_files import HelperError
 from node_agent.storage import confined
 
-PRELOADED = (bz2, encodings.idna, gzip, lzma, zlib)
-"""Modules that tarfile would import lazily for compressed archives. They are imported up front, because
-nothing may be imported after the chroot.
+PRELOADED = (array, bz2, encodings.idna, gzip, lzma, zlib)
+"""Modules that socket and tarfile would import lazily. They are imported up front, because nothing may be imported
+after the chroot.
 """
 
 # The file type bits of Go's os.FileMode, which Docker clients expect.
