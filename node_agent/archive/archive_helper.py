@@ -23,6 +23,7 @@ import ctypes
 import encodings.idna
 import errno
 import gzip
+import inspect
 import json
 import lzma
 import os
@@ -43,9 +44,9 @@ from node_agent.archive.streams import CHUNK_SIZE, ForwardOnlyReader, receive_ar
 from node_agent.archive.tar_files import HelperError
 from node_agent.storage import confined
 
-PRELOADED = (array, bz2, encodings.idna, gzip, lzma, zlib)
-"""Modules that socket and tarfile would import lazily. They are imported up front, because nothing may be imported
-after the chroot.
+PRELOADED = (array, bz2, encodings.idna, gzip, inspect, lzma, zlib)
+"""Modules that contextlib, socket and tarfile would import lazily. They are imported up front, because nothing may be
+imported after the chroot.
 """
 
 # The file type bits of Go's os.FileMode, which Docker clients expect.
