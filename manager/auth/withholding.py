@@ -94,7 +94,11 @@ class _Reader:
         self._view = view
         self._maskers = maskers
         self._key = key
-        self._operates = cache(lambda stack: stack == preview or access.may("operator", stack))
+
+        def operates(stack: str) -> bool:
+            return stack == preview or access.may("operator", stack)
+
+        self._operates = cache(operates)
         self._texts: dict[tuple[str, str], str] = {}
         self._last_specs: dict[tuple[type, str | None], tuple[Message, Message]] = {}
         """The last spec of each type, and its result. A service's tasks follow each other, and have equal specs."""

@@ -107,7 +107,9 @@ def _compare_backups(
         text = f"{title} can no longer be restored to the second"
         if new.point_in_time:
             text += f" further back than {human.duration(new.point_in_time).lower()}"
-        yield new_risk(RiskCode.RETENTION_SHORTENED, text, point_in_time=round(new.point_in_time), **subject)
+        yield new_risk(
+            RiskCode.RETENTION_SHORTENED, text, point_in_time=f"{new.point_in_time:.0f}", **subject
+        )
 
 
 def _compare_keeps(old: Keep, new: Keep, title: str, **subject: str) -> Iterator[Reason]:

@@ -9,7 +9,7 @@ from typing import TypeVar
 from pyswarm.objects import GitSource, StackPreviews, StackRevision, StoredPhrase
 from pyswarm.status.phrases import Phrase, from_parts, parts_of, restore, split
 
-Record = TypeVar("Record", GitSource, StackPreviews, StackRevision)
+Record = TypeVar("Record", bound=GitSource | StackPreviews | StackRevision)
 
 
 def with_phrases(record: Record, *written: str) -> Record:
@@ -34,7 +34,7 @@ def render_phrases(record: Record, render: Callable[[Phrase], str]) -> Record:
     return replace(rendered, phrases=())
 
 
-def _index(record: Record) -> dict[str, StoredPhrase]:
+def _index(record: GitSource | StackPreviews | StackRevision) -> dict[str, StoredPhrase]:
     return {from_parts(stored.parts): stored for stored in record.phrases}
 
 

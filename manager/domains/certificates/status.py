@@ -212,8 +212,9 @@ def _domain(view: View, service: Service, route: Route, proxies: _Proxies, now: 
 
 def _shared_key_findings(view: View) -> Iterator[_Finding]:
     if any(node.role != "manager" for node in proxy_nodes(view)):
-        covering = (record for record in view.all(Certificate) if covers_ui(view, record))
-        yield from (("warning", reason(Code.UI_KEY_ON_WORKERS, host=record.id)) for record in covering)
+        for record in view.all(Certificate):
+            if covers_ui(view, record):
+                yield "warning", reason(Code.UI_KEY_ON_WORKERS, host=record.id)
 
 
 def _reach_findings(service: Service, reach: Reach, previous: Service | None) -> Iterator[_Finding]:
