@@ -11,7 +11,7 @@ from tests.databases import images
 from tests.e2e.cluster import until
 from tests.e2e.database_upgrades import Shop
 
-pytestmark = [pytest.mark.root, pytest.mark.e2e, pytest.mark.extended, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.root, pytest.mark.e2e, pytest.mark.timeout(600)]
 
 
 def test_a_checkpoint_has_the_data_from_before_the_migration(own, tmp_path):
