@@ -287,7 +287,7 @@ customElements.define(
       return h(
         "a",
         { key: task.id, class: `tile ${tone}${shouldRun(task) ? "" : " stopping"}`, href: linkTo.task(task), "data-service": task.service_id, "aria-label": small ? undefined : text, title: text, tabindex: first ? "0" : "-1" },
-        !small && [stack && h("span", { class: "stack-name" }, stack), h("span", { class: "cut" }, rest.replace(/\.·$/, ""))],
+        !small && [stack && [h("span", { class: "stack-name" }, stack), " "], h("span", { class: "cut" }, rest.replace(/\.·$/, ""))],
       );
     }
   },
