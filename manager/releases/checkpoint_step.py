@@ -19,6 +19,7 @@ from pyswarm.objects import Checkpoint, StackRevision
 from pyswarm.plumbing.concurrency import within
 from pyswarm.rules.stacks.checkpoints import describe_obstacle, is_at_checkpoint
 from pyswarm.rules.stacks.revisions import is_unattended
+from pyswarm.status.stored_phrases import with_phrases
 
 log = logging.getLogger(__name__)
 
@@ -73,7 +74,8 @@ def _store(begun: StackRevision, checkpoint: Checkpoint, tx: Transaction) -> Non
     if revision is None or revision.started_at != begun.started_at or not is_at_checkpoint(revision):
         return
     if checkpoint.obstacle and is_unattended(revision):  # no terminal shows it
-        revision = replace(revision, new_warnings=(*revision.new_warnings, describe_obstacle(checkpoint)))
+        warning = describe_obstacle(checkpoint)
+        revision = with_phrases(replace(revision, new_warnings=(*revision.new_warnings, warning)), warning)
     tx.put(replace(revision, checkpoint=checkpoint))
 
 
