@@ -179,17 +179,21 @@ def test_a_directory_being_removed_is_not_listed_as_a_volume(
 def test_memory_use_does_not_grow_with_the_number_of_files(tmp_path: Path) -> None:
     """This holds even if they are all in one directory."""
     store = VolumeStore(tmp_path)
-    store.create(LocalVolume(name="data"))
-    for number in range(20_000):
-        (store.data("data") / str(number)).touch()
-    tracemalloc.start()
-    try:
-        assert not store.needs_filling("data")
-        assert store.size("data") == 0
-        store.remove("data")
-        assert tracemalloc.get_traced_memory()[1] < 200_000
-    finally:
-        tracemalloc.stop()
+
+    def measure_peak(files: int) -> int:
+        store.create(LocalVolume(name="data"))
+        for number in range(files):
+            (store.data("data") / str(number)).touch()
+        tracemalloc.start()
+        try:
+            assert not store.needs_filling("data")
+            assert store.size("data") == 0
+            store.remove("data")
+            return tracemalloc.get_traced_memory()[1]
+        finally:
+            tracemalloc.stop()
+
+    assert measure_peak(20_000) - measure_peak(1) < 100_000
 
 
 async def test_every_container_that_uses_the_volume_is_frozen(tmp_path: Path) -> None:

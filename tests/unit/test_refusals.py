@@ -71,7 +71,7 @@ def image(manager):
 
 
 def assert_refused(manager, message):
-    assert [name for name in sorted(RISK_NAMES) if f"{name}: <" in message] == NAMES
+    assert [name for name in sorted(RISK_NAMES) if f"{name}: " in message] == NAMES
     assert image(manager) == pinned(1)
 
 

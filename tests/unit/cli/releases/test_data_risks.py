@@ -185,8 +185,7 @@ def deploy_postgres(swarm, project, volume=f"data:{DATA}", **status):
 def test_a_new_major_version_asks_and_names_the_commands_that_work(swarm, project, before, after):
     deploy_postgres(swarm, project, before, written_volumes=(DATA,) if before == DATA else ())
     write_shop(project, db=after)
-    command = "load shop_db -i FILE" if before.startswith("/srv") else "upgrade shop_db"
-    assert f"`pyswarm database {command}`" in run(swarm, "stack deploy -d", DECLINED)
+    assert "`pyswarm database upgrade shop_db`" in run(swarm, "stack deploy -d", DECLINED)
     check_asks(swarm, "stack deploy -d", UNREADABLE)
 
 

@@ -35,6 +35,7 @@ from pyswarm.objects import (
 from pyswarm.rules.stacks.previews import owns_host
 from pyswarm.sops import encrypted_names
 from pyswarm.specs import Route, ServiceSpec, marked_as_built, with_container
+from pyswarm.status.stored_phrases import with_phrases
 from tests import sops_files
 from tests.unit.manager.migrations.stores import upgrade_manager
 from tests.unit.previews import PREVIEWS, cleaning, deploy_preview, running_with_domains, write_shop
@@ -173,7 +174,8 @@ def test_only_a_previews_links_and_warnings_are_notified(manager, project):
     assert notice.body.startswith("https://a-shop.try.test\nhttps://a-shop-api.try.test\n")
 
     (failed,) = manager.objects(lambda view: view.revisions("shop--b"))
-    manager._call(lambda tx: tx.put(replace(failed, reported=False, new_warnings=("KEY is not set",))))
+    warned = with_phrases(replace(failed, reported=False, new_warnings=("KEY is not set",)), "KEY is not set")
+    manager._call(lambda tx: tx.put(warned))
     manager._call(_report_deploys)
     _, notice = manager.objects(lambda view: next(view.all(Channel)).outbox)
     assert notice.title == "shop--b: revision 1 has new warnings"
