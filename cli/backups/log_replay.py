@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from cli.backups.recovery import VolumeRecovery
 from cli.backups.restore_events import OnEvent, Step
-from pyswarm.api.node_commands import ListBackups, SeedVolume
+from pyswarm.api.node_commands import FetchLog, ListBackups, SeedVolume
 from pyswarm.client import Client
 from pyswarm.errors import PyswarmError, Unavailable
 from pyswarm.objects import Service, Volume
@@ -78,14 +78,10 @@ async def _replay(
         for member in members:
             request = SeedVolume(name=scratch.names[member], source=member)
             await node_client.ask(client, request, node=volume.node_id)
+        fetch = FetchLog(name=name, scratch=scratch.names[name], snapshot=base["id"], until=until)
+        fetched = await node_client.ask(client, fetch, node=volume.node_id)
         last_commit = await replay_log(
-            client,
-            service.spec,
-            name,
-            scratch.names,
-            node_id=volume.node_id,
-            snapshot=base["id"],
-            until=until,
+            client, service.spec, name, scratch.names, fetched, node_id=volume.node_id, until=until
         )
         times[name] = max(backed_up_at, last_commit or 0.0)
 

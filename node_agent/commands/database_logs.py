@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections import Counter, defaultdict
 from collections.abc import AsyncGenerator, Callable, Mapping, Sequence
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
@@ -32,6 +32,8 @@ from pyswarm.rules.recovery import log_windows
 from pyswarm.rules.recovery.log_scripts import SLOT
 from pyswarm.rules.recovery.log_windows import Window
 from pyswarm.rules.volumes.backup_rules import choose_backup
+
+_BASE_COPY_POLL = 0.1
 
 IDLE_LIMIT = 300.0
 """Seconds without a request after which a shipper and its spool are removed, as when its volume has left the node."""
@@ -106,7 +108,7 @@ class DatabaseLogCommands:
         return {"stretches": list(map(log_windows.describe_stretch, stretches)), "bases": bases}
 
     async def _fetch(self, request: ask.FetchLog, exchange: Exchange) -> ask.FetchedLog:
-        volume, work = await in_thread(self._moves.data, request.scratch), self._scratch()
+        work = self._scratch()
         self._fetches[request.name] += 1
         try:
             windows = await self._select_windows(request)
@@ -120,6 +122,7 @@ class DatabaseLogCommands:
                 await LogRepository(request, self._cache).load(window, work / "window")
                 await in_thread(segments.add, window, work / "window")
                 await in_thread(remove_tree, work / "window")
+            volume = await self._await_base_copy(request.scratch)
             owner = await in_thread(segments.hand_over, volume, first.directory)
         finally:
             self._fetches[request.name] -= 1
@@ -131,6 +134,13 @@ class DatabaseLogCommands:
             "segment_size": last.source.segment_size,
             "end": last.end,
         }
+
+    async def _await_base_copy(self, scratch: str) -> Path:
+        """Return the data of a scratch volume, which exists once its download is complete."""
+        while True:
+            with suppress(NotFound):
+                return await in_thread(self._moves.data, scratch)
+            await asyncio.sleep(_BASE_COPY_POLL)
 
     async def _select_windows(self, request: ask.FetchLog) -> Sequence[Window]:
         # The base copy names the history, so a stack reaches only the log of the backups that it may see.

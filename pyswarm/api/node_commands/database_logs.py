@@ -98,7 +98,9 @@ class FetchedLog(TypedDict):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class FetchLog(LogRequest[FetchedLog]):
-    """Put the log that follows a base copy of the volume `name` into the volume `scratch`, which has that copy."""
+    """Put the log that follows a base copy of the volume `name` into the volume `scratch`.
+
+    The log is downloaded at once. The command then waits until `scratch` has that copy."""
 
     verb = "log.fetch"
     scratch: str

@@ -11,11 +11,10 @@ from dataclasses import replace
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING
 
-from pyswarm.api.node_commands import FetchedLog, FetchLog
+from pyswarm.api.node_commands import FetchedLog
 from pyswarm.errors import Invalid
 from pyswarm.operations.databases.idle_jobs import plain_mount, start_job
 from pyswarm.operations.databases.jobs import on_node
-from pyswarm.remote import node_client
 from pyswarm.rules.recovery.log_scripts import FETCHED_LOG
 from pyswarm.rules.recovery.log_windows import format_position
 from pyswarm.specs import Mount, ServiceSpec, with_container
@@ -131,18 +130,17 @@ async def replay_log(
     service: ServiceSpec,
     volume: str,
     scratch: Mapping[str, str],
+    fetched: FetchedLog,
     *,
     node_id: str,
-    snapshot: str,
     until: float | None,
 ) -> float | None:
     """Bring a base copy to its state at the Unix time `until`, or else at the log's end. Returns the time of the last
     commit that was replayed, if any.
 
-    `snapshot` is the base copy, a backup of `volume`. `scratch` has the scratch volume of each volume that was filled
-    from that moment, which covers tablespaces and a separate `pg_wal`. `service` is the database's spec then."""
-    request = FetchLog(name=volume, scratch=scratch[volume], snapshot=snapshot, until=until)
-    fetched = await node_client.ask(client, request, node=node_id)
+    `scratch` has the scratch volume of each volume that was filled from the base copy's moment, which covers
+    tablespaces and a separate `pg_wal`. `FetchLog` has put the log into that of `volume`. `service` is the database's
+    spec at that time."""
     own = (
         mount for mount in service.task.container.mounts if mount.type == "volume" and mount.source in scratch
     )

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 
 from pyswarm import previous_release
 from pyswarm.api import DownloadRequest, PlanRestoreRequest, RestoredVolume, RestorePlan
-from pyswarm.api.node_commands import SeedVolume
+from pyswarm.api.node_commands import FetchedLog, FetchLog, SeedVolume
 from pyswarm.docker import human
 from pyswarm.identity.stack_names import stack_filter
 from pyswarm.objects import Reason, Volume
@@ -100,13 +100,21 @@ class Filling:
         self._on_event = on_event
         self._downloads: dict[str, tuple[int, int]] = {}
         """The bytes that have arrived and that are expected, by the name of each volume."""
+        self._logs: dict[str, FetchedLog] = {}
 
     async def run(self, scratch: Scratch) -> None:
         self._on_event(StepBegun(Step.PREPARING))
         plan = self._plan
         images = [self._download(DownloadRequest(code=plan.code))] if plan.images else []
-        await _run_all(*images, *(self._fill(source, scratch) for source in plan.volumes))
+        logs = (self._fetch_log(source, scratch) for source in plan.volumes if source.database)
+        await _run_all(*images, *(self._fill(source, scratch) for source in plan.volumes), *logs)
         await _run_all(*(self._replay(s, s.database, scratch) for s in plan.volumes if s.database))
+
+    async def _fetch_log(self, source: RestoredVolume, scratch: Scratch) -> None:
+        name = source.name
+        request = FetchLog(name=name, scratch=scratch.names[name], snapshot=source.snapshot, until=source.at)
+        work = partial(node_client.ask, self._client, request, node=scratch.node_ids[name])
+        self._logs[name] = await outlast_outages(self._client, work, ignore)
 
     async def _replay(self, source: RestoredVolume, server: ServiceSpec, scratch: Scratch) -> None:
         self._on_event(StepBegun(Step.REPLAYING, subject=f"of {source.title}"))
@@ -116,8 +124,8 @@ class Filling:
             server,
             source.name,
             {name: scratch.names[name] for name in members},
+            self._logs[source.name],
             node_id=scratch.node_ids[source.name],
-            snapshot=source.snapshot,
             until=source.at,
         )
 
