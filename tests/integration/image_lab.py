@@ -115,7 +115,7 @@ PASSWORD_FILE = "alice:$2b$04$MbVXoHjWd/o/JQq7tuUwIeR49yLnsvAaeRYBrD6TqMWmyf4TwI
 """bcrypt of `wonderland`."""
 
 
-def serve_registry(directory: Path, auth: str) -> Generator[LocalRegistry]:
+def serve_registry(directory: Path, auth: str, host: str = "127.0.0.1") -> Generator[LocalRegistry]:
     program = shutil.which("docker-registry")
     if program is None:
         pytest.fail("docker-registry is not installed: apt-get install docker-registry")
@@ -123,23 +123,23 @@ def serve_registry(directory: Path, auth: str) -> Generator[LocalRegistry]:
     config = directory / "registry.yml"
     config.write_text(
         f"version: 0.1\nstorage:\n  filesystem:\n    rootdirectory: {directory}/registry\n"
-        f"http:\n  addr: 127.0.0.1:{port}\n{auth}"
+        f"http:\n  addr: {host}:{port}\n{auth}"
     )
     with (directory / "registry.log").open("wb") as log:
         process = subprocess.Popen([program, "serve", str(config)], stdout=log, stderr=log)
     try:
-        _wait_for(port, process)
-        yield LocalRegistry(f"127.0.0.1:{port}")
+        _wait_for(host, port, process)
+        yield LocalRegistry(f"{host}:{port}")
     finally:
         process.terminate()
         process.wait(DEADLINE)
 
 
-def _wait_for(port: int, process: subprocess.Popen[bytes]) -> None:
+def _wait_for(host: str, port: int, process: subprocess.Popen[bytes]) -> None:
     deadline = time.monotonic() + DEADLINE
     while time.monotonic() < deadline and process.poll() is None:
         try:
-            socket.create_connection(("127.0.0.1", port), timeout=1).close()
+            socket.create_connection((host, port), timeout=1).close()
             return
         except OSError:
             time.sleep(0.02)
