@@ -29,7 +29,7 @@ _FIRST_ID = 100
 _HTTP2_HEADER = "X-Pyswarm-Http2"
 """Marks a relayed request whose client uses HTTP/2. Tasks never see it."""
 _SMALL_BODY = 16384
-"""The size in bytes up to which a request's body fits into the buffers on its way, even if the task never reads it."""
+"""The size in bytes up to which a request's body is awaited, and sent on in one piece with its headers."""
 _GRPC_STATUS = "{ res.hdr(grpc-status) -m found }"
 
 KEEP_GRPC_STATUS = f"http-response set-status 204 if {{ fc_http_major 1 }} {{ status 200 }} {_GRPC_STATUS}"
@@ -63,6 +63,7 @@ def frontend_rules(*, relay_first_requests: bool) -> Iterator[str]:
     yield "acl streamed req.hdr(upgrade) -m found"
     yield f"acl upload req.hdr_val(content-length) gt {_SMALL_BODY}"
     yield "acl upload req.hdr(transfer-encoding) -m found"
+    yield from _await_small_body()
     yield "acl sized req.hdr(content-length) -m found"
     # The upload path would lose a gRPC call's status.
     yield f"acl grpc {IS_GRPC}"
@@ -75,6 +76,20 @@ def frontend_rules(*, relay_first_requests: bool) -> Iterator[str]:
     yield "acl handover var(txn.backend) -m found"
     yield from _first_pass()
     yield from _last_pass()
+
+
+def _await_small_body() -> Iterator[str]:
+    """Yield the rules that send a small request on in one piece, or else count it as an upload.
+
+    If its body followed separately, writing that could fail because the task has already answered or dropped the
+    request. HAProxy 2.6 would then send no response, and the client would repeat the request.
+    """
+    yield f"acl small req.hdr_val(content-length) 1:{_SMALL_BODY}"
+    # Waiting would answer `100 Continue` in the task's place. Only `timeout client` limits the wait.
+    yield f"http-request wait-for-body time {MAX_TIMEOUT:.0f}s if small !{{ req.hdr(expect) -m found }}"
+    # The wait also ends if large headers leave no room for the body.
+    yield "http-request set-var(txn.arrived) req.body_len if small"
+    yield "acl upload req.hdr_val(content-length),sub(txn.arrived) gt 0"
 
 
 def _first_pass() -> Iterator[str]:

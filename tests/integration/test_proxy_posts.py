@@ -4,15 +4,19 @@
 
 from __future__ import annotations
 
+import asyncio
 import os
 import subprocess
 import sys
+import time
+from contextlib import closing, suppress
+from http.client import HTTPConnection
 
 import pytest
 
 from pyswarm.specs import Route
 from tests.integration.post_traffic import APPS, Shop
-from tests.integration.proxy_rig import certificate, curl, service
+from tests.integration.proxy_rig import PORTS, certificate, curl, plain, service
 
 POSTS = int(os.environ.get("PYSWARM_POSTS", "10000"))
 GUNICORN = (
@@ -75,6 +79,34 @@ async def test_a_post_that_is_dropped_on_a_reused_connection_gets_502_and_arrive
         app.seen.clear()
         output = await curl(rig, "reusing.test/{drop,order,drop}", *post)
         assert (output, len(app.seen)) == (f"{version} 502{version} 200{version} 502", 3)
+
+
+@pytest.mark.parametrize(
+    "headers",
+    [{}, {"Expect": "100-continue"}, {f"X-{n}": "x" * 5000 for n in range(4)}],
+    ids=["plain", "expect", "large-headers"],
+)
+async def test_a_post_that_is_dropped_while_its_small_body_arrives_gets_502(rig, headers):
+    """Without a response, a client sends the request again."""
+    app = await rig.app("web")
+    await rig.serve(service("web", [plain("shop.test")], app))
+
+    def post(reused):
+        with closing(HTTPConnection("127.0.0.1", PORTS[0], timeout=60)) as connection:
+            if reused:
+                connection.request("GET", "/", headers={"Host": "shop.test"})
+                connection.getresponse().read()
+            connection.request(
+                "POST", "/drop", headers={"Host": "shop.test", "Content-Length": 16_000, **headers}
+            )
+            with suppress(ConnectionError):
+                for _ in range(100):
+                    connection.send(bytes(160))
+                    time.sleep(0.00001)
+            return connection.getresponse().status
+
+    assert [await asyncio.to_thread(post, reused) for reused in (False, True) * 10] == [502] * 20
+    assert app.seen.count("POST") == 20
 
 
 @pytest.mark.needs("node")
