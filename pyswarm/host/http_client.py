@@ -9,7 +9,7 @@ import base64
 import os
 import socket
 import ssl
-from collections.abc import AsyncGenerator, Mapping
+from collections.abc import AsyncGenerator, Callable, Mapping
 from contextlib import asynccontextmanager
 from dataclasses import dataclass
 from functools import partial
@@ -109,9 +109,10 @@ class HttpClient:
         try:
             url, login = _split_login(url, "Authorization")
             async with (
+                _sockets() as open_socket,
                 # Not `trust_env`: that would also send the logins in ~/.netrc.
                 aiohttp.ClientSession(
-                    connector=aiohttp.TCPConnector(socket_factory=_open_socket),
+                    connector=aiohttp.TCPConnector(socket_factory=open_socket),
                     headers={"User-Agent": USER_AGENT, "Accept-Encoding": "identity", **login},
                     timeout=timeout,
                     cookie_jar=aiohttp.DummyCookieJar(),
@@ -138,10 +139,27 @@ class HttpClient:
             raise RequestFailed(_describe(error)) from None
 
 
-def _open_socket(target: AddrInfoType) -> socket.socket:
-    family, kind, protocol, _, address = target
-    refuse_metadata(str(address[0]))
-    return socket.socket(family, kind, protocol)
+@asynccontextmanager
+async def _sockets() -> AsyncGenerator[Callable[[AddrInfoType], socket.socket]]:
+    """Yield the function that opens a request's sockets, and end all their connections afterwards.
+
+    aiohttp forgets a TLS connection that it has closed. That stays open until the server confirms, and so would outlive
+    the loop of `fetch`. asyncio has no public way to reach the transport beneath TLS."""
+    opened: list[socket.socket] = []
+    transports: Mapping[int, asyncio.Transport] = getattr(asyncio.get_running_loop(), "_transports", {})
+
+    def open_socket(target: AddrInfoType) -> socket.socket:
+        family, kind, protocol, _, address = target
+        refuse_metadata(str(address[0]))
+        opened.append(socket.socket(family, kind, protocol))
+        return opened[-1]
+
+    try:
+        yield open_socket
+    finally:
+        for each in opened:
+            if transport := transports.get(each.fileno()):
+                transport.abort()
 
 
 async def _route(proxies: Proxies | None, request: ClientRequest, send: ClientHandlerType) -> ClientResponse:

@@ -2,9 +2,12 @@
 
 import base64
 import gzip
+import os
 import socket
 import ssl
 import threading
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
 from dataclasses import replace
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
@@ -13,6 +16,7 @@ import pytest
 from manager.notifications.heartbeat import ping
 from pyswarm.host.http_client import HttpClient, RequestFailed
 from pyswarm.images.access import RegistryAccess
+from tests.integration.registry_front import write_certificate
 from tests.unit.timing import DEADLINE
 
 CLIENT = HttpClient(tls=ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT), proxies=RegistryAccess(), timeout=DEADLINE)
@@ -77,6 +81,39 @@ def test_a_silent_address_does_not_use_up_the_timeout(serve, silent, monkeypatch
 def test_a_silent_server_times_out(silent):
     with pytest.raises(RequestFailed, match=r"^timed out$"):
         get(f"http://127.0.0.1:{silent[1]}", replace(CLIENT, timeout=0.01))
+
+
+@pytest.mark.parametrize(
+    "answer",
+    [
+        b"HTTP/1.1 200 OK\r\nContent-Length: 1\r\nConnection: close\r\n\r\n1",
+        b"HTTP/1.1 200 OK\r\nContent-Length: 1000\r\n\r\n" + bytes(500),
+        b"something else\r\n\r\n",
+    ],
+    ids=["last", "unfinished", "invalid"],
+)
+def test_a_connection_ends_with_its_request_even_if_the_server_never_ends_tls(tmp_path, answer):
+    certificate, tls = tmp_path / "server.crt", ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    write_certificate(certificate, "app.test")
+    tls.load_cert_chain(certificate, certificate.with_suffix(".key"))
+    client = replace(CLIENT, tls=ssl.create_default_context(cafile=certificate), server_name="app.test")
+
+    def respond():
+        connection = tls.wrap_socket(server.accept()[0], server_side=True)
+        connection.recv(65_536)
+        connection.sendall(answer)
+        return connection
+
+    with socket.create_server(("127.0.0.1", 0)) as server, ThreadPoolExecutor() as threads:
+        server.settimeout(DEADLINE)
+        responding = threads.submit(respond)
+        with suppress(RequestFailed):
+            get(f"https://127.0.0.1:{server.getsockname()[1]}", client)
+        with responding.result() as connection, socket.socket(fileno=os.dup(connection.fileno())) as tcp:
+            tcp.settimeout(DEADLINE)
+            with suppress(ConnectionResetError):
+                while tcp.recv(65_536):  # raises TimeoutError unless the client has closed
+                    pass
 
 
 def test_a_body_is_limited_and_not_decompressed(serve):
