@@ -14,7 +14,7 @@ from hypothesis.internal.conjecture import providers
 from tests.requirements import check_requirements
 from tests.suites import CORE, GUEST, LONG
 
-pytest_plugins = ["tests.durations", "tests.inherited", "tests.parts"]
+pytest_plugins = ["tests.closing_loops", "tests.durations", "tests.inherited", "tests.parts"]
 # Failed assertions in these support modules show their values, as those in test modules do.
 pytest.register_assert_rewrite(
     "tests.e2e.backup_lab",
