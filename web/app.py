@@ -20,7 +20,7 @@ from web.auth import csrf
 from web.auth.authenticator import Authenticator
 from web.consent import Question, with_consent
 from web.forms import Form
-from web.request import Call, Route, error_response, json_response, read_body, read_object
+from web.request import Call, Changed, Route, error_response, json_response, read_body, read_object
 from web.routes import (
     backups,
     databases,
@@ -110,6 +110,8 @@ def application(
             return await handler(request)
         except Question as error:
             return error_response(409, str(error), unconfirmed=True, risks=error.risks)
+        except Changed as error:
+            return error_response(409, str(error), changed=True, version=error.version)
         except PyswarmError as error:
             return error_response(http_status(error), str(error))
         except web.HTTPException as error:

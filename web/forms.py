@@ -8,6 +8,7 @@ from typing import cast
 
 from pyswarm.docker.time_parsing import duration
 from pyswarm.errors import Invalid
+from pyswarm.identity.stack_names import stack_labels
 
 
 @dataclass(frozen=True, slots=True)
@@ -45,6 +46,13 @@ class Form:
         if not isinstance(value, int | float) or not 0 <= value < 2**53:
             raise Invalid(f"{name} must be a number, and not negative")
         return value
+
+    def new_object(self) -> tuple[str, dict[str, str]]:
+        """Return the `name` of a new object, and the labels that put it into its `stack`, if it has one."""
+        name, stack = self.text("name").strip(), self.text("stack")
+        if not name:
+            raise Invalid("a name is required")
+        return name, stack_labels(stack) if stack else {}
 
     def duration(self, name: str) -> float:
         """Return the seconds of a field such as `90s` or `2d`."""

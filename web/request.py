@@ -13,12 +13,13 @@ from typing import Any, TypeVar, cast
 from aiohttp import WSMsgType, web
 
 from pyswarm.client import Client
-from pyswarm.errors import Invalid, PyswarmError
-from pyswarm.objects import Object, PersonRole
+from pyswarm.errors import Conflict, Invalid, PyswarmError
+from pyswarm.objects import Object, PersonRole, kind_of
 from pyswarm.plumbing.clock import Clock
 from pyswarm.plumbing.concurrency import Background
 from web.auth.authenticator import Authenticator, SignedInUser
 from web.consent import Question
+from web.views.serialize import version_of
 
 log = logging.getLogger(__name__)
 
@@ -32,6 +33,15 @@ HEARTBEAT = 20.0
 """Seconds between WebSocket pings, which detect a browser that disappeared without closing."""
 MAX_MESSAGE_SIZE = 4 * 1024 * 1024
 """The maximum size of a WebSocket message from a browser, in bytes."""
+
+
+class Changed(Conflict):
+    """A write names a version of its subject that is no longer current."""
+
+    def __init__(self, message: str, version: str = "") -> None:
+        super().__init__(message)
+        self.version = version
+        """What the browser names instead, once it has shown the difference."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -50,8 +60,15 @@ class Call:
         return self.request.match_info[name]
 
     async def get_object(self, cls: type[ObjectT]) -> ObjectT:
-        """Fetch the object whose `id` is in the path."""
-        return await self.client.get(cls, self.part("id"))
+        """Fetch the object whose `id` is in the path. Raises Changed unless it is as the user has seen it."""
+        found = await self.client.get(cls, self.part("id"))
+        self.require_seen(version_of(found), f"the {kind_of(found)}")
+        return found
+
+    def require_seen(self, version: str, subject: str) -> None:
+        """Raise Changed if the query parameter `seen` names another version than the current one."""
+        if self.request.query.get("seen", version) != version:
+            raise Changed(f"{subject} was changed in the meantime, so nothing was done", version)
 
     def text(self, name: str) -> str:
         """Return a query parameter; "" if it is absent."""

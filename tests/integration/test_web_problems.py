@@ -216,8 +216,8 @@ def test_an_upgrade_shows_its_step(manager, page):
         "upgrade": {"phase": "installing", "text": "", "since": time.time() - 90}
     }
     visit(page, "/nodes/atlas")
-    expect(page.locator("node-upgrade")).to_contain_text("installing the new version")
-    expect(page.locator("node-upgrade elapsed-time")).to_contain_text(" min ")
+    expect(page.locator(".upgrade")).to_contain_text("installing the new version")
+    expect(page.locator(".upgrade elapsed-time")).to_contain_text(" min ")
 
 
 def test_an_invalid_log_search_is_reported(page):

@@ -6,27 +6,25 @@ from collections.abc import Mapping
 
 from aiohttp import web
 
-from pyswarm.errors import Invalid
 from pyswarm.objects import KINDS, Kind
 from pyswarm.specs import ConfigSpec, NetworkSpec, SecretSpec
+from web.forms import Form
 from web.request import Call, Route, json_response
 
 _KINDS: Mapping[str, Kind] = {"networks": "network", "secrets": "secret", "configs": "config"}
 
 
 async def create(call: Call) -> web.StreamResponse:
-    given = await call.body()
-    name, data = given.get("name"), given.get("data", "")
-    if not isinstance(name, str) or not name.strip() or not isinstance(data, str):
-        raise Invalid("a name is required")
-    kind = _KINDS[call.part("kind")]
+    form = Form(await call.body())
+    name, labels = form.new_object()
     spec: NetworkSpec | SecretSpec | ConfigSpec
-    if kind == "network":
-        spec = NetworkSpec(name=name.strip(), attachable=True)
-    elif kind == "secret":
-        spec = SecretSpec(name=name.strip(), data=data.encode())
-    else:
-        spec = ConfigSpec(name=name.strip(), data=data.encode())
+    match _KINDS[call.part("kind")]:
+        case "network":
+            spec = NetworkSpec(name=name, labels=labels, attachable=True)
+        case "secret":
+            spec = SecretSpec(name=name, labels=labels, data=form.text("data").encode())
+        case _:
+            spec = ConfigSpec(name=name, labels=labels, data=form.text("data").encode())
     return json_response({"id": (await call.client.create(spec)).id}, 201)
 
 

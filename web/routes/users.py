@@ -33,6 +33,10 @@ async def save(call: Call) -> web.StreamResponse:
         guest=GUEST in _text(given, "roles").split(),
         create=given.get("create") is True,
     )
+    if not request.create:
+        for user in await call.client.users():
+            if user.name == request.name:
+                call.require_seen(roles_of(user), f"user {user.name}")
     return json_response({"name": (await call.client.save_user(request)).name})
 
 

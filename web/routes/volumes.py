@@ -94,10 +94,8 @@ async def back_up(call: Call) -> web.StreamResponse:
 
 
 async def create(call: Call) -> web.StreamResponse:
-    name = Form(await call.body()).text("name").strip()
-    if not name:
-        raise Invalid("a name is required")
-    return json_response({"id": (await call.client.create(VolumeSpec(name=name))).id}, 201)
+    name, labels = Form(await call.body()).new_object()
+    return json_response({"id": (await call.client.create(VolumeSpec(name=name, labels=labels))).id}, 201)
 
 
 async def remove(call: Call) -> web.StreamResponse:

@@ -1,66 +1,54 @@
 // Actions on services and stacks, shared by all views.
 
 import { act, posting } from "./api.js";
-import { cluster, nameOf } from "./cluster.js";
-import { confirm, form } from "./notices.js";
-import { imageOf, plural, stackOf } from "./parts.js";
+import { cluster } from "./cluster.js";
+import { form } from "./form.js";
+import { imageOf, plural } from "./parts.js";
+import { confirmPlan } from "./plan.js";
+import { withSeen } from "./transport.js";
 
-const urlOf = (service, action) => `/api/services/${service.id}${action ? `/${action}` : ""}`;
+const pathOf = (service, action) => `/api/services/${service.id}/${action}`;
+
+/** Returns a form's subject: the fields for the service as it is now. */
+export const editing = (service, fieldsOf) => () => {
+  const current = cluster.get("service", service.id);
+  return current && { version: current.version, fields: fieldsOf(current) };
+};
+
+function replicasField(service) {
+  const { mode = {} } = service.spec;
+  const count = mode.kind === "replicated-job" ? mode.total_completions : mode.replicas;
+  return [{ name: "replicas", label: "Replicas", type: "number", value: String(count ?? 1), min: 0, max: 100000, required: true }];
+}
 
 export function scale(service) {
-  const name = service.spec.name;
-  const now = cluster.status("service", service.id).progress?.desired ?? 1;
-  return form(`Scale ${name}`, [{ name: "replicas", label: "Replicas", type: "number", value: String(now), min: 0, max: 100000, required: true }], {
+  const { name, autoscale } = service.spec;
+  const post = posting(pathOf(service, "scale"), ({ replicas }) => `Scaling ${name} to ${plural(replicas, "replica")}.`);
+  return form(`Scale ${name}`, editing(service, replicasField), {
     yes: "Scale",
-    text: service.spec.autoscale && `Autoscaling decides the count, between ${service.spec.autoscale.min ?? 1} and ${service.spec.autoscale.max ?? 10}. It starts from this one, and changes it again with the load.`,
-    submit: (values) => posting(urlOf(service, "scale"), ({ replicas }) => `Scaling ${name} to ${plural(replicas, "replica")}.`)({ replicas: Number(values.replicas) }),
+    text: autoscale && `Autoscaling decides the count, between ${autoscale.min ?? 1} and ${autoscale.max ?? 10}. It starts from this one, and changes it again with the load.`,
+    submit: ({ replicas }, more) => post({ replicas: Number(replicas) }, more),
   });
 }
 
 export function updateImage(service) {
-  return form(`Change the image of ${service.spec.name}`, [{ name: "image", label: "Image", value: imageOf(service).written, required: true }], {
-    yes: "Update",
-    text: "This starts a rolling update with the service's update settings.",
-    submit: posting(urlOf(service, "image"), ({ image }) => `Updating ${service.spec.name} to ${image}.`),
-  });
+  const imageField = (current) => [{ name: "image", label: "Image", value: imageOf(current).written, required: true }];
+  const submit = posting(pathOf(service, "image"), ({ image }) => `Updating ${service.spec.name} to ${image}.`);
+  return form(`Change the image of ${service.spec.name}`, editing(service, imageField), { yes: "Update", submit });
 }
 
-export async function restart(service) {
-  const yes = await confirm(`Restart ${service.spec.name}?`, { text: "All its tasks are replaced in a rolling update.", yes: "Restart" });
-  if (yes) await act("POST", urlOf(service, "restart"), {}, `Restarting ${service.spec.name}.`);
-}
+const planned = (action, yes, doing, danger) => (service) => confirmPlan(`${yes} ${service.spec.name}?`, "POST", pathOf(service, action), { yes, danger, seen: service.version, done: `${doing} ${service.spec.name}.` });
+const immediate = (action, doing) => (service) => act("POST", withSeen(pathOf(service, action), service.version), {}, `${doing} ${service.spec.name}.`);
 
-export async function rollBack(service) {
-  const yes = await confirm(`Roll back ${service.spec.name}?`, { text: "This restores the image and settings from before its last change.", yes: "Roll back" });
-  if (yes) await act("POST", urlOf(service, "rollback"), {}, `Rolling back ${service.spec.name}.`);
-}
+export const restart = planned("restart", "Restart", "Restarting");
+export const rollBack = planned("rollback", "Roll back", "Rolling back");
+export const stop = planned("stop", "Stop", "Stopping", true);
+export const start = immediate("start", "Starting");
+export const runNow = immediate("restart", "Started a run of");
+export const pause = immediate("pause", "Paused the schedule of");
+export const resume = immediate("resume", "Resumed the schedule of");
+export const promote = immediate("promote", "Continuing the update of");
 
-export const runNow = (service) => act("POST", urlOf(service, "restart"), {}, `Started a run of ${service.spec.name}.`);
-export const pause = (service) => act("POST", urlOf(service, "pause"), {}, `Paused the schedule of ${service.spec.name}.`);
-export const resume = (service) => act("POST", urlOf(service, "resume"), {}, `Resumed the schedule of ${service.spec.name}.`);
-export const promote = (service) => act("POST", urlOf(service, "promote"), {}, `Continuing the update of ${service.spec.name}.`);
+export const remove = ({ id, version, spec }) => confirmPlan(`Remove ${spec.name}?`, "DELETE", `/api/services/${id}`, { yes: "Remove", seen: version, done: `Removing ${spec.name}.` });
 
-export async function stop(service) {
-  const yes = await confirm(`Stop ${service.spec.name}?`, { text: "Its tasks stop and are not replaced until you start the service again.", yes: "Stop", danger: true });
-  if (yes) await act("POST", urlOf(service, "stop"), {}, `Stopping ${service.spec.name}.`);
-}
-
-export const start = (service) => act("POST", urlOf(service, "start"), {}, `Starting ${service.spec.name}.`);
-
-export async function remove(service) {
-  const yes = await confirm(`Remove ${service.spec.name}?`, { text: "Its tasks are stopped. Named volumes keep their data.", yes: "Remove", danger: true });
-  return yes && act("DELETE", urlOf(service), undefined, `Removing ${service.spec.name}.`);
-}
-
-export async function removeStack(name, count, variables) {
-  const volumes = cluster.all("volume").filter((each) => stackOf(each) === name).map(nameOf);
-  const previews = cluster.all("stack").filter((each) => each.preview?.of === name).length;
-  const kept = volumes.length && ` These volumes are kept: ${volumes.join(", ")}.`;
-  const left = variables.length && ` These variables are kept, and a new stack of this name must ask for them: ${variables.join(", ")}.`;
-  const yes = await confirm(`Remove the stack ${name}?`, {
-    text: `This removes ${plural(count, "service")} and the stack's networks, secrets, configs and history.${previews ? ` Its ${plural(previews, "preview")} and their data are deleted too.` : ""}${kept || ""}${left || ""}`,
-    yes: "Remove",
-    danger: true,
-  });
-  return yes && act("DELETE", `/api/stacks/${encodeURIComponent(name)}`, undefined, `Removing ${name}.`);
-}
+export const removeStack = (name) => confirmPlan(`Remove the stack ${name}?`, "DELETE", `/api/stacks/${encodeURIComponent(name)}`, { yes: "Remove", done: `Removing ${name}.` });

@@ -1,55 +1,24 @@
-// Requests to the web UI's server.
+// Writes that need no dialog of their own. The user is asked only if the leader finds a risk.
 
-import { confirm, dismissErrors, notify, notifyError } from "./notices.js";
-
-/** An error response; the message is the server's reason. */
-export class RequestError extends Error {
-  constructor(message, status, more) {
-    super(message);
-    this.status = status;
-    this.more = more;
-  }
-}
+import { dismissErrors, notify, notifyError } from "./notices.js";
+import { acceptsRisks } from "./plan.js";
+import { endSessionBy } from "./session.js";
+import { wrote } from "./store.js";
+import { openSocket, request, RequestError, withAccepted, withSeen } from "./transport.js";
 
 const CANCELLED = "You cancelled the change.";
 
-/** Asks the user about the risks that the leader has found in a change. */
-function acceptsRisks(risks) {
-  const warnings = risks.map(({ text }) => text[0].toUpperCase() + text.slice(1));
-  return confirm("Continue with this change?", { warnings, yes: "Continue", danger: true });
-}
-
-/** Returns the path of a request that accepts these risks too. */
-export function withAccepted(path, risks) {
-  const address = new URL(path, location.href);
-  for (const { id } of risks) address.searchParams.append("accepted", id);
-  return address.pathname + address.search;
-}
-
 /** Returns the JSON response, after asking the user if the server wants that. Throws a RequestError. */
 export async function fetchJson(method, path, body) {
-  const request = { method, headers: body === undefined ? {} : { "Content-Type": "application/json" }, body: body === undefined ? undefined : JSON.stringify(body) };
-  const retry = () => new Promise((resolve) => setTimeout(resolve, 300)).then(() => fetch(path, request));
-  let response;
   try {
-    response = await fetch(path, request).catch((error) => (method === "GET" ? retry() : Promise.reject(error)));
-  } catch {
-    throw new RequestError("The web UI's server is not responding. If you started it with `pyswarm ui`, check that it is still running.", 0, {});
+    return await request(method, path, body);
+  } catch (error) {
+    if (!error.more?.unconfirmed) throw error;
+    if (!(await acceptsRisks(error.more))) throw new RequestError(CANCELLED, error.status);
+    return await fetchJson(method, withAccepted(path, error.more.risks), body);
+  } finally {
+    if (method !== "GET") wrote();
   }
-  const text = await response.text();
-  let found = {};
-  try {
-    found = JSON.parse(text);
-  } catch {
-    if (response.ok) throw new RequestError("The server's response is not valid JSON.", response.status, {});
-  }
-  if (response.ok) return found;
-  if (found.unconfirmed) {
-    if (!(await acceptsRisks(found.risks))) throw new RequestError(CANCELLED, response.status, {});
-    return fetchJson(method, withAccepted(path, found.risks), body);
-  }
-  if (response.status === 401) dispatchEvent(new CustomEvent("signedout", { detail: found }));
-  throw new RequestError(found.error || response.statusText, response.status, found);
 }
 
 /** Sends a request, then shows `done` or the error. Returns the response, or null on error. */
@@ -64,49 +33,26 @@ export async function act(method, path, body, done) {
   }
 }
 
-/** Signs out. Returns the response, or undefined after showing the error. */
-export function endSession() {
+export function signOut() {
   dismissErrors();
-  return fetchJson("DELETE", "/api/session").catch((error) => notifyError(`You may still be signed in. Signing out failed: ${error.message}`));
+  return endSessionBy(() => request("DELETE", "/api/session"), "").catch((error) => notifyError(`You may still be signed in. Signing out failed: ${error.message}`));
 }
 
-/** Returns a `submit` function for `form`: it posts the values, merged with `more`, and then shows `done(values)`. */
+/** Returns a `submit` function for `form`. It posts the values, merged with `more`, and then shows the server's `note` or `done(values)`. */
 export function posting(path, done, more = {}) {
-  return async (values) => {
-    await fetchJson("POST", path, { ...values, ...more });
-    if (done) notify(done(values));
+  return async (values, { seen } = {}) => {
+    const { note } = await fetchJson("POST", withSeen(path, seen), { ...values, ...more });
+    if (note || done) notify(note || done(values));
   };
 }
 
-/** Opens a WebSocket. `message` gets each JSON value or ArrayBuffer; `closed` gets the server's error, or "". */
-export function socket(path, { message, opened, closed }) {
-  const address = new URL(path, location.href);
-  address.protocol = address.protocol.replace("http", "ws");
-  const stream = new WebSocket(address);
-  stream.binaryType = "arraybuffer";
-  let reason = "";
-  let risks = null;
-  stream.onopen = () => opened?.();
-  stream.onmessage = ({ data }) => {
-    if (typeof data !== "string") return message(data);
-    const found = JSON.parse(data);
-    if (found?.error !== undefined && Object.keys(found).length === 1) reason = found.error;
-    else if (found?.unconfirmed) risks = found.risks;
-    else message(found);
+/** Runs an operation over a WebSocket, with the handlers of `openSocket`. */
+export function socket(path, handlers) {
+  const closed = async (reason, question) => {
+    wrote();
+    if (!question) handlers.closed?.(reason);
+    else if (await acceptsRisks(question)) socket(withAccepted(path, question.risks), handlers);
+    else handlers.closed?.(CANCELLED);
   };
-  stream.onclose = async () => {
-    if (!risks) closed?.(reason);
-    else if (await acceptsRisks(risks)) socket(withAccepted(path, risks), { message, opened, closed });
-    else closed?.(CANCELLED);
-  };
-  return {
-    send: (data) => stream.readyState === 1 && stream.send(typeof data === "string" || data instanceof ArrayBuffer || ArrayBuffer.isView(data) ? data : JSON.stringify(data)),
-    close: () => {
-      stream.onclose = null;
-      stream.close();
-    },
-    get waiting() {
-      return stream.bufferedAmount;
-    },
-  };
+  return openSocket(path, { ...handlers, closed });
 }

@@ -1,10 +1,16 @@
 // Setting up backups, a volume's list of backups, and backing up and restoring with progress.
 
 import { fetchJson, socket } from "./api.js";
+import { cluster } from "./cluster.js";
+import { dialog } from "./dialog.js";
 import { h, withCode } from "./dom.js";
+import { form } from "./form.js";
 import { icon } from "./icons.js";
-import { dialog, form, notify, notifyError } from "./notices.js";
-import { listTable, since } from "./parts.js";
+import { notify, notifyError } from "./notices.js";
+import { errorLine, listTable, since, volumeName } from "./parts.js";
+import { confirmPlan } from "./plan.js";
+import { read } from "./store.js";
+import { withQuery } from "./transport.js";
 
 const timeOf = (backup) => new Date(backup.time * 1000).toLocaleString();
 
@@ -36,7 +42,7 @@ async function withProgress(title, path, success) {
     redraw();
   };
   const closed = (reason) => state.finished || show({ error: reason || "The connection was lost. The volume's page shows the outcome." });
-  socket(path, { message: show, opened: undefined, closed });
+  socket(path, { message: show, closed });
   await dialog(title, (close, draw) => {
     redraw = draw;
     const { lines, step, done, total, finished, error } = state;
@@ -58,19 +64,23 @@ async function withProgress(title, path, success) {
 
 export const backUpEverything = () => withProgress("Back up everything", "/api/backups/new", "The backup is complete.");
 
-export const backUpVolume = (volume, name) => withProgress(`Back up ${name}`, `/api/volumes/${volume.id}/backups/new`, `Backed up ${name}.`);
+export const backUpVolume = (volume) => withProgress(`Back up ${volumeName(volume)}`, `/api/volumes/${volume.id}/backups/new`, `Backed up ${volumeName(volume)}.`);
 
-/** `others` are the names of the volumes that may be restored together with this one. */
-async function restore(volume, name, others, backup) {
-  const fields = others.length ? [{ name: "only", label: `Restore only ${name}`, type: "checkbox", hint: `Otherwise these go back to the same time if the same services write to them: ${others.join(", ")}.` }] : [];
-  const text = `Its services restart with the data of ${timeOf(backup)}. The current data is kept as a separate volume.`;
-  const chosen = await form(`Restore ${name}`, fields, { text, yes: "Restore", danger: true });
-  const query = chosen && new URLSearchParams({ backup: backup.id, only: String(Boolean(chosen.only)) });
-  if (query) await withProgress(`Restore ${name}`, `/api/volumes/${volume.id}/backups/restore?${query}`, `Restored ${name}.`);
+async function restore(volume, backup) {
+  const name = volumeName(volume);
+  const only = { name: "only", label: `Restore only ${name}`, type: "checkbox", hint: "Otherwise the volumes that belong with it go back to the same time." };
+  const choice = belongsWithOthers(volume) ? await form(`Restore ${name}`, [only], { yes: "Show plan" }) : { only: false };
+  if (!choice) return;
+  const path = withQuery(`/api/volumes/${volume.id}/backups/restore`, Object.entries({ backup: backup.id, ...choice }));
+  const send = (accepting) => void withProgress(`Restore ${name}`, accepting, `Restored ${name}.`);
+  await confirmPlan(`Restore ${name} to ${timeOf(backup)}?`, "GET", path, { yes: "Restore", danger: true, send });
 }
 
-/** Shows a volume's backups. `listed` has the `backups` or an `error`, or neither while they are being read. */
-export function backupsCard(volume, name, others, listed) {
+const servicesOf = (volume) => cluster.status("volume", volume.id).services ?? [];
+const belongsWithOthers = (volume) => cluster.all("volume").some((other) => other !== volume && servicesOf(other).some((id) => servicesOf(volume).includes(id)));
+
+export function backupsCard(volume) {
+  const { value: backups, error } = read(`/api/volumes/${volume.id}/backups`);
   const row = (backup) =>
     h(
       "tr",
@@ -78,13 +88,12 @@ export function backupsCard(volume, name, others, listed) {
       h("td", {}, h("div", {}, timeOf(backup), !backup.own && h("p", { class: "small muted" }, "Of an earlier volume with this name"))),
       h("td", { "data-label": "Age", class: "muted nowrap" }, since(backup.time)),
       h("td", { "data-label": "ID", class: "mono muted" }, backup.id.slice(0, 8)),
-      h("td", { class: "end" }, h("button", { class: "button", disabled: Boolean(volume.move), "aria-label": `Restore backup ${backup.id.slice(0, 8)}`, onclick: () => restore(volume, name, others, backup) }, icon("back"), "Restore")),
+      h("td", { class: "end" }, h("button", { class: "button", disabled: Boolean(volume.move), "aria-label": `Restore backup ${backup.id.slice(0, 8)}`, onclick: () => restore(volume, backup) }, icon("back"), "Restore")),
     );
-  const note = listed.error ?? (listed.backups ? "There are no backups yet." : "Reading the destination …");
   return h(
     "section",
     { class: "card", key: "backups", "aria-label": "Backups" },
     h("h2", {}, "Backups"),
-    listed.backups?.length ? listTable(["Time", "Age", "ID"], listed.backups.map(row), { actions: true }) : h("p", { class: listed.error ? "bad-text break" : "muted" }, withCode(note)),
+    errorLine(error) || (backups?.length ? listTable(["Time", "Age", "ID"], backups.map(row), { actions: true }) : h("p", { class: "muted" }, backups ? "There are no backups yet." : "Reading the destination …")),
   );
 }

@@ -3,9 +3,9 @@
 import { h } from "./dom.js";
 import { plain } from "./logtext.js";
 import { elapsed, nodeLink } from "./parts.js";
-import { Poll } from "./poll.js";
+import { read } from "./store.js";
 
-export const pollBuilds = (view) => new Poll(view, "/api/builds", (builds) => (builds.length ? 500 : 2000));
+export const runningBuilds = () => read("/api/builds").value ?? [];
 
 export function buildCard(build) {
   const title = `Building ${build.image || "an untagged image"}`;

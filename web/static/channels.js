@@ -1,11 +1,13 @@
 // The notification channels, and whether their messages are being delivered.
 
 import { act, posting } from "./api.js";
-import { h } from "./dom.js";
+import { h, withCode } from "./dom.js";
+import { commaSeparated, form } from "./form.js";
 import { icon } from "./icons.js";
-import { commaSeparated, confirm, form } from "./notices.js";
 import { badge, listTable, plural, since } from "./parts.js";
-import { Poll } from "./poll.js";
+import { confirmPlan } from "./plan.js";
+import { may } from "./session.js";
+import { read } from "./store.js";
 
 const COLUMNS = ["Channel", "State", "Topics", "Stacks", "Last delivery"];
 const TOPICS = [
@@ -18,18 +20,15 @@ const TOPICS = [
   { value: "certificate", label: "Certificate problems" },
 ];
 
-export const pollChannels = (view) => new Poll(view, "/api/channels", () => 3000);
-
-/** Shows the channels of `poll`; with a `stack`, only those that report on it. */
-export function channelsCard(poll, stack = "") {
-  if (!poll.loaded) return null;
-  const channels = poll.value.filter(({ stacks }) => !stack || stacks.length === 0 || stacks.includes(stack));
-  const changed = () => poll.refresh();
+/** Shows the channels to an administrator; with a `stack`, only those that report on it. */
+export function channelsCard(stack = "") {
+  const channels = may("admin") && read("/api/channels").value?.filter(({ stacks }) => !stack || stacks.length === 0 || stacks.includes(stack));
+  if (!channels) return null;
   return h(
     "section",
     { class: "card", key: "notification channels", "aria-label": "Notification channels" },
-    h("div", { class: "row" }, h("h2", { class: "grow" }, "Notification channels"), h("button", { class: "button", onclick: () => add(stack).then(changed) }, icon("plus"), "New channel")),
-    channels.length === 0 ? h("p", { class: "muted" }, "Nobody is notified of failed deploys or outages.") : listTable(COLUMNS, channels.map((channel) => row(channel, changed)), { actions: true }),
+    h("div", { class: "row" }, h("h2", { class: "grow" }, "Notification channels"), h("button", { class: "button", onclick: () => add(stack) }, icon("plus"), "New channel")),
+    channels.length === 0 ? h("p", { class: "muted" }, "Nobody is notified of failed deploys or outages.") : listTable(COLUMNS, channels.map(row), { actions: true }),
   );
 }
 
@@ -44,10 +43,7 @@ function add(stack) {
   return form("New notification channel", fields, { yes: "Add", submit: (values) => post({ ...values, stacks: commaSeparated(values.stacks) }) });
 }
 
-async function remove(name) {
-  const yes = await confirm(`Remove the channel ${name}?`, { text: "It gets no more messages about any stack, including those that are waiting.", yes: "Remove", danger: true });
-  if (yes) await act("DELETE", `/api/channels/${encodeURIComponent(name)}`, undefined, `Removed ${name}.`);
-}
+const remove = (name) => confirmPlan(`Remove the channel ${name}?`, "DELETE", `/api/channels/${encodeURIComponent(name)}`, { yes: "Remove", done: `Removed ${name}.` });
 
 function condition({ error, waiting, delivered_at: delivered }) {
   if (error) return { tone: "bad", label: "failing" };
@@ -55,9 +51,9 @@ function condition({ error, waiting, delivered_at: delivered }) {
   return delivered ? { tone: "good", label: "delivered" } : { tone: "idle", label: "nothing sent yet" };
 }
 
-function row(channel, changed) {
+function row(channel) {
   const { name, waiting, dropped } = channel;
-  const note = (text) => text && h("p", { class: "small muted break" }, text);
+  const note = (text) => text && h("p", { class: "small muted break" }, withCode(text));
   const counts = [waiting > 0 && `${plural(waiting, "message")} waiting`, dropped > 0 && `${plural(dropped, "message")} dropped`].filter(Boolean).join(", ");
   return h(
     "tr",
@@ -74,7 +70,7 @@ function row(channel, changed) {
         "span",
         { class: "tools" },
         h("button", { class: "button", "aria-label": `Test ${name}`, onclick: () => act("POST", `/api/channels/${encodeURIComponent(name)}/test`, {}, `Sent a test message to ${name}.`) }, "Test"),
-        h("button", { class: "round", title: "Remove", "aria-label": `Remove ${name}`, onclick: () => remove(name).then(changed) }, icon("remove")),
+        h("button", { class: "round", title: "Remove", "aria-label": `Remove ${name}`, onclick: () => remove(name) }, icon("remove")),
       ),
     ),
   );

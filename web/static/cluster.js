@@ -1,19 +1,26 @@
-// The browser's copy of the cluster's state: objects by kind and id, and their status.
+// The store's copy of the cluster's objects by kind and id, and their status.
 
-import { fetchJson, socket } from "./api.js";
+import { clusterChanged } from "./store.js";
+import { NO_SERVER, openSocket } from "./transport.js";
 
 const RETRY_DELAY = 1000; // milliseconds until a lost connection is tried again
+const GRACE = 2500; // milliseconds for which a connection may be lost, as in a change of the leader
 
-class State extends EventTarget {
-  live = false;
+class State {
   synced = false;
-  lost = ""; // why the server or the managers are unreachable
+  lost = ""; // why the server or the managers have been unreachable for longer than the grace period
   skew = 0; // seconds that the server's clock is ahead of this one
   #kinds = new Map();
   #tasks = { service_id: new Map(), node_id: new Map() };
   #statuses = new Map();
   #versions = new Map();
-  #stream = null;
+  #trouble = ""; // why they are unreachable now
+  #grace = 0;
+
+  /** Whether the objects are current. Without that, the page gives no verdict. */
+  get live() {
+    return this.synced && !this.lost;
+  }
 
   /** Returns all objects of a kind, sorted by name. */
   all(kind) {
@@ -48,15 +55,16 @@ class State extends EventTarget {
     return [...(this.#tasks.node_id.get(node)?.values() ?? [])];
   }
 
-  /** Returns `{summary, progress, problem, notice}` of a service, node or volume; see web/watch.py. */
+  /** Returns `{summary, progress, problem, notice}` of a service, node or volume; see web/views/watch.py. */
   status(kind, id) {
-    return this.#statuses.get(`${kind}/${id}`) ?? {};
+    const status = this.#statuses.get(`${kind}/${id}`) ?? {};
+    return this.live ? status : { ...status, problem: undefined, notice: undefined };
   }
 
   /** Returns all problems as `{kind, id, ...problem}`, nodes first. */
   problems() {
     const found = [];
-    for (const [ref, status] of this.#statuses) {
+    for (const [ref, status] of this.live ? this.#statuses : []) {
       if (!status.problem) continue;
       const [kind, id] = ref.split("/");
       if (this.get(kind, id)) found.push({ kind, id, ...status.problem });
@@ -75,31 +83,27 @@ class State extends EventTarget {
   }
 
   start() {
-    this.#stream?.close();
-    this.#stream = socket("/api/state", {
+    openSocket("/api/state", {
       message: (message) => this.#handleMessage(message),
-      closed: async (reason) => {
-        this.live = false;
-        this.lost = reason || "The web UI's server is not responding.";
-        this.#notify(new Set(["connection"]));
-        const signedOut = await fetchJson("GET", "/api/session").then(() => false, (error) => error.status === 401);
-        if (!signedOut) setTimeout(() => this.start(), RETRY_DELAY);
+      closed: (reason) => {
+        this.#setTrouble(reason || NO_SERVER);
+        clusterChanged(); // so that the session is read again: it may have ended
+        setTimeout(() => this.start(), RETRY_DELAY);
       },
     });
   }
 
-  stop() {
-    this.#stream?.close();
-    this.#stream = null;
+  #setTrouble(text) {
+    if (!text) clearTimeout(this.#grace);
+    else if (!this.#trouble) this.#grace = setTimeout(() => ((this.lost = this.#trouble), clusterChanged()), GRACE);
+    this.#trouble = text;
+    this.lost &&= text;
   }
 
   #handleMessage(message) {
     const kinds = new Set();
     this.skew = message.now - Date.now() / 1000;
-    if (message.lost !== undefined) {
-      this.lost = message.lost;
-      kinds.add("connection");
-    }
+    if (message.lost !== undefined || message.snapshot) this.#setTrouble(message.lost ?? "");
     if (message.snapshot) {
       for (const kind of this.#kinds.keys()) kinds.add(kind);
       this.#kinds.clear();
@@ -109,8 +113,6 @@ class State extends EventTarget {
         index.clear();
       }
       this.synced = true;
-      this.lost = message.lost ?? "";
-      kinds.add("connection");
     }
     for (const [kind, found] of Object.entries(message.put ?? {})) {
       kinds.add(kind);
@@ -124,11 +126,9 @@ class State extends EventTarget {
     for (const [ref, status] of Object.entries(message.status ?? {})) {
       if (status) this.#statuses.set(ref, parseStatus(status));
       else this.#statuses.delete(ref);
-      kinds.add("status");
-      this.#touch(ref);
     }
-    this.live = this.synced && !this.lost;
-    this.#notify(kinds);
+    for (const kind of kinds) this.#touch(kind);
+    clusterChanged();
   }
 
   #put(kind, object) {
@@ -141,8 +141,6 @@ class State extends EventTarget {
         index.get(owner).set(object.id, object);
       }
       this.#touchTasks(object);
-    } else {
-      this.#touch(`${kind}/${object.id}`);
     }
     this.#kinds.get(kind).set(object.id, object);
   }
@@ -168,19 +166,9 @@ class State extends EventTarget {
   #touch(name) {
     this.#versions.set(name, this.version(name) + 1);
   }
-
-  /** Notifies views of a change to data that is kept elsewhere, such as usage. */
-  changed(kind) {
-    this.#notify(new Set([kind]));
-  }
-
-  #notify(kinds) {
-    for (const kind of kinds) this.#touch(kind);
-    this.dispatchEvent(new CustomEvent("change", { detail: { kinds } }));
-  }
 }
 
-/** Converts a status from its wire format (see web/watch.py). */
+/** Converts a status from its wire format (see web/views/watch.py). */
 function parseStatus({ trouble, ...status }) {
   if (!trouble) return status;
   const { todo: advice, going: minor, log_of: logTask, ...rest } = trouble;

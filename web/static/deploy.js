@@ -3,11 +3,12 @@
 import { act, fetchJson, socket } from "./api.js";
 import { revealButton, summary, waves } from "./changes.js";
 import { cluster } from "./cluster.js";
-import { h } from "./dom.js";
+import { confirm } from "./dialog.js";
+import { h, withCode } from "./dom.js";
 import { composeFile, content, readDropped, wholeDirectories } from "./dropped.js";
 import "./editor.js";
-import { confirm, notifyError } from "./notices.js";
-import { linkTo, plural, withCode } from "./parts.js";
+import { notifyError } from "./notices.js";
+import { linkTo, plural } from "./parts.js";
 import { go } from "./router.js";
 import { addressList } from "./summary.js";
 import { View } from "./view.js";
@@ -44,7 +45,6 @@ function fieldsAfter({ problems, missing_variables: missing, entered_variables: 
 customElements.define(
   "view-deploy",
   class extends View {
-    watches = ["stack"];
     #open = draft.main;
     #checked = { problems: [], warnings: [], missing: [], services: [] };
     #timer = 0;

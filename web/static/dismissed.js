@@ -1,8 +1,9 @@
 // The problems that the user has dismissed from the overview. They are stored in the browser, per cluster and user.
-// Only a problem with a `fingerprint` can be dismissed; see web/dismissal.py.
+// Only a problem with a `fingerprint` can be dismissed; see web/views/dismissal.py.
 
 import { cluster } from "./cluster.js";
 import { session } from "./session.js";
+import { changed } from "./store.js";
 
 // Seconds after which a dismissal expires if the problem's start time is unknown. Such a problem may have been resolved
 // and have recurred while the web UI was closed.
@@ -22,7 +23,7 @@ function load() {
 
 function save(dismissals) {
   localStorage.setItem(storageKey(), JSON.stringify(dismissals));
-  cluster.changed("dismissal");
+  changed();
 }
 
 /** Returns whether a dismissal still applies: the problem is the same occurrence, and is no worse. */
@@ -64,12 +65,4 @@ export function pruneDismissals(kinds, currentProblems) {
   if (JSON.stringify(dismissals) !== before) save(dismissals);
 }
 
-const prune = () => pruneDismissals(["node", "service", "volume"], () => cluster.problems());
-
-/** Keeps the signed-in user's dismissals current, whichever view is open. */
-export function followDismissals() {
-  cluster.addEventListener("change", prune);
-  prune();
-}
-
-addEventListener("storage", (event) => event.key === storageKey() && cluster.changed("dismissal"));
+addEventListener("storage", (event) => event.key === storageKey() && changed());

@@ -123,9 +123,26 @@ function change(node, before, value) {
   if (value.tag === "select" && value.children.length !== before.children.length) node.value = value.props.value ?? node.value; // the selected option may be new
 }
 
+const ACTION = Symbol("onclick");
+
+/** Runs an element's action. A button is busy until that has ended, and a double click runs it only once. */
+async function runAction(event) {
+  const node = event.currentTarget;
+  if (node.localName !== "button") return node[ACTION]?.(event);
+  // The first half of a double click may have opened a dialog, and the second must not hit what is there now.
+  if (node.ariaBusy || event.detail > 1) return;
+  const action = node[ACTION]?.(event);
+  if (!(action instanceof Promise)) return;
+  node.ariaBusy = "true";
+  await action.finally(() => (node.ariaBusy = null));
+}
+
 function set(node, name, from, to) {
   if (name === "key" || name === "own") return;
-  if (name.startsWith("on")) {
+  if (name === "onclick") {
+    node[ACTION] = to;
+    node.addEventListener("click", runAction);
+  } else if (name.startsWith("on")) {
     if (from === to) return;
     if (from) node.removeEventListener(name.slice(2), from);
     if (to) node.addEventListener(name.slice(2), to);

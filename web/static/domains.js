@@ -1,13 +1,17 @@
 // The Domains view: each route with its certificate, its traffic and its problems.
 
-import { act, fetchJson } from "./api.js";
+import { editing } from "./actions.js";
+import { fetchJson } from "./api.js";
 import { cluster } from "./cluster.js";
-import { h } from "./dom.js";
-import { domains, followDomains, hasDomains } from "./domain-status.js";
+import { h, withCode } from "./dom.js";
+import { hasDomains, readDomains } from "./domain-status.js";
+import { form } from "./form.js";
 import { icon } from "./icons.js";
-import { confirm, form, notify } from "./notices.js";
-import { badge, empty, listTable, plural, withCode } from "./parts.js";
+import { notify } from "./notices.js";
+import { badge, empty, errorLine, listTable, mayChange, plural } from "./parts.js";
+import { confirmPlan } from "./plan.js";
 import { may, session } from "./session.js";
+import { withSeen } from "./transport.js";
 import { View } from "./view.js";
 
 const STATES = {
@@ -24,16 +28,11 @@ const SIGN_IN = { name: "sign_in", label: "Only for users who sign in", type: "c
 customElements.define(
   "view-domains",
   class extends View {
-    watches = ["service", "domain", "connection"];
-
-    opened() {
-      this.closed = followDomains();
-    }
-
     render() {
-      const found = domains();
+      const { value: found = [], error } = readDomains();
       return [
         h("div", { class: "row title" }, h("h1", { class: "grow" }, "Domains"), addButton(cluster.all("service").filter(serves), "button primary")),
+        errorLine(error),
         cluster.synced && !hasDomains() && empty("No service has a domain yet.", h("p", { class: "muted" }, withCode("A domain is served over HTTPS from every node. Add one here, or write `x-pyswarm: {domains: [shop.example.com]}` in a service."))),
         h("div", { class: "stack" }, found.filter((each) => each.needs_attention).map(problem), found.length > 0 && h("section", { class: "card", key: "list", "aria-label": "Domains" }, list(found))),
       ];
@@ -42,7 +41,7 @@ customElements.define(
 );
 
 function problem(domain) {
-  const text = [h("p", { class: "break" }, h("strong", {}, domain.address), `: ${domain.problem}`), domain.remedy && h("p", { class: "advice" }, withCode(domain.remedy))];
+  const text = [h("p", { class: "break" }, h("strong", {}, domain.address), withCode(`: ${domain.problem}`)), domain.remedy && h("p", { class: "advice" }, withCode(domain.remedy))];
   return h("div", { class: "problem", key: domain.address }, icon("warn"), h("div", { class: "grow" }, text));
 }
 
@@ -55,13 +54,14 @@ const serves = (service) => !service.spec.mode?.kind?.endsWith("-job");
 
 /** The domains of one service, for its page. */
 export function domainsCard(service) {
-  const found = domains().filter((each) => each.service === service.spec.name);
-  if (!serves(service) || !(found.length || may("operator"))) return null;
+  const found = (readDomains().value ?? []).filter((each) => each.service === service.spec.name);
+  if (!serves(service) || !(found.length || mayChange(service))) return null;
   return h("section", { class: "card", key: "domains", "aria-label": "Domains" }, h("div", { class: "row" }, h("h2", { class: "grow" }, "Domains"), addButton([service])), found.length > 0 && list(found));
 }
 
 function addButton(services, style = "button") {
-  return may("operator") && services.length > 0 && h("button", { class: style, onclick: () => add(services) }, icon("plus"), "Add domain");
+  const own = services.filter(mayChange);
+  return own.length > 0 && h("button", { class: style, onclick: () => add(own) }, icon("plus"), "Add domain");
 }
 
 function add(services) {
@@ -74,20 +74,19 @@ function add(services) {
 }
 
 function edit({ address, service }) {
-  const route = cluster.named("service", service)?.spec.domains?.find(({ host, path = "/" }) => host + path.replace(/\/$/, "") === address);
-  const isPrivate = route?.sign_in?.length > 0;
-  const fields = [{ ...ADDRESS, value: address }, { ...PORT, value: route?.port }, (session.cluster.ui_domain || isPrivate) && { ...SIGN_IN, value: isPrivate }];
-  const submit = async ({ port, ...values }) => {
-    const { url } = await fetchJson("PUT", pathOf(service, address), { ...values, port: Number(port) });
+  const fieldsOf = ({ spec }) => {
+    const route = spec.domains?.find(({ host, path = "/" }) => host + path.replace(/\/$/, "") === address);
+    const isPrivate = route?.sign_in?.length > 0;
+    return [{ ...ADDRESS, value: route && address }, { ...PORT, value: route?.port }, (session.cluster.ui_domain || isPrivate) && { ...SIGN_IN, value: isPrivate }].filter(Boolean);
+  };
+  const submit = async ({ port, ...values }, { seen }) => {
+    const { url } = await fetchJson("PUT", withSeen(pathOf(service, address), seen), { ...values, port: Number(port) });
     notify(`Saved ${url}.`);
   };
-  return form(`Edit ${address}`, fields.filter(Boolean), { text: "Its other options, such as passwords and allowed addresses, are kept.", submit });
+  return form(`Edit ${address}`, editing(cluster.named("service", service), fieldsOf), { text: "Its other options, such as passwords and allowed addresses, are kept.", submit });
 }
 
-async function remove({ address, service }) {
-  if (!(await confirm(`Remove ${address}?`, { text: `${service} keeps running, but no longer gets the requests for it.`, yes: "Remove", danger: true }))) return;
-  await act("DELETE", pathOf(service, address), undefined, `Removed ${address}.`);
-}
+const remove = ({ address, service }) => confirmPlan(`Remove ${address}?`, "DELETE", pathOf(service, address), { yes: "Remove", done: `Removed ${address}.` });
 
 /** A wildcard has no page of its own. */
 function domainLink(url) {
@@ -95,9 +94,11 @@ function domainLink(url) {
 }
 
 function row(domain) {
-  const note = (text) => text && h("p", { class: "small muted" }, text);
+  const note = (text) => text && h("p", { class: "small muted" }, withCode(text));
   const tool = (title, iconName, action) => h("button", { class: "round", title, "aria-label": `${title}: ${domain.address}`, onclick: () => action(domain) }, icon(iconName));
-  const renewable = may("operator") && ["acme", "cluster"].includes(domain.tls);
+  const service = cluster.named("service", domain.service);
+  const isEditable = Boolean(service) && mayChange(service);
+  const renewable = (domain.web_ui ? may("admin") : isEditable) && ["acme", "cluster"].includes(domain.tls);
   return h(
     "tr",
     { key: domain.address },
@@ -107,11 +108,8 @@ function row(domain) {
     h("td", { "data-label": "DNS records", class: "break" }, h("div", {}, domain.dns_state || "Set these yourself", domain.dns_records.map(note))),
     h("td", { "data-label": "Certificate" }, h("div", {}, domain.certificate, note(domain.expires && `Expiry ${domain.expires}`))),
     h("td", { "data-label": "Traffic" }, h("div", {}, plural(domain.requests, "request"), note(domain.requests > 0 && `${plural(domain.errors, "server error")}, ${Math.round(domain.latency * 1000)} ms on average`))),
-    h("td", { class: "end" }, h("span", { class: "tools" }, renewable && tool("Renew certificate", "restart", renew), may("operator") && !domain.web_ui && [tool("Edit", "edit", edit), tool("Remove", "remove", remove)])),
+    h("td", { class: "end" }, h("span", { class: "tools" }, renewable && tool("Renew certificate", "restart", renew), isEditable && [tool("Edit", "edit", edit), tool("Remove", "remove", remove)])),
   );
 }
 
-async function renew({ host }) {
-  const text = "Certificates are renewed automatically, and certificate authorities rate-limit requests. Renew manually only after you have fixed the cause of a failure.";
-  if (await confirm(`Get a new certificate for ${host}?`, { text, yes: "Renew" })) await act("POST", `/api/domains/${encodeURIComponent(host)}/renew`, undefined, `Renewing the certificate of ${host}.`);
-}
+const renew = ({ host }) => confirmPlan(`Get a new certificate for ${host}?`, "POST", `/api/domains/${encodeURIComponent(host)}/renew`, { yes: "Renew", done: `Renewing the certificate of ${host}.` });

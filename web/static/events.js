@@ -1,17 +1,16 @@
 // The Events view: past and live events, the newest first.
 
-import { socket } from "./api.js";
 import { cluster, nameOf } from "./cluster.js";
-import { cached, h } from "./dom.js";
+import { cached, h, withCode } from "./dom.js";
 import { linkTo, plural } from "./parts.js";
 import { go } from "./router.js";
+import { follow } from "./store.js";
 import { rangeSelector } from "./usage_charts.js";
 import { View } from "./view.js";
 
 const MAX_EVENTS = 20_000; // events that are kept
 const STEP = 200; // rows shown initially, and added by each click
 const CRASH_WINDOW = 60; // seconds: a task that fails this soon after its start gets one row for both
-const RETRY_DELAY = 1000; // milliseconds until a lost connection is retried
 const KINDS = { service: "Services", task: "Tasks", container: "Container access", image: "Images", node: "Nodes", network: "Networks", volume: "Volumes", secret: "Secrets", config: "Configs", user: "Users", variables: "Variables", git: "Repositories", channel: "Notification channels" };
 const TIME = new Intl.DateTimeFormat(undefined, { hour: "2-digit", minute: "2-digit", second: "2-digit", hourCycle: "h23" });
 const DAY = new Intl.DateTimeFormat(undefined, { weekday: "long", day: "numeric", month: "long" });
@@ -19,44 +18,9 @@ const DAY = new Intl.DateTimeFormat(undefined, { weekday: "long", day: "numeric"
 customElements.define(
   "view-events",
   class extends View {
-    #events = []; // oldest first
-    #stream = null;
     #rows = STEP;
     #hours = 168;
-    #connectionError = "";
-    #loaded = false;
-    #timer = 0;
     #searchTimer = 0;
-
-    opened() {
-      this.#follow();
-    }
-
-    closed() {
-      clearTimeout(this.#timer);
-      this.#stream?.close();
-    }
-
-    #follow() {
-      let first = true; // each connection starts with the full history
-      this.#stream = socket(`/api/events?hours=${this.#hours}`, {
-        opened: () => {
-          this.#connectionError = "";
-          setTimeout(() => ((this.#loaded = true), this.update()), 1000);
-        },
-        message: ({ events }) => {
-          this.#events = trimmed((first ? [] : this.#events).concat(events));
-          first = false;
-          this.#loaded = true;
-          this.update();
-        },
-        closed: (reason) => {
-          this.#connectionError = reason || "The connection was lost.";
-          this.#timer = setTimeout(() => this.#follow(), RETRY_DELAY);
-          this.update();
-        },
-      });
-    }
 
     /** A copy of the URL's query. */
     get #query() {
@@ -74,15 +38,11 @@ customElements.define(
     }
 
     #setRange(hours) {
-      this.closed();
       this.#hours = hours;
-      this.#events = [];
-      this.#loaded = false;
-      this.#follow();
       this.update();
     }
 
-    #filtered() {
+    #filtered(events) {
       const query = this.#query;
       const [kind, find, of] = [query.get("kind"), (query.get("find") ?? "").toLowerCase(), query.get("of")];
       const [problemsOnly, byUsers] = [query.has("problems"), query.has("users")];
@@ -90,8 +50,8 @@ customElements.define(
       const found = [];
       const rowOfTask = new Map(); // the oldest row so far
       let more = false;
-      for (let i = this.#events.length - 1; i >= 0; i--) {
-        const event = this.#events[i];
+      for (let i = events.length - 1; i >= 0; i--) {
+        const event = events[i];
         if (kind && event.kind !== kind) continue;
         if (problemsOnly && event.tone !== "bad") continue;
         if (byUsers && !event.by) continue;
@@ -110,7 +70,8 @@ customElements.define(
 
     render() {
       const query = this.#query;
-      const { found, more } = this.#filtered();
+      const { value: all, error } = follow(`/api/events?hours=${this.#hours}`, (known = [], { events }) => trimmed(known.concat(events)));
+      const { found, more } = this.#filtered(all ?? []);
       const days = new Map();
       for (const entry of found) {
         const day = DAY.format(entry.event.time * 1000);
@@ -138,9 +99,9 @@ customElements.define(
           choice("users", "By users"),
         ),
         query.get("of") && h("p", {}, "Events of ", h("strong", {}, query.get("of")), " ", h("button", { class: "button quiet", onclick: () => this.#setQuery({ of: "" }) }, "Show all")),
-        this.#connectionError && h("p", { class: "muted", role: "status" }, `${this.#connectionError} Retrying …`),
+        error && h("p", { class: "muted", role: "status" }, withCode(`${error} Retrying …`)),
         [...days].map(([day, events]) => h("section", { key: day, class: "day" }, h("h2", {}, day), h("ol", {}, events.map(row)))),
-        !found.length && h("p", { class: "muted" }, !this.#loaded ? "Loading …" : this.#events.length ? "No event matches the filter." : "There have been no events in this time."),
+        !found.length && h("p", { class: "muted" }, all ? "No event matches the filter." : "Waiting for events …"),
         more && h("button", { class: "button", onclick: () => ((this.#rows += STEP), this.update()) }, "Show older events"),
       );
     }
@@ -178,7 +139,7 @@ function row({ event, steps }) {
       h(
         "div",
         { class: "description" },
-        h("span", {}, h("span", { class: "muted" }, `${event.kind} `), link(event), ` ${event.said}`, event.by && h("span", { class: "by" }, ` by ${event.by}`), event.log && [" ", h("a", { href: `/logs?task=${event.id}` }, "Show log")]),
+        h("span", {}, h("span", { class: "muted" }, `${event.kind} `), link(event), withCode(` ${event.said}`), event.by && h("span", { class: "by" }, ` by ${event.by}`), event.log && [" ", h("a", { href: `/logs?task=${event.id}` }, "Show log")]),
         steps.length > 0 && h("details", { class: "muted" }, h("summary", {}, plural(steps.length, "earlier step")), steps.map((step) => h("p", {}, `${TIME.format(step.time * 1000)} ${step.said}`))),
       ),
     ),

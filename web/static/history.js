@@ -2,11 +2,11 @@
 
 import { act, fetchJson } from "./api.js";
 import { fileDiffs, revealButton, summary, waves } from "./changes.js";
-import { h } from "./dom.js";
+import { h, withCode } from "./dom.js";
 import { icon } from "./icons.js";
 import { fetchMoments, momentItem, warningLine } from "./moments.js";
 import { notify } from "./notices.js";
-import { badge, empty, linkTo, since, withCode } from "./parts.js";
+import { badge, empty, linkTo, since } from "./parts.js";
 import { cancelButton, logButton } from "./release.js";
 import { go, title } from "./router.js";
 import { may } from "./session.js";
@@ -254,7 +254,7 @@ customElements.define(
           h("span", { class: "grow" }),
           logButton(this.#stack, chosen),
           chosen.has_failed_step && number === current && may("operator") && h("a", { class: "button", href: this.#link(chosen.restores, `?rollback&skip=${encodeURIComponent(chosen.failed_service)}`) }, "Roll back without this step"),
-          chosen.going && cancelButton(this.#stack, chosen, () => this.#load()),
+          chosen.going && cancelButton(this.#stack, chosen),
           may("operator") && chosen.has_files && h("a", { class: "button", href: `/deploy?${new URLSearchParams({ stack: this.#stack, revision: number })}` }, icon("deploy"), "Edit files"),
           may("operator") && chosen.applied && number !== current && h("a", { class: "button", href: this.#link(number, "?rollback") }, icon("back"), "Roll back to this"),
         ),

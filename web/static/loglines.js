@@ -1,7 +1,8 @@
 // A virtual list of log lines: only the visible ones are in the document.
 
 import { h, render } from "./dom.js";
-import { dialog, notify } from "./notices.js";
+import { dialog } from "./dialog.js";
+import { notify } from "./notices.js";
 import { LEVELS, pieces, readable } from "./logtext.js";
 import { matcher } from "./logstream.js";
 

@@ -1,19 +1,22 @@
 // The web UI's frame: sign-in, header, menu, keyboard shortcuts and the banners.
 
-import { endSession, fetchJson } from "./api.js";
+import { signOut } from "./api.js";
 import { cluster, nameOf } from "./cluster.js";
-import { followDismissals } from "./dismissed.js";
-import { h, render } from "./dom.js";
+import { dialog, inform } from "./dialog.js";
+import { pruneDismissals } from "./dismissed.js";
+import { h, render, withCode } from "./dom.js";
 import { find } from "./find.js";
 import { FIXES } from "./fixes.js";
 import { icon } from "./icons.js";
-import { dialog } from "./notices.js";
-import { registerFixes, withCode } from "./parts.js";
+import { notifyError } from "./notices.js";
+import { registerFixes } from "./parts.js";
 import { go, start } from "./router.js";
-import { may, session } from "./session.js";
+import { may, session, startOver, takeEndReason } from "./session.js";
+import { changed, Observer, read } from "./store.js";
+import { request } from "./transport.js";
 import { views } from "./views.js";
 
-const WARNING_DELAY = 2500; // milliseconds
+const RETRY_DELAY = 2000; // milliseconds until an unreachable cluster is tried again
 const RENEW_INTERVAL = 120_000; // milliseconds between two renewals of the session
 
 let path = "/";
@@ -25,64 +28,58 @@ async function initialize() {
     const { continueSignIn } = await import("./visits.js");
     return continueSignIn((reason) => showSignIn(reason, "password"));
   }
+  const endReason = takeEndReason();
   const token = new URLSearchParams(location.hash.slice(1)).get("token");
   if (token) {
     history.replaceState(null, "", location.pathname + location.search);
-    try {
-      await fetchJson("POST", "/api/session", { token });
-      cluster.start(); // start early: this takes longer than fetching the session
-    } catch (error) {
-      if (error.status) return showSignIn(error.message);
-    }
+    const refusal = await request("POST", "/api/session", { token }).then(() => "", (error) => error.status && error.message);
+    if (refusal) return showSignIn(refusal);
   }
   try {
-    Object.assign(session, await fetchJson("GET", "/api/session"));
+    Object.assign(session, await request("GET", "/api/session"));
   } catch (error) {
-    if (error.more?.auth === "password" && (await (await import("./visits.js")).showVisitor())) return;
-    return showSignIn(error.status === 401 ? "" : error.message, error.more?.auth);
+    if (error.status !== 401) return showUnreachable(error.message);
+    if (error.more.auth === "password" && (await (await import("./visits.js")).showVisitor())) return;
+    return showSignIn(endReason, error.more.auth);
   }
-  sessionStorage.removeItem("tries");
   document.body.classList.add("in");
-  if (!token) cluster.start();
-  followDismissals();
-  drawFrame();
-  drawRehearsalBanner();
+  cluster.start();
+  frame.draw();
   await start();
 }
 
-/** Shows the sign-in page. */
-function showSignIn(reason, auth = "token") {
-  cluster.stop();
-  document.body.classList.remove("in");
-  for (const id of ["top", "menu", "rehearsal", "lost"]) render(document.getElementById(id), []);
-  const main = document.getElementById("main");
-  if (auth === "password") {
-    import("./signin.js").then(({ signIn }) => render(main, signIn(reason, initialize)));
-    return;
-  }
-  main.replaceChildren();
-  render(main, [
-    h(
-      "div",
-      { class: "sign-in card" },
-      h("h1", {}, "You need a sign-in link"),
-      reason && h("p", { class: "bad-text" }, reason),
-      h("p", {}, "This command prints a link that signs in one browser, once:"),
-      h("pre", {}, "pyswarm ui"),
-    ),
-  ]);
+const showCard = (heading, ...content) => render(document.getElementById("main"), h("div", { class: "sign-in card" }, h("h1", {}, heading), content));
+
+async function showSignIn(reason, auth = "token") {
+  if (auth === "password") return render(document.getElementById("main"), (await import("./signin.js")).signIn(reason, initialize));
+  showCard("You need a sign-in link", reason && h("p", { class: "bad-text" }, withCode(reason)), h("p", {}, "This command prints a link that signs in one browser, once:"), h("pre", {}, "pyswarm ui"));
 }
 
-addEventListener("signedout", (event) => {
-  if (session.user) {
-    session.user = null;
-    showSignIn("Your session has ended.", event.detail.auth);
-  }
-});
+function showUnreachable(reason) {
+  showCard("The cluster cannot be reached", h("p", { class: "bad-text break" }, withCode(reason)), h("p", {}, "This page keeps trying."));
+  setTimeout(initialize, RETRY_DELAY);
+}
+
+addEventListener("signedout", () => session.user && startOver());
 
 // ------------------------------------------------------------------------------------ the frame
 
-function drawFrame() {
+const frame = new Observer(() => {
+  const current = read("/api/session").value ?? session;
+  if (JSON.stringify(current.user) !== JSON.stringify(session.user)) return startOver();
+  Object.assign(session, current);
+  pruneDismissals(["node", "service", "volume"], () => cluster.problems());
+  drawHeader();
+  drawMenu();
+  drawBanner("rehearsal", "Rehearsal: ", session.cluster.rehearsal && `${session.cluster.rehearsal}.`);
+  drawBanner("lost", "This view is out of date. ", cluster.lost);
+});
+
+function drawBanner(id, heading, text) {
+  render(document.getElementById(id), text ? [icon("warn"), h("p", {}, h("strong", {}, heading), withCode(text))] : []);
+}
+
+function drawHeader() {
   render(document.getElementById("top"), [
     h("a", { class: "brand", href: "/", "aria-label": "pyswarm overview" }, h("span", { class: "mark", "aria-hidden": "true" }), h("span", {}, "pyswarm")),
     h("span", { class: "identity cluster cut", hidden: !clusterName(), title: `Cluster ${session.cluster.id}` }, clusterName()),
@@ -96,6 +93,9 @@ function drawFrame() {
     session.auth === "password" &&
       h("button", { class: "round", onclick: signOut, "aria-label": `Sign out ${session.user.name}`, title: `Sign out ${session.user.name}` }, icon("leave")),
   ]);
+}
+
+function drawMenu() {
   const shown = views.filter((view) => view.menu && (!view.needs || may(view.needs)));
   const isCurrent = (view) => path === view.path || (view.path === "/stacks" && /^\/(services|tasks)$/.test(path));
   render(document.getElementById("menu"), [
@@ -131,16 +131,7 @@ function showMore(shown) {
 }
 
 async function changePassword() {
-  const { ownPassword } = await import("./users.js");
-  if (!(await ownPassword())) return;
-  session.user = null;
-  showSignIn("Your password was changed. Sign in again.", "password");
-}
-
-async function signOut() {
-  if (!(await endSession())) return;
-  session.user = null;
-  showSignIn("", "password");
+  await (await import("./users.js")).changeOwnPassword();
 }
 
 function isDark() {
@@ -151,56 +142,27 @@ function toggleTheme() {
   const next = isDark() ? "light" : "dark";
   document.documentElement.dataset.theme = next;
   localStorage.setItem("theme", next);
-  drawFrame();
+  changed();
 }
 
 // ------------------------------------------------------------------------------------ events and shortcuts
 
 addEventListener("route", (event) => {
   path = event.detail.view.path;
-  drawFrame();
+  changed();
 });
 
-matchMedia("(prefers-color-scheme: dark)").addEventListener("change", () => session.user && drawFrame());
+matchMedia("(prefers-color-scheme: dark)").addEventListener("change", changed);
 
-cluster.addEventListener("change", (event) => event.detail.kinds.has("node") && session.user && drawFrame());
-
-function drawRehearsalBanner() {
-  const text = session.user && session.cluster.rehearsal;
-  render(document.getElementById("rehearsal"), text ? [icon("warn"), h("p", {}, h("strong", {}, "Rehearsal: "), withCode(`${text}.`))] : []);
-}
-
-// A takeover ends the rehearsal. A running cluster never becomes one.
-cluster.addEventListener("change", async (event) => {
-  if (!event.detail.kinds.has("cluster") || !session.user || !session.cluster.rehearsal) return;
-  const current = await fetchJson("GET", "/api/session").catch(() => null);
-  if (current && !current.cluster.rehearsal) session.cluster.rehearsal = "";
-  drawRehearsalBanner();
-});
-
-let lostSince = 0;
-cluster.addEventListener("change", (event) => {
-  if (!event.detail.kinds.has("connection")) return;
-  if (!cluster.lost) lostSince = 0;
-  else if (!lostSince) {
-    lostSince = Date.now();
-    setTimeout(drawConnectionWarning, WARNING_DELAY);
-  }
-  drawConnectionWarning();
-});
-
-/** Shows the connection warning, unless the connection comes back quickly. */
-function drawConnectionWarning() {
-  const visible = session.user && lostSince && Date.now() - lostSince >= WARNING_DELAY;
-  render(document.getElementById("lost"), visible ? [icon("warn"), h("p", {}, h("strong", {}, "This view may be out of date. "), cluster.lost)] : []);
-}
+// Among these are the scripts that are loaded when a button is pressed.
+addEventListener("unhandledrejection", ({ reason }) => notifyError(`Something went wrong, so reload the page: ${reason?.message ?? reason}`));
 
 // Only the user's own input keeps a session alive. The terminal's frame reports its keys as "activity".
 let renewed = 0;
 function renewSession() {
   if (session.auth !== "password" || !session.user || Date.now() - renewed < RENEW_INTERVAL) return;
   renewed = Date.now();
-  fetchJson("PUT", "/api/session").catch(() => {});
+  request("PUT", "/api/session").catch(() => {});
 }
 for (const name of ["pointerdown", "keydown", "wheel", "activity"]) addEventListener(name, renewSession, { passive: true, capture: true });
 
@@ -222,8 +184,9 @@ addEventListener("keydown", (event) => {
 
 function showShortcuts() {
   const rows = [["/", "Find by name"], ...views.filter((v) => v.key).map((v) => [`g ${v.key}`, v.title]), ["?", "Show this list"], ["Esc", "Close a dialog"]];
-  dialog("Keyboard shortcuts", () => h("dl", { class: "keys" }, rows.map(([key, description]) => [h("dt", {}, key.split(" ").map((each) => h("kbd", {}, each))), h("dd", {}, description)])));
+  inform("Keyboard shortcuts", () => h("dl", { class: "keys" }, rows.map(([key, description]) => [h("dt", {}, key.split(" ").map((each) => h("kbd", {}, each))), h("dd", {}, description)])));
 }
 
+sessionStorage.removeItem("tries");
 registerFixes(FIXES);
 initialize();

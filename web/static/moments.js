@@ -1,9 +1,9 @@
 // The times to which a stack can return, and the dialog that restores one. The server words both, as for the command line.
 
 import { fetchJson, socket } from "./api.js";
-import { cluster } from "./cluster.js";
+import { dialog } from "./dialog.js";
 import { h, withCode } from "./dom.js";
-import { dialog, notify, notifyError } from "./notices.js";
+import { notify, notifyError } from "./notices.js";
 import { facts, since } from "./parts.js";
 import { mayOperate } from "./session.js";
 
@@ -24,7 +24,7 @@ export function momentItem(stack, { id, kind, at, time, revision, volume, notes 
   return h(
     "li",
     { class: "moment", key: id ?? `${volume} ${at}` },
-    h("span", { class: "row" }, h("strong", { class: "grow" }, KINDS[kind]), mayOperate(stack, cluster.get("stack", stack)?.preview?.of) && restoreButton()),
+    h("span", { class: "row" }, h("strong", { class: "grow" }, KINDS[kind]), mayOperate(stack) && restoreButton()),
     Boolean(notes) && h("span", { class: "break" }, volume && `${volume}: `, notes),
     h("span", { class: "muted small" }, !id && "until ", time),
     id && h("span", { class: "muted small" }, since(at), " ago", revision > 0 && ` · with revision ${revision}`),

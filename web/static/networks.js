@@ -1,11 +1,12 @@
 // The Networks view: networks and their attached tasks.
 
-import { act, posting } from "./api.js";
+import { posting } from "./api.js";
 import { byName, cluster, nameOf } from "./cluster.js";
 import { h } from "./dom.js";
+import { form } from "./form.js";
 import { icon } from "./icons.js";
-import { confirm, form } from "./notices.js";
-import { alive, badge, conditionOf, empty, facts, linkTo, listTable, nodeLink, stackOf } from "./parts.js";
+import { alive, badge, conditionOf, empty, facts, linkTo, listTable, mayChange, nodeLink, stackField, stackOf } from "./parts.js";
+import { confirmPlan } from "./plan.js";
 import { go, title } from "./router.js";
 import { may } from "./session.js";
 import { View } from "./view.js";
@@ -26,8 +27,6 @@ const servicesUsing = (network) => cluster.all("service").filter((service) => (s
 customElements.define(
   "view-networks",
   class extends View {
-    watches = ["network", "service", "task", "node"];
-
     render() {
       const [name] = this.route.parts;
       title(name ?? "Networks");
@@ -68,7 +67,7 @@ customElements.define(
       const found = members(network).sort((a, b) => byName(nameOf(a.task), nameOf(b.task)));
       const vips = cluster.all("service").flatMap((service) => (service.endpoint?.virtual_ips ?? []).filter((vip) => vip.network_id === network.id).map((vip) => ({ service, addr: vip.addr.split("/")[0] })));
       return [
-        h("div", { class: "row title" }, h("h1", { class: "grow" }, network.spec.name), may("operator") && !network.spec.ingress && h("button", { class: "button destructive", onclick: () => remove(network) }, icon("remove"), "Remove")),
+        h("div", { class: "row title" }, h("h1", { class: "grow" }, network.spec.name), mayChange(network) && !network.spec.ingress && h("button", { class: "button destructive", onclick: () => remove(network) }, icon("remove"), "Remove")),
         h(
           "div",
           { class: "stack" },
@@ -109,11 +108,10 @@ customElements.define(
 );
 
 function create() {
-  const text = "Any stack can use this network by declaring it as external in its Compose file.";
-  return form("New network", [{ name: "name", label: "Name", required: true }], { text, yes: "Create", submit: posting("/api/networks", ({ name }) => `Created ${name}.`) });
+  const text = "A Compose file can use it with external: true.";
+  return form("New network", [{ name: "name", label: "Name", required: true }, stackField()], { text, yes: "Create", submit: posting("/api/networks", ({ name }) => `Created ${name}.`) });
 }
 
-async function remove(network) {
-  const yes = await confirm(`Remove ${network.spec.name}?`, { yes: "Remove", danger: true });
-  if (yes && (await act("DELETE", `/api/networks/${network.id}`, undefined, `Removed ${network.spec.name}.`))) go("/networks");
+async function remove({ id, spec }) {
+  if (await confirmPlan(`Remove ${spec.name}?`, "DELETE", `/api/networks/${id}`, { yes: "Remove", done: `Removed ${spec.name}.` })) go("/networks");
 }

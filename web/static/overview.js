@@ -1,27 +1,21 @@
 // The Overview: current problems, the stacks with their addresses, and each node with its tasks.
 
 import { cluster, nameOf } from "./cluster.js";
-import { dismiss, dismissedAmong, restore } from "./dismissed.js";
 import { cached, h } from "./dom.js";
-import { domainProblems, followDomains } from "./domain-status.js";
-import { follow, usageOf } from "./usage.js";
-import { icon } from "./icons.js";
-import { alive, badge, conditionOf, conditionOfNode, conditionOfSummary, linkTo, listTable, nodeMeters, plural, shouldRun, stackOf, stacks, stateOf, stateOfNode, updateOf, withCode, withRemedies } from "./parts.js";
-import { Poll } from "./poll.js";
+import { alive, badge, conditionOf, conditionOfNode, conditionOfSummary, linkTo, listTable, needsAttention, nodeMeters, plural, shouldRun, stackOf, stacks, stateOf, stateOfNode } from "./parts.js";
+import { problemLists } from "./problems.js";
 import { go } from "./router.js";
-import { may } from "./session.js";
 import { addressList, revisionText } from "./summary.js";
+import { usageOf } from "./usage.js";
 import { View } from "./view.js";
 
 const MAX_NAMED_TILES = 14; // tiles show names up to this average number of tasks per node
-const MAX_PROBLEMS = 12; // per list, except the list of dismissed problems
 const MAX_STACKS = 8;
 const MAX_ADDRESSES = 3; // per stack
 const CARD = { width: 190, height: 60, gap: 8 }; // the minimum size of a node's card without its tiles, in pixels, when tiles are small
 const TILE = 16; // the pitch of small tiles, in pixels
 const STEP = 10; // the number of off-screen nodes whose tasks are drawn per step
 
-const needsAttention = ({ level }) => level === "warning" || level === "unhealthy";
 const order = (a, b) => (a < b ? -1 : a > b ? 1 : 0);
 
 /** Returns how many nodes fit in the window, each with this many small tiles. */
@@ -34,19 +28,10 @@ function visibleNodeCount(width, tiles) {
 customElements.define(
   "view-overview",
   class extends View {
-    watches = ["node", "stack", "service", "task", "status", "connection", "usage", "domain", "dismissal"];
-    ticks = true;
-    #showDismissed = false;
-    #repositories = new Poll(this, "/api/repositories", () => 5000);
-    #channels = new Poll(this, "/api/channels", () => 5000);
     #marked = "";
     #drawn = 0; // the number of nodes whose tasks are drawn: visible ones first, the others later
 
     opened() {
-      this.#repositories.refresh();
-      if (may("admin")) this.#channels.refresh();
-      const stops = [follow(), followDomains()];
-      this.closed = () => stops.forEach((stop) => stop());
       this.addEventListener("pointerover", (event) => this.#mark(event.target.closest?.("[data-service]")?.dataset.service ?? ""));
       this.addEventListener("focusin", (event) => this.#mark(event.target.closest?.("[data-service]")?.dataset.service ?? ""));
       this.addEventListener("pointerleave", () => this.#mark(""));
@@ -85,7 +70,7 @@ customElements.define(
       const unassigned = tasks.filter((task) => !task.node_id && this.#isInStack(task, stack));
       return [
         h("h1", { class: "visually-hidden" }, "Overview"),
-        this.#problems(),
+        problemLists(),
         this.#stacks(stack),
         h("div", { class: "row summary", key: "summary" }, h("p", { class: "muted grow" }, this.#summary(nodes, tasks)), this.#stackSelect(stack)),
         h(
@@ -93,7 +78,7 @@ customElements.define(
           { class: small ? "node-cards small" : "node-cards", key: "nodes" },
           unassigned.length > 0 &&
             h("section", { class: "card node-card unassigned", key: "unassigned", "aria-label": "Unassigned tasks" }, h("div", { class: "row head" }, h("h2", { class: "grow" }, "Not assigned to a node")), this.#tiles(unassigned, small, "not assigned to a node")),
-          nodes.map((node, i) => cached(node.id, [cluster.version(`tasks on ${node.id}`), node, conditionOfNode(node).label, small, stack, cluster.version("usage"), i < drawn], () => this.#nodeCard(node, small, stack, i < drawn))),
+          nodes.map((node, i) => cached(node.id, [cluster.version(`tasks on ${node.id}`), node, conditionOfNode(node).label, small, stack, usageOf("machine", node.id), i < drawn], () => this.#nodeCard(node, small, stack, i < drawn))),
         ),
       ];
     }
@@ -113,28 +98,6 @@ customElements.define(
 
     #isInStack(task, stack) {
       return !stack || stackOf(cluster.get("service", task.service_id) ?? {}) === stack;
-    }
-
-    #problems() {
-      const repositories = this.#repositories.value.filter(({ failed, state }) => failed || state === "retrying").map((repository) => ({ ...repository, kind: "repository" }));
-      const channels = this.#channels.value.filter(({ problem }) => problem).map((channel) => ({ ...channel, kind: "channel" }));
-      const all = [...cluster.problems(), ...domainProblems(), ...channels, ...repositories];
-      const dismissed = dismissedAmong(all);
-      const shown = all.filter((each) => !dismissed.includes(each));
-      if (dismissed.length === 0) this.#showDismissed = false;
-      return [
-        all.every((each) => each.minor) && !cluster.all("stack").some(needsAttention) && h("p", { class: "healthy", key: "healthy" }, icon("good"), cluster.all("service").length ? "Everything is healthy." : "The cluster is healthy. Nothing is deployed yet."),
-        this.#list("major", "Problems", shown.filter((each) => !each.minor)),
-        this.#list("minor", "Warnings and changes in progress", shown.filter((each) => each.minor)),
-        dismissed.length > 0 &&
-          h(
-            "p",
-            { class: "row dismissed-count", key: "dismissed count" },
-            h("span", { class: "muted" }, plural(dismissed.length, "dismissed problem")),
-            h("button", { class: "button quiet", "aria-label": `${this.#showDismissed ? "Hide" : "Show"} dismissed problems`, onclick: this.#toggleDismissed }, this.#showDismissed ? "Hide" : "Show"),
-          ),
-        this.#showDismissed && this.#list("dismissed", "Dismissed", dismissed),
-      ];
     }
 
     /** Lists the stacks, or only the `chosen` one. Those that need attention come first. */
@@ -159,76 +122,8 @@ customElements.define(
       );
     }
 
-    #toggleDismissed = () => {
-      this.#showDismissed = !this.#showDismissed;
-      this.update();
-    };
-
-    #list(group, label, found) {
-      if (found.length === 0) return null;
-      const dismissed = group === "dismissed";
-      const listed = dismissed ? found : found.slice(0, MAX_PROBLEMS);
-      return h(
-        "section",
-        { class: `problems ${group}`, key: group, "aria-label": label },
-        h("ul", {}, listed.map((problem) => this.#item(problem, dismissed))),
-        found.length > listed.length && h("p", { class: "muted" }, `and ${found.length - listed.length} more`),
-      );
-    }
-
-    #repositoryProblem({ stack, failed, commit, revision, outcome, error, live, trouble }) {
-      const summary = failed ? `Commit ${commit} ${outcome === "rolled back" ? "failed and was rolled back" : "failed"}.` : "The repository cannot be read.";
-      const description = [h("p", {}, summary, live && ` Commit ${live} is live.`), ...(failed ? error : trouble).split("\n").map((line) => h("p", { class: "break" }, withCode(line)))];
-      const link = failed && h("a", { class: "button", href: `${linkTo.history(stack)}/${revision || commit}` }, "Show history");
-      return h("li", { key: `repository/${stack}` }, icon("warn"), h("a", { class: "name", href: linkTo.stack(stack) }, stack), h("div", { class: "description" }, withRemedies(description, { advice: [] }, link)));
-    }
-
-    #item(problem, dismissed) {
-      if (problem.kind === "domain") return this.#domainProblem(problem, dismissed);
-      if (problem.kind === "repository") return this.#repositoryProblem(problem);
-      if (problem.kind === "channel") return this.#channelProblem(problem);
-      return this.#problem(problem, dismissed);
-    }
-
-    #channelProblem({ name, problem, remedy }) {
-      const details = withRemedies(h("p", { class: "break" }, problem), { advice: [remedy] });
-      return h("li", { key: `channel/${name}` }, icon("warn"), h("a", { class: "name", href: "/stacks" }, `channel ${name}`), h("div", { class: "description" }, details));
-    }
-
-    #domainProblem(domain, dismissed) {
-      const { id, address, problem, remedy } = domain;
-      const details = withRemedies(h("p", { class: "break" }, problem), { advice: remedy ? [remedy] : [] }, this.#dismissButton(domain, address, dismissed));
-      return h("li", { key: `domain/${id}` }, icon("warn"), h("a", { class: "name", href: "/domains" }, address), h("div", { class: "description" }, details));
-    }
-
-    #problem(problem, dismissed) {
-      const { kind, id, summary, advice, minor } = problem;
-      const object = cluster.get(kind, id);
-      const update = kind === "service" ? updateOf(object) : null;
-      const text = minor && update ? `${update.label}: ${update.done} of ${update.total} tasks replaced.` : summary;
-      const remedies = minor && kind === "service" ? { advice: [] } : { ...problem, advice: advice.slice(0, 2) };
-      return h(
-        "li",
-        { key: `${kind}/${id}` },
-        icon(minor && kind === "service" ? "restart" : "warn"),
-        h("a", { class: "name", href: linkTo[kind](object) }, nameOf(object)),
-        h("div", { class: "description" }, withRemedies(h("p", {}, withCode(text)), remedies, this.#dismissButton(problem, nameOf(object), dismissed))),
-      );
-    }
-
-    /** Returns the Dismiss or Undismiss button; null if the problem cannot be dismissed. */
-    #dismissButton(problem, name, dismissed) {
-      if (!problem.fingerprint) return null;
-      const [label, title, action] = dismissed ? ["Undismiss", "Show this problem again", restore] : ["Dismiss", "Hide this problem until it gets worse or recurs", dismiss];
-      const onclick = () => {
-        action(problem);
-        this.draw(); // this removes the focused button
-        (this.querySelector(".dismissed-count button") ?? this.closest("main")).focus({ preventScroll: true });
-      };
-      return h("button", { class: "button quiet", key: "dismiss", "aria-label": `${label} ${name}`, title, onclick }, label);
-    }
-
     #summary(nodes, tasks) {
+      if (!cluster.live) return "";
       const ready = nodes.filter((node) => stateOfNode(node) === "ready").length;
       const down = new Set(nodes.filter((node) => stateOfNode(node) === "down").map((node) => node.id));
       const running = tasks.filter((task) => stateOf(task) === "running" && !down.has(task.node_id)).length;

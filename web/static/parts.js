@@ -4,7 +4,7 @@ import { byName, cluster, hostOf, nameOf } from "./cluster.js";
 import { h, withCode } from "./dom.js";
 import { icon } from "./icons.js";
 import { notify } from "./notices.js";
-import { may } from "./session.js";
+import { may, mayOperate, session } from "./session.js";
 
 export const STACK = "com.docker.stack.namespace";
 const IMAGE = "com.docker.stack.image";
@@ -25,8 +25,12 @@ export function isLost(task) {
   return Boolean(alive(task) && node && stateOfNode(node) === "down");
 }
 
+/** The condition of everything while the page has no current data. */
+const UNKNOWN = { tone: "idle", label: "unknown", reason: "" };
+
 /** Returns a task's `{tone, label, reason}`: its colour, its label, and the reason if there is one. */
 export function conditionOf(task) {
+  if (!cluster.live) return UNKNOWN;
   const state = stateOf(task);
   const status = task.status ?? {};
   const reason = status.image_transfer ? `receiving the image: ${status.image_transfer}` : task.waiting_for || status.err || "";
@@ -60,6 +64,7 @@ const REBOOT_LABELS = { queued: "reboot queued", leaving: "about to reboot", reb
 export const rebootLabel = (node) => node.reboot && REBOOT_LABELS[node.reboot.phase ?? "queued"];
 
 export function conditionOfNode(node) {
+  if (!cluster.live) return UNKNOWN;
   if (rebootLabel(node)) return { tone: "busy", label: rebootLabel(node) };
   const state = stateOfNode(node);
   if (state !== "ready") return { tone: "bad", label: state };
@@ -72,6 +77,17 @@ export function conditionOfNode(node) {
 }
 
 export const stackOf = (object) => object.spec?.labels?.[STACK] ?? "";
+export const mayChange = (object) => mayOperate(stackOf(object));
+export const volumeName = (volume) => cluster.status("volume", volume.id).display_name ?? volume.spec.name;
+export const needsAttention = ({ level }) => level === "warning" || level === "unhealthy";
+
+/** The form field that says which stack a new object belongs to. */
+export function stackField() {
+  const names = mayOperate("") ? ["", ...cluster.all("stack").filter(({ preview }) => !preview).map(({ id }) => id)] : session.user.stacks;
+  const hint = "An object of a stack is available to its operators, and its name begins with `STACK_`.";
+  return { name: "stack", label: "Stack", value: names[0], options: names.map((name) => ({ value: name, label: name || "None" })), hint };
+}
+
 /** A service's name within its stack. */
 export function shortName(service) {
   const stack = stackOf(service);
@@ -128,7 +144,8 @@ export function imageOf(service) {
 
 // ------------------------------------------------------------------------------------ formatting and components
 
-export function badge({ tone, label }, more = "") {
+export function badge(condition, more = "") {
+  const { tone, label } = cluster.lost ? UNKNOWN : condition;
   return h("span", { class: `badge ${tone} ${more}` }, label);
 }
 
@@ -207,7 +224,8 @@ export function copyable(text, label = "Copy") {
   );
 }
 
-export { withCode } from "./dom.js";
+/** The error of a source in the store, for as long as it has one. */
+export const errorLine = (error) => Boolean(error) && h("p", { class: "bad-text break", key: "source error" }, withCode(error));
 
 /** A table that folds on a narrow screen. With `actions`, it has a last column for buttons. */
 export function listTable(columns, rows, { actions = false, ...attributes } = /** @type {Record<string, unknown>} */ ({})) {
@@ -234,13 +252,15 @@ export function fixButtons(fixes = []) {
   return fixes.map(([action, ref]) => {
     const { label, needs = "viewer", kind, when = () => true, run } = knownFixes[action];
     const object = kind && cluster.named(kind, ref);
-    if (!may(needs) || (kind && !(object && when(object)))) return null;
+    if (kind && !(object && when(object))) return null;
+    if (!(needs === "operator" ? mayOperate(object ? stackOf(object) : ref) : may(needs))) return null;
     return h("button", { class: "button", key: `${action} ${ref}`, onclick: () => run(object, ref) }, label);
   });
 }
 
 /** A problem: its `description`, the failed task's last log lines and advice, then the buttons that fix it and `extraButton`. */
-export function withRemedies(description, { advice, fixes, logTask: task }, extraButton = null) {
+export function withRemedies(description, remedies, extraButton) {
+  const { advice, fixes, logTask: task } = remedies;
   return [
     h("div", { class: "grow", key: "text" }, description, task && lastLines(task), advice.map((text) => h("p", { class: "advice" }, withCode(text)))),
     h("div", { class: "row fixes", key: "fixes" }, fixButtons(fixes), task && h("a", { class: "button", key: "logs", href: `/logs?of=${task}` }, icon("logs"), "Full log"), extraButton),
@@ -297,7 +317,7 @@ export function facts(rows) {
 
 /** The last card of a page, which keeps Remove away from the everyday buttons. */
 export function removalCard(heading, onclick) {
-  return may("operator") && h("section", { class: "card row", key: "removal" }, h("h2", { class: "grow" }, heading), h("button", { class: "button destructive", onclick }, icon("remove"), "Remove"));
+  return h("section", { class: "card row", key: "removal" }, h("h2", { class: "grow" }, heading), h("button", { class: "button destructive", onclick }, icon("remove"), "Remove"));
 }
 
 export function empty(text, ...more) {

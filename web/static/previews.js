@@ -1,12 +1,11 @@
 // A stack's previews, and their removal.
 
-import { act } from "./api.js";
 import { byName, cluster } from "./cluster.js";
-import { h } from "./dom.js";
+import { h, withCode } from "./dom.js";
 import { icon } from "./icons.js";
-import { confirm } from "./notices.js";
-import { badge, conditionOfSummary, formatDuration, linkTo, listTable, since, withCode } from "./parts.js";
-import { may } from "./session.js";
+import { badge, conditionOfSummary, formatDuration, linkTo, listTable, since } from "./parts.js";
+import { confirmPlan } from "./plan.js";
+import { mayOperate } from "./session.js";
 import { addressList } from "./summary.js";
 
 const SHOWN_BRANCHES = 5;
@@ -22,11 +21,7 @@ export const previewsOf = (stack) =>
     .sort((/** @type {Summary} */ a, /** @type {Summary} */ b) => byName(a.preview.name, b.preview.name));
 
 /** @param {Summary} summary */
-export async function removePreview({ id, preview }) {
-  const returns = preview.branch ? " The branch's next push makes a new one." : "";
-  const yes = await confirm(`Remove the preview ${preview.name}?`, { text: `This deletes its services, volumes, variables and images.${returns}`, yes: "Remove", danger: true });
-  return yes && act("DELETE", `/api/stacks/${encodeURIComponent(id)}?only=preview`, undefined, `Removing the preview ${preview.name}.`);
-}
+export const removePreview = ({ id, preview }) => confirmPlan(`Remove the preview ${preview.name}?`, "DELETE", `/api/stacks/${encodeURIComponent(id)}?only=preview`, { yes: "Remove", done: `Removing the preview ${preview.name}.` });
 
 /** @param {Preview} preview */
 const expiry = (preview) => `in ${formatDuration(preview.expires_at - cluster.now())}`;
@@ -38,7 +33,7 @@ export const previewText = (preview) =>
 /** @param {Summary} summary */
 function row(summary) {
   const { id, preview, addresses, state } = summary;
-  const removable = may("operator") && state !== "removing";
+  const removable = mayOperate(id) && state !== "removing";
   return h(
     "tr",
     { key: id },

@@ -2,13 +2,13 @@
 
 import { act, fetchJson } from "./api.js";
 import { cluster } from "./cluster.js";
-import { h } from "./dom.js";
+import { confirm, dialog } from "./dialog.js";
+import { h, withCode } from "./dom.js";
 import { icon } from "./icons.js";
 import { plain } from "./logtext.js";
-import { confirm, dialog } from "./notices.js";
-import { linkTo, withCode } from "./parts.js";
-import { Poll } from "./poll.js";
+import { linkTo } from "./parts.js";
 import { may } from "./session.js";
+import { read } from "./store.js";
 
 const PHASES = { build: "Build", pre_deploy: "Migration (pre_deploy)", task: "Failed task" };
 const POLL_WHILE_RUNNING = 1000; // milliseconds
@@ -17,7 +17,7 @@ const pathOf = (stack, resource) => `/api/stacks/${encodeURIComponent(stack)}/${
 /** A release is a revision, or a commit that has not become one. */
 const nameOf = ({ number, commit }) => (number ? `revision ${number}` : `commit ${commit}`);
 
-export const pollHistory = (view, stack) => new Poll(view, pathOf(stack, "revisions"), ({ revisions }) => (revisions?.[0]?.going ? POLL_WHILE_RUNNING : 3000));
+export const readHistory = (stack) => read(pathOf(stack, "revisions"));
 
 /** Whether the stack's page already shows a problem for this service. */
 function reportsProblem(name) {
@@ -26,8 +26,8 @@ function reportsProblem(name) {
 }
 
 /** Shows the newest release while it is in progress, if it has warnings, or if it failed and no service says why. */
-export function releaseCard(poll, stack) {
-  const [newest, previous] = poll.value.revisions?.filter(({ number }) => number) ?? [];
+export function releaseCard(stack) {
+  const [newest, previous] = readHistory(stack).value?.revisions.filter(({ number }) => number) ?? [];
   const revision = newest?.state === "succeeded" && previous?.rolled_back_by === newest.number ? previous : newest;
   if (!revision) return null;
   const error = !reportsProblem(revision.failed_service) && revision.error;
@@ -42,7 +42,7 @@ export function releaseCard(poll, stack) {
       h("h2", {}, h("a", { href: `${linkTo.history(stack)}/${revision.number}` }, `Revision ${revision.number} ${state}`)),
       h("span", { class: "grow" }),
       logButton(stack, revision),
-      revision.going && cancelButton(stack, revision, () => poll.refresh()),
+      revision.going && cancelButton(stack, revision),
     ),
     error && h("p", { class: "bad-text break" }, withCode(error)),
     error && revision.output && h("pre", { class: "error-text" }, revision.output),
@@ -50,12 +50,11 @@ export function releaseCard(poll, stack) {
   );
 }
 
-export function cancelButton(stack, release, changed) {
+export function cancelButton(stack, release) {
   const onclick = async () => {
     const text = release.applied ? "The services that it changed return to their last good versions, if they have any. A rollback is only marked as failed." : "Its build or migration is stopped, and the services stay as they are. Changes to data are not undone.";
     if (!(await confirm(`Cancel ${nameOf(release)} of ${stack}?`, { text, yes: "Cancel release", no: "Let it continue", danger: true }))) return;
     await act("POST", pathOf(stack, "cancel"), release.number ? { number: release.number } : { commit: release.commit }, `Cancelled ${nameOf(release)}.`);
-    changed();
   };
   return may("operator") && h("button", { class: "button", key: "cancel", onclick }, icon("stop"), "Cancel release");
 }

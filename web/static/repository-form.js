@@ -2,7 +2,8 @@
 
 import { fetchJson } from "./api.js";
 import { cluster } from "./cluster.js";
-import { commaSeparated, form, notify } from "./notices.js";
+import { commaSeparated, form } from "./form.js";
+import { notify } from "./notices.js";
 import { may } from "./session.js";
 import { VARIABLES_FIELD } from "./variables.js";
 

@@ -1,18 +1,20 @@
 // The git repository that a stack is deployed from: its state, its last commit and the last error.
 
 import { act } from "./api.js";
-import { h } from "./dom.js";
-import { confirm, form } from "./notices.js";
-import { badge, facts, formatDuration, linkTo, withCode } from "./parts.js";
-import { Poll } from "./poll.js";
+import { confirm } from "./dialog.js";
+import { h, withCode } from "./dom.js";
+import { form } from "./form.js";
+import { outsideFiles } from "./outside-files.js";
+import { badge, facts, formatDuration, linkTo } from "./parts.js";
 import { cancelButton, logButton } from "./release.js";
 import { changeRepository } from "./repository-form.js";
 import { may } from "./session.js";
+import { read } from "./store.js";
 
 const TONES = { preparing: "busy", following: "good", retrying: "bad", paused: "busy", "not following": "idle" };
 const OUTCOMES = { succeeded: "good", failed: "bad", "rolled back": "bad", superseded: "idle" };
 
-export const pollRepositories = (view) => new Poll(view, "/api/repositories", (found) => (found.some((each) => each.state === "preparing") ? 1000 : 3000));
+export const repositories = () => read("/api/repositories").value ?? [];
 
 export const repositoryBadge = ({ state, preparing }) => badge({ tone: TONES[state], label: `${state} ${preparing}`.trim() });
 
@@ -28,14 +30,14 @@ async function deployLatest(stack, outsideChanges) {
   if (choice) await act("POST", `/api/stacks/${encodeURIComponent(stack)}/repository/deploy`, choice, `Deploying the latest commit to ${stack}.`);
 }
 
-export function deployButton({ stack }, changed, outsideChanges) {
-  return may("operator") && h("button", { class: "button primary", key: "deploy", onclick: () => deployLatest(stack, outsideChanges).then(changed) }, "Deploy latest commit");
+export function deployButton({ stack }) {
+  const outsideChanges = outsideFiles(stack).changes ?? [];
+  return may("operator") && h("button", { class: "button primary", key: "deploy", onclick: () => deployLatest(stack, outsideChanges) }, "Deploy latest commit");
 }
 
-/** `changed` is called after the user has pressed one of the buttons. */
-export function repositoryCard(repository, changed) {
+export function repositoryCard(repository) {
   const { stack, commit, revision, failure, error, outcome, live, preparing, trouble: checkError, follow, paused, poll } = repository;
-  const button = (label, action, done) => h("button", { class: "button", key: action, onclick: () => act("POST", `/api/stacks/${encodeURIComponent(stack)}/repository/${action}`, {}, done).then(changed) }, label);
+  const button = (label, action, done) => h("button", { class: "button", key: action, onclick: () => act("POST", `/api/stacks/${encodeURIComponent(stack)}/repository/${action}`, {}, done) }, label);
   return h(
     "section",
     { class: "card stack", key: "repository", "aria-label": "Git repository" },
@@ -46,11 +48,11 @@ export function repositoryCard(repository, changed) {
       repositoryBadge(repository),
       h("span", { class: "grow" }),
       (preparing || failure) && logButton(stack, { commit }),
-      preparing && cancelButton(stack, { commit }, changed),
+      preparing && cancelButton(stack, { commit }),
       may("operator") && [
         follow && (paused ? button("Resume", "resume", `New commits are deployed to ${stack} again.`) : button("Pause", "pause", `New commits are not deployed to ${stack} until you resume.`)),
-        !repository.preview_of && h("button", { class: "button", key: "settings", onclick: () => changeRepository(repository).then(changed) }, "Settings"),
-        !repository.preview_of && h("button", { class: "button destructive", key: "disconnect", onclick: () => disconnect(stack).then(changed) }, "Disconnect"),
+        !repository.preview_of && h("button", { class: "button", key: "settings", onclick: () => changeRepository(repository) }, "Settings"),
+        !repository.preview_of && h("button", { class: "button destructive", key: "disconnect", onclick: () => disconnect(stack) }, "Disconnect"),
       ],
     ),
     checkError && h("p", { class: "bad-text break", key: "error" }, "The last check failed: ", withCode(checkError)),

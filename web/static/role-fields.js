@@ -1,7 +1,7 @@
 // The form fields that pick a user's roles. The server reads and writes them as text: `operator=shop,blog viewer`.
 
 import { cluster } from "./cluster.js";
-import { commaSeparated } from "./notices.js";
+import { commaSeparated } from "./form.js";
 
 const CLUSTER_ROLES = [
   { value: "guest", label: "None: only private apps and the stacks below" },
@@ -25,9 +25,9 @@ export function roleFields(text) {
 
 /** Returns a `submit` function for `form` that passes the picked roles on as `roles`. */
 export function withRoles(submit) {
-  return ({ role, operator = [], viewer = [], future, ...values }) => {
+  return ({ role, operator = [], viewer = [], future, ...values }, more) => {
     const limited = Object.entries({ operator: [...operator, ...commaSeparated(future)], viewer }).filter(([, stacks]) => stacks.length);
     const whole = role === "guest" && limited.length ? [] : [role];
-    return submit({ ...values, roles: [...whole, ...limited.map(([name, stacks]) => `${name}=${stacks}`)].join(" ") });
+    return submit({ ...values, roles: [...whole, ...limited.map(([name, stacks]) => `${name}=${stacks}`)].join(" ") }, more);
   };
 }

@@ -1,7 +1,7 @@
 // Maps URLs to views. A view keeps its state in the URL, so links can be shared.
 
 import { h, render } from "./dom.js";
-import { dismissErrors, notifyError } from "./notices.js";
+import { dismissErrors } from "./notices.js";
 import { may, session } from "./session.js";
 import { views } from "./views.js";
 
@@ -43,8 +43,7 @@ export async function show() {
     if (next.view.shares) style(`/static/${next.view.shares}.css`);
     await load(next.view.module);
   } catch (error) {
-    notifyError(`This view could not be loaded: ${error.message}`);
-    return;
+    return showErrorPage(name, `This view could not be loaded, so reload the page: ${error.message}`);
   }
   const now = matchRoute(new URL(location.href));
   if (now?.view !== next.view) return; // the user has navigated elsewhere meanwhile

@@ -1,12 +1,15 @@
 // The view of secrets and configs. The server never sends a secret's content.
 
-import { act, posting } from "./api.js";
+import { posting } from "./api.js";
 import { cluster } from "./cluster.js";
+import { inform } from "./dialog.js";
 import { h } from "./dom.js";
+import { form } from "./form.js";
 import { icon } from "./icons.js";
-import { confirm, dialog, form } from "./notices.js";
-import { empty, linkTo, listTable, since, stackOf } from "./parts.js";
+import { errorLine, linkTo, listTable, mayChange, since, stackField, stackOf } from "./parts.js";
+import { confirmPlan } from "./plan.js";
 import { may } from "./session.js";
+import { read } from "./store.js";
 import { View } from "./view.js";
 
 const KINDS = { secret: { title: "Secrets", path: "/api/secrets", none: "There are no secrets." }, config: { title: "Configs", path: "/api/configs", none: "There are no configs." } };
@@ -18,9 +21,6 @@ function servicesUsing(kind, object) {
 customElements.define(
   "view-secrets",
   class extends View {
-    watches = ["secret", "config", "service"];
-    ticks = true;
-
     render() {
       const name = this.route.query.get("name");
       return [
@@ -51,15 +51,18 @@ customElements.define(
         h("td", { "data-label": "Stack" }, stack && h("a", { href: linkTo.stack(stack) }, stack)),
         h("td", { "data-label": "Used by" }, h("div", {}, servicesUsing(kind, object).map((service) => h("p", { key: service.id }, h("a", { href: linkTo.service(service) }, service.spec.name))))),
         h("td", { "data-label": "Created", class: "muted nowrap" }, object.meta?.created_at && h("span", {}, since(object.meta.created_at), " ago")),
-        h("td", { class: "end" }, may("operator") && h("span", { class: "tools" }, h("button", { class: "round", title: "Remove", "aria-label": `Remove ${object.spec.name}`, onclick: () => remove(kind, object) }, icon("remove")))),
+        h("td", { class: "end" }, mayChange(object) && h("span", { class: "tools" }, h("button", { class: "round", title: "Remove", "aria-label": `Remove ${object.spec.name}`, onclick: () => remove(kind, object) }, icon("remove")))),
       );
     }
   },
 );
 
-async function show(config) {
-  const found = await act("GET", `/api/objects/config/${config.id}`);
-  if (found) await dialog(config.spec.name, () => h("pre", { tabindex: "0" }, found.spec.data ?? ""), { wide: true });
+function show(config) {
+  const content = () => {
+    const { value, error } = read(`/api/objects/config/${config.id}`);
+    return errorLine(error) || h("pre", { tabindex: "0" }, value ? (value.spec.data ?? "") : "Loading …");
+  };
+  return inform(config.spec.name, content, { wide: true });
 }
 
 function create(kind) {
@@ -67,13 +70,11 @@ function create(kind) {
     kind === "secret" ? "New secret" : "New config",
     [
       { name: "name", label: "Name", required: true },
+      stackField(),
       { name: "data", label: "Content", type: "lines" },
     ],
     { text: kind === "secret" ? "After you save it, only tasks that use the secret can read its content." : "", yes: "Create", submit: posting(KINDS[kind].path, ({ name }) => `Created ${name}.`) },
   );
 }
 
-async function remove(kind, object) {
-  const yes = await confirm(`Remove ${object.spec.name}?`, { yes: "Remove", danger: true });
-  if (yes) await act("DELETE", `${KINDS[kind].path}/${object.id}`, undefined, `Removed ${object.spec.name}.`);
-}
+const remove = (kind, { id, spec }) => confirmPlan(`Remove ${spec.name}?`, "DELETE", `${KINDS[kind].path}/${id}`, { yes: "Remove", done: `Removed ${spec.name}.` });

@@ -1,55 +1,24 @@
 // The view of one service: its status, configuration and actions.
 
 import { pause, promote, remove, restart, resume, rollBack, runNow, scale, start, stop, updateImage } from "./actions.js";
-import { act } from "./api.js";
 import { showCores } from "./chart.js";
 import { byName, cluster, nameOf } from "./cluster.js";
-import { h } from "./dom.js";
-import { followDomains } from "./domain-status.js";
+import { h, withCode } from "./dom.js";
 import { domainsCard } from "./domains.js";
-import { outsideFilesCard, pollOutsideFiles } from "./outside-files.js";
-import { pollRepositories } from "./repository.js";
-import { follow, usageOf } from "./usage.js";
-import { usageCharts } from "./usage_charts.js";
 import { icon } from "./icons.js";
-import { alive, badge, conditionOf, conditionOfService, cores, elapsed, empty, facts, formatDuration, imageOf, isLost, linkTo, listTable, nodeLink, plural, problemCard, quoted, removalCard, shortName, shouldRun, since, size, stackOf, stateOf, updateOf } from "./parts.js";
+import { outsideFilesCard } from "./outside-files.js";
+import { alive, badge, conditionOf, conditionOfService, cores, elapsed, empty, facts, formatDuration, imageOf, isLost, linkTo, listTable, mayChange, nodeLink, plural, problemCard, quoted, removalCard, shortName, shouldRun, since, size, stackOf, stateOf, updateOf } from "./parts.js";
 import { go, title } from "./router.js";
-import { may, mayOperate } from "./session.js";
+import { read } from "./store.js";
 import { addressList } from "./summary.js";
+import { usageOf } from "./usage.js";
+import { usageCharts } from "./usage_charts.js";
 import { View } from "./view.js";
 
 customElements.define(
   "view-service",
   class extends View {
-    watches = ["service", "task", "node", "network", "status", "usage", "domain"];
-    ticks = true;
-    #revealed = null; // the service with its values, once the user has asked for them
-    #following = "";
-    #stop = null;
-
-    #stopDomains = null;
-    #outside = null;
-    #repositories = pollRepositories(this);
-
-    opened() {
-      this.#stopDomains = followDomains();
-      this.#repositories.refresh();
-    }
-
-    closed() {
-      this.#stop?.();
-      this.#stopDomains();
-    }
-
-    #follow(id, stack) {
-      if (id === this.#following) return;
-      this.#stop?.();
-      this.#following = id;
-      this.#stop = follow([id]);
-      this.#outside?.stop();
-      this.#outside = stack ? pollOutsideFiles(this, stack) : null;
-      this.#outside?.refresh();
-    }
+    #revealed = ""; // the version whose values the user has asked for
 
     render() {
       const name = this.route.parts[0] ?? "";
@@ -57,9 +26,8 @@ customElements.define(
       title(name || "Service");
       if (!service) return [h("h1", {}, name), cluster.synced && empty(`There is no service named ${name}.`, h("p", {}, h("a", { href: "/stacks" }, "All services")))];
       const stack = stackOf(service);
-      this.#follow(service.id, stack);
-      const outside = stack && outsideFilesCard(this.#outside, stack, this.#repositories.value.some((each) => each.stack === stack), service.spec.name);
-      const removal = removalCard("Remove this service", () => remove(service).then((done) => done && go(stack ? linkTo.stack(stack) : "/stacks")));
+      const outside = stack && outsideFilesCard(stack, service.spec.name);
+      const removal = mayChange(service) && removalCard("Remove this service", () => remove(service).then((done) => done && go(stack ? linkTo.stack(stack) : "/stacks")));
       const { summary, problem } = cluster.status("service", service.id);
       return [
         h(
@@ -75,12 +43,12 @@ customElements.define(
     #actions(service) {
       const kind = service.spec.mode?.kind ?? "replicated";
       const stopped = service.spec.stopped;
-      const awaitsUser = may("operator") && (stopped || service.in_canary || service.job_status?.paused_at);
+      const awaitsUser = mayChange(service) && (stopped || service.in_canary || service.job_status?.paused_at);
       return h(
         "div",
         { class: "row" },
         h("a", { class: awaitsUser ? "button" : "button primary", href: `/logs?of=${encodeURIComponent(service.spec.name)}` }, icon("logs"), "Logs"),
-        may("operator") && [
+        mayChange(service) && [
           ["replicated", "replicated-job"].includes(kind) && !service.spec.cron && h("button", { key: "scale", class: "button", onclick: () => scale(service) }, icon("scale"), "Scale"),
           h("button", { key: "image", class: "button", onclick: () => updateImage(service) }, icon("image"), "Image"),
           service.spec.cron ? h("button", { key: "run", class: "button", onclick: () => runNow(service) }, icon("start"), "Run now") : h("button", { key: "restart", class: "button", onclick: () => restart(service) }, icon("restart"), "Restart"),
@@ -110,7 +78,7 @@ customElements.define(
         { class: "card", key: "update", "aria-label": update.label },
         h("div", { class: "row" }, h("h2", { class: "grow" }, update.label), h("span", { class: "muted" }, `${update.done} of ${update.total} tasks replaced`), update.tone === "busy" && service.update_status.started_at && elapsed(service.update_status.started_at)),
         h("div", { class: "steps", "aria-hidden": "true" }, ["done", "starting", "left"].flatMap((kind) => steps.filter((step) => step === kind).map((step) => h("span", { class: step })))),
-        update.message && !explained && h("p", { class: "muted" }, update.message),
+        update.message && !explained && h("p", { class: "muted" }, withCode(update.message)),
       );
     }
 
@@ -127,18 +95,18 @@ customElements.define(
         h("div", { class: "row" }, h("h2", { class: "grow" }, "Tasks"), h("a", { class: "small", href: history ? serviceUrl : `${serviceUrl}?history` }, history ? "Hide stopped tasks" : "Show stopped tasks")),
         shown.length === 0
           ? h("p", { class: "muted" }, "No tasks are running or requested.")
-          : listTable(["Task", "State", "Node", "Age", "Usage"], shown.map((task) => this.#task(task)), { actions: true, class: "list folds tasks" }),
+          : listTable(["Task", "State", "Node", "Age", "Usage"], shown.map((task) => this.#task(service, task)), { actions: true, class: "list folds tasks" }),
       );
     }
 
-    #task(task) {
+    #task(service, task) {
       const condition = conditionOf(task);
-      const used = usageOf("task", task.id);
+      const used = usageOf("task", task.id, { service: service.id });
       return h(
         "tr",
         { key: task.id },
         h("td", {}, h("a", { class: "strong", href: linkTo.task(task) }, task.slot ? `${task.service_name}.${task.slot}` : nameOf(task))),
-        h("td", { "data-label": "State" }, h("div", {}, badge(condition), condition.reason && h("p", { class: "break" }, condition.reason, stateOf(task) === "preparing" && [" (", elapsed(task.status.timestamp), ")"]))),
+        h("td", { "data-label": "State" }, h("div", {}, badge(condition), condition.reason && h("p", { class: "break" }, withCode(condition.reason), stateOf(task) === "preparing" && [" (", elapsed(task.status.timestamp), ")"]))),
         h("td", { "data-label": "Node" }, nodeLink(task.node_id)),
         h("td", { "data-label": "Age", class: "muted nowrap" }, since(task.status?.timestamp)),
         h("td", { "data-label": "Usage", class: "muted nowrap" }, used && `${used.cpu.toFixed(2)} CPU, ${size(used.memory)}`),
@@ -149,7 +117,7 @@ customElements.define(
             "span",
             { class: "tools" },
             h("a", { class: "round", href: `/logs?of=${task.id}`, "aria-label": `Logs of ${nameOf(task)}`, title: "Logs" }, icon("logs")),
-            stateOf(task) === "running" && may("operator") && h("a", { class: "round", href: `/shell/${task.id}`, "aria-label": `Shell in ${nameOf(task)}`, title: "Shell" }, icon("shell")),
+            stateOf(task) === "running" && mayChange(service) && h("a", { class: "round", href: `/shell/${task.id}`, "aria-label": `Shell in ${nameOf(task)}`, title: "Shell" }, icon("shell")),
           ),
         ),
       );
@@ -159,7 +127,7 @@ customElements.define(
       const { database } = cluster.status("service", service.id);
       if (!database) return null;
       const runs = cluster.tasksOf(service.id).some((task) => stateOf(task) === "running" && !isLost(task));
-      const offered = database.dumpable && runs && may("operator");
+      const offered = database.dumpable && runs && mayChange(service);
       return h(
         "section",
         { class: "card", key: "database", "aria-label": "Database" },
@@ -173,7 +141,7 @@ customElements.define(
     }
 
     #usage(service) {
-      const used = usageOf("service", service.id);
+      const used = usageOf("service", service.id, { service: service.id });
       const count = cluster.tasksOf(service.id).filter((task) => stateOf(task) === "running" && !isLost(task)).length;
       const { limits = {}, reservations = {} } = service.spec.task?.resources ?? {};
       return h(
@@ -226,14 +194,14 @@ customElements.define(
 
     /** Returns the service's spec. It has its values only if the user has asked for those of this version. */
     #shownSpec(service) {
-      const isCurrent = this.#revealed?.id === service.id && this.#revealed.spec_version === service.spec_version;
-      return (isCurrent ? this.#revealed : service).spec;
+      const isRevealed = this.#revealed === `${service.id} ${service.version}`;
+      return ((isRevealed && read(`/api/objects/service/${service.id}`).value) || service).spec;
     }
 
     /** An operator's labels arrive unmasked, so the page hides their values until she asks. */
     #labels(service) {
       const spec = this.#shownSpec(service);
-      const hides = spec === service.spec && mayOperate(stackOf(service), service.preview_of);
+      const hides = spec === service.spec && mayChange(service);
       const labels = Object.entries(spec.labels ?? {}).filter(([name]) => !name.startsWith("com.docker.stack."));
       return labels.map(([name, value]) => [name, hides && value && !/^(pyswarm|com\.docker)\./.test(name) ? "(hidden)" : value]);
     }
@@ -241,9 +209,9 @@ customElements.define(
     #valuesButton(service) {
       const isRevealed = this.#shownSpec(service) !== service.spec;
       if (!isRevealed && !JSON.stringify([service.spec.task, this.#labels(service)]).includes("(hidden)")) return null;
-      if (!mayOperate(stackOf(service), service.preview_of)) return h("p", { class: "small muted" }, "Only operators can see the hidden values.");
-      const toggle = async () => {
-        this.#revealed = isRevealed ? null : await act("GET", `/api/objects/service/${service.id}`);
+      if (!mayChange(service)) return h("p", { class: "small muted" }, "Only operators can see the hidden values.");
+      const toggle = () => {
+        this.#revealed = isRevealed ? "" : `${service.id} ${service.version}`;
         this.update();
       };
       return h("button", { class: "link", key: "toggle", onclick: toggle }, isRevealed ? "Hide values" : "Show values");

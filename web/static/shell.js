@@ -8,7 +8,6 @@ import { View } from "./view.js";
 customElements.define(
   "view-shell",
   class extends View {
-    watches = ["task", "node"];
     #count = 0; // counts the opened shells, so that each gets a new iframe
     #status = "";
     #ended = false;

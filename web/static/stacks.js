@@ -1,23 +1,24 @@
 // The Stacks view: all stacks with their services, or one stack with its dependencies and git repository.
 
 import { remove, removeStack, restart, runNow, scale } from "./actions.js";
-import { buildCard, pollBuilds } from "./builds.js";
-import { channelsCard, pollChannels } from "./channels.js";
+import { buildCard, runningBuilds } from "./builds.js";
+import { channelsCard } from "./channels.js";
 import { cluster } from "./cluster.js";
 import { h } from "./dom.js";
-import { follow, usageOf } from "./usage.js";
 import { graph } from "./graph.js";
 import { icon } from "./icons.js";
-import { outsideFilesCard, pollOutsideFiles } from "./outside-files.js";
-import { badge, conditionOfService, conditionOfSummary, empty, imageOf, linkTo, listTable, plural, problemBox, problemCard, removalCard, shortName, since, size, stacks } from "./parts.js";
+import { outsideFilesCard } from "./outside-files.js";
+import { badge, conditionOfService, conditionOfSummary, empty, imageOf, linkTo, listTable, mayChange, plural, problemBox, problemCard, removalCard, shortName, since, size, stacks } from "./parts.js";
 import { previewList, previewText, removePreview } from "./previews.js";
-import { pollHistory, releaseCard } from "./release.js";
-import { deployButton, pollRepositories, repositoryBadge, repositoryCard } from "./repository.js";
+import { readHistory, releaseCard } from "./release.js";
 import { connectRepository } from "./repository-form.js";
+import { deployButton, repositories, repositoryBadge, repositoryCard } from "./repository.js";
 import { go, title } from "./router.js";
-import { may } from "./session.js";
+import { may, mayOperate } from "./session.js";
+import { read } from "./store.js";
 import { addressList, revisionText } from "./summary.js";
-import { pollVariables, variablesCard } from "./variables.js";
+import { usageOf } from "./usage.js";
+import { variablesCard } from "./variables.js";
 import { View } from "./view.js";
 
 const ONE_OFF = "pyswarm.one-off-of";
@@ -26,40 +27,13 @@ const MAX_ADDRESSES = 3; // in a service's row
 customElements.define(
   "view-stacks",
   class extends View {
-    watches = ["stack", "service", "task", "node", "status", "usage"];
-    ticks = true;
-    #repositories = pollRepositories(this);
-    #builds = pollBuilds(this);
-    #channels = pollChannels(this);
-    #stackPolls = {}; // the `history`, `variables` and `outside` changes of the stack that is shown
-
-    opened() {
-      this.closed = follow();
-      this.#repositories.refresh();
-      this.#builds.refresh();
-      if (may("admin")) this.#channels.refresh();
-      this.#pollStack();
-    }
-
-    routeChanged(route) {
-      super.routeChanged(route);
-      this.#pollStack();
-    }
-
-    #pollStack() {
-      const [name] = this.route.parts;
-      for (const poll of Object.values(this.#stackPolls)) poll.stop();
-      this.#stackPolls = name ? { history: pollHistory(this, name), variables: pollVariables(this, name), outside: pollOutsideFiles(this, name) } : {};
-      for (const poll of Object.values(this.#stackPolls)) poll.refresh();
-    }
-
     /** Returns the stacks with their summaries and repositories. A stack has no services before its first deploy is applied. */
     #stacks() {
       const running = stacks();
-      const names = new Set([...this.#repositories.value.map(({ stack }) => stack), ...cluster.all("stack").map(({ id }) => id)]);
+      const names = new Set([...repositories().map(({ stack }) => stack), ...cluster.all("stack").map(({ id }) => id)]);
       for (const { name } of running) names.delete(name);
       const waiting = [...names].map((name) => ({ name, services: [] }));
-      return [...waiting, ...running].map((each) => ({ ...each, summary: cluster.get("stack", each.name), repository: this.#repositories.value.find(({ stack }) => stack === each.name) }));
+      return [...waiting, ...running].map((each) => ({ ...each, summary: cluster.get("stack", each.name), repository: repositories().find(({ stack }) => stack === each.name) }));
     }
 
     render() {
@@ -67,14 +41,13 @@ customElements.define(
       title(name ?? "Stacks");
       if (name === undefined) return this.#list();
       const stack = this.#stacks().find((each) => each.name === name);
-      if (!stack) return [h("h1", {}, name), cluster.synced && this.#repositories.loaded && empty(`There is no stack named ${name}.`, h("p", {}, h("a", { href: "/stacks" }, "All stacks")))];
+      if (!stack) return [h("h1", {}, name), cluster.synced && read("/api/repositories").value && empty(`There is no stack named ${name}.`, h("p", {}, h("a", { href: "/stacks" }, "All stacks")))];
       return this.#detail(stack);
     }
 
     #connectButton(name) {
       const onclick = async () => {
         const stack = await connectRepository(name);
-        await this.#repositories.refresh();
         if (stack && !name) go(linkTo.stack(stack));
       };
       return may("operator") && h("button", { class: "button", key: "connect", onclick }, icon("link"), "Connect repository");
@@ -85,7 +58,7 @@ customElements.define(
       return [
         h("div", { class: "row title" }, h("h1", { class: "grow" }, "Stacks"), this.#connectButton(), may("operator") && h("a", { class: "button primary", href: "/deploy" }, icon("deploy"), "Deploy")),
         cluster.synced && found.length === 0 && empty("Nothing is deployed yet.", h("p", {}, "Drop a Compose file on ", h("a", { href: "/deploy" }, "Deploy"), ", or run ", h("code", {}, "pyswarm stack deploy -c compose.yml NAME"), ".")),
-        h("div", { class: "stack" }, found.map((stack) => this.#card(stack)), channelsCard(this.#channels)),
+        h("div", { class: "stack" }, found.map((stack) => this.#card(stack)), channelsCard()),
       ];
     }
 
@@ -108,8 +81,8 @@ customElements.define(
 
     #detail({ name, services, summary, repository }) {
       const previews = previewList(name);
-      const gitCard = repository && repositoryCard(repository, () => this.#repositories.refresh());
-      const editable = may("operator") && name && !summary?.preview;
+      const gitCard = repository && repositoryCard(repository);
+      const editable = mayOperate(name) && name && !summary?.preview;
       const unhealthy = services.filter((service) => cluster.status("service", service.id).problem || cluster.status("service", service.id).notice);
       return [
         h(
@@ -119,7 +92,7 @@ customElements.define(
           h(
             "div",
             { class: "row" },
-            repository && deployButton(repository, () => this.#repositories.refresh(), this.#stackPolls.outside.value.changes ?? []),
+            repository && deployButton(repository),
             editable && h("a", { class: repository ? "button" : "button primary", key: "edit", href: `/deploy?stack=${encodeURIComponent(name)}` }, icon("edit"), repository ? "Edit" : "Edit and deploy"),
             h("a", { class: "button", href: `/logs?of=${encodeURIComponent(name)}` }, icon("logs"), "Logs"),
             name && h("a", { class: "button", href: linkTo.history(name) }, icon("back"), "History"),
@@ -130,18 +103,18 @@ customElements.define(
           { class: "stack" },
           unhealthy.map((service) => h("div", { key: service.id }, h("h2", { class: "problem-heading" }, h("a", { href: linkTo.service(service) }, shortName(service))), problemCard("service", service.id))),
           summary?.problems.map(({ about, level, cause, remedy }) => h("div", { key: `${about} ${cause}` }, h("h2", { class: "problem-heading break" }, about), problemBox({ lines: [cause], advice: remedy ? [remedy] : [] }, level === "unhealthy"))),
-          name && releaseCard(this.#stackPolls.history, name),
+          name && releaseCard(name),
           Boolean(repository?.failure) && gitCard,
-          this.#builds.value.filter((build) => build.stack === name).map(buildCard),
+          runningBuilds().filter((build) => build.stack === name).map(buildCard),
           h("section", { class: "card", key: "services" }, h("div", { class: "row" }, h("h2", { class: "grow" }, "Services"), name && h("a", { class: "small", href: `/?stack=${encodeURIComponent(name)}` }, "Show on nodes")), this.#table(services)),
-          name && variablesCard(this.#stackPolls.variables, name, repository, this.#stackPolls.outside.value.unused_variables),
-          name && outsideFilesCard(this.#stackPolls.outside, name, Boolean(repository)),
+          name && variablesCard(name, repository),
+          name && outsideFilesCard(name),
           previews && h("section", { class: "card", key: "previews" }, h("h2", {}, "Previews"), previews),
           !repository?.failure && gitCard,
-          editable && !repository && this.#repositories.loaded && h("section", { class: "card row", key: "connect" }, h("h2", { class: "grow" }, "Git repository"), this.#connectButton(name)),
-          !summary?.preview && channelsCard(this.#channels, name),
+          editable && !repository && read("/api/repositories").value && h("section", { class: "card row", key: "connect" }, h("h2", { class: "grow" }, "Git repository"), this.#connectButton(name)),
+          !summary?.preview && channelsCard(name),
           services.some((each) => each.spec.depends_on?.length) && h("section", { class: "card", key: "graph" }, h("h2", {}, "Dependencies"), graph(services)),
-          name && removalCard("Remove this stack", () => (summary?.preview ? removePreview(summary) : removeStack(name, services.length, this.#stackPolls.variables.value)).then((done) => done && go("/stacks"))),
+          name && mayOperate(name) && removalCard("Remove this stack", () => (summary?.preview ? removePreview(summary) : removeStack(name)).then((done) => done && go("/stacks"))),
         ),
       ];
     }
@@ -153,8 +126,9 @@ customElements.define(
 
     #row(service) {
       const used = usageOf("service", service.id);
-      const declared = this.#stackPolls.history?.value.declared_services ?? [];
-      const leftover = declared.length > 0 && !declared.includes(service.spec.name) && !(ONE_OFF in service.spec.labels) && !this.#stackPolls.history.value.revisions.some(({ going }) => going);
+      const [stack] = this.route.parts;
+      const { declared_services: declared = [], revisions = [] } = (stack && readHistory(stack).value) || {};
+      const leftover = declared.length > 0 && !declared.includes(service.spec.name) && !(ONE_OFF in service.spec.labels) && !revisions.some(({ going }) => going);
       return h(
         "tr",
         { key: service.id },
@@ -166,7 +140,7 @@ customElements.define(
         h(
           "td",
           { class: "end" },
-          may("operator") &&
+          mayChange(service) &&
             h(
               "span",
               { class: "tools" },

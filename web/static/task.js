@@ -1,12 +1,11 @@
 // The view of one task: its node, its history, and the other tasks of its slot.
 
-import { fetchJson } from "./api.js";
 import { cluster, nameOf } from "./cluster.js";
-import { h } from "./dom.js";
+import { h, withCode } from "./dom.js";
 import { icon } from "./icons.js";
-import { alive, badge, conditionOf, desiredStateOf, empty, facts, lastLines, linkTo, listTable, nodeLink, since, stateOf } from "./parts.js";
+import { alive, badge, conditionOf, desiredStateOf, empty, facts, lastLines, linkTo, listTable, mayChange, nodeLink, since, stateOf } from "./parts.js";
 import { title } from "./router.js";
-import { may } from "./session.js";
+import { read } from "./store.js";
 import { View } from "./view.js";
 
 const formatTime = (timestamp) => timestamp && [new Date(timestamp * 1000).toLocaleString(), h("span", { class: "muted" }, " (", since(timestamp), " ago)")];
@@ -14,24 +13,6 @@ const formatTime = (timestamp) => timestamp && [new Date(timestamp * 1000).toLoc
 customElements.define(
   "view-task",
   class extends View {
-    watches = ["task", "node", "service", "network"];
-    ticks = true;
-    #fullTask = null; // the full task, with all times and addresses
-    #version = -1;
-
-    #load(task) {
-      const version = cluster.version(`tasks of ${task.service_id}`);
-      if (this.#fullTask?.id === task.id && this.#version === version) return;
-      this.#version = version;
-      fetchJson("GET", `/api/objects/task/${task.id}`).then(
-        (found) => {
-          this.#fullTask = found;
-          this.update();
-        },
-        () => {},
-      );
-    }
-
     render() {
       const id = this.route.parts[0] ?? "";
       const task = cluster.get("task", id);
@@ -39,7 +20,6 @@ customElements.define(
         title("Task");
         return [h("h1", {}, "Task"), cluster.synced && empty("This task is no longer in the task history.", h("p", {}, h("a", { href: "/" }, "Overview")))];
       }
-      this.#load(task);
       const service = cluster.get("service", task.service_id);
       const condition = conditionOf(task);
       title(nameOf(task));
@@ -49,14 +29,14 @@ customElements.define(
           { class: "row title" },
           h("div", { class: "grow" }, service && h("p", { class: "small" }, h("a", { href: linkTo.service(service) }, service.spec.name)), h("div", { class: "row" }, h("h1", {}, nameOf(task)), badge(condition))),
           h("a", { class: "button", href: `/logs?of=${task.id}` }, icon("logs"), "Logs"),
-          stateOf(task) === "running" && may("operator") && h("a", { class: "button", href: `/shell/${task.id}` }, icon("shell"), "Shell"),
+          stateOf(task) === "running" && mayChange(service ?? {}) && h("a", { class: "button", href: `/shell/${task.id}` }, icon("shell"), "Shell"),
         ),
-        h("div", { class: "stack" }, condition.reason && this.#reason(task, condition), this.#facts(this.#fullTask?.id === task.id ? this.#fullTask : task), this.#otherTasks(task)),
+        h("div", { class: "stack" }, condition.reason && this.#reason(task, condition), this.#facts(read(`/api/objects/task/${task.id}`).value ?? task), this.#otherTasks(task)),
       ];
     }
 
     #reason(task, { tone, reason }) {
-      return h("div", { class: `problem${tone === "bad" ? "" : " minor"}`, key: "reason" }, icon("warn"), h("div", { class: "grow" }, h("p", { class: "break" }, reason), stateOf(task) === "failed" && lastLines(task.id)));
+      return h("div", { class: `problem${tone === "bad" ? "" : " minor"}`, key: "reason" }, icon("warn"), h("div", { class: "grow" }, h("p", { class: "break" }, withCode(reason)), stateOf(task) === "failed" && lastLines(task.id)));
     }
 
     #facts(task) {
@@ -100,7 +80,7 @@ customElements.define(
               h("td", {}, h("a", { href: linkTo.task(each) }, since(each.meta?.created_at), " ago")),
               h("td", { "data-label": "State" }, badge(conditionOf(each))),
               h("td", { "data-label": "Node" }, nodeLink(each.node_id)),
-              h("td", { "data-label": "Reason", class: "muted break" }, conditionOf(each).reason || (alive(each) ? "" : each.status?.message)),
+              h("td", { "data-label": "Reason", class: "muted break" }, withCode(conditionOf(each).reason || (!alive(each) && each.status?.message) || "")),
             ),
           ),
         ),

@@ -1,6 +1,6 @@
 // The content of a shell's iframe: the terminal and its stream to the container.
 
-import { socket } from "./api.js";
+import { openSocket } from "./transport.js";
 import { plain } from "./logtext.js";
 import { terminal } from "./xterm.js";
 
@@ -94,7 +94,7 @@ async function start() {
     screen = lineTerminal();
   }
   const parameters = new URLSearchParams({ command: query.get("command") ?? "", user: query.get("user") ?? "" });
-  stream = socket(`/api/shell/${encodeURIComponent(query.get("task"))}?${parameters}`, {
+  stream = openSocket(`/api/shell/${encodeURIComponent(query.get("task"))}?${parameters}`, {
     opened() {
       if (size) stream.send(size);
       screen.focus();

@@ -1,44 +1,47 @@
 // The variables that are stored with a stack. A value is fetched only when an operator opens it.
 
 import { act, fetchJson } from "./api.js";
+import { confirm } from "./dialog.js";
 import { h, withCode } from "./dom.js";
+import { form } from "./form.js";
 import { icon } from "./icons.js";
-import { confirm, form, notify } from "./notices.js";
+import { notify } from "./notices.js";
+import { outsideFiles } from "./outside-files.js";
 import { linkTo } from "./parts.js";
-import { Poll } from "./poll.js";
 import { go } from "./router.js";
 import { may } from "./session.js";
+import { read } from "./store.js";
 
 export const VARIABLES_FIELD = { name: "variables", label: "Variables", type: "lines", hint: `NAME=value on each line, or paste a .env file. Quotes around a value are removed, and double quotes make \\n a line break. $ is kept, but \${NAME} takes a value from a line above.` };
 
 const pathOf = (stack, name = "") => `/api/stacks/${encodeURIComponent(stack)}/variables${name && `/${encodeURIComponent(name)}`}`;
 
-export const pollVariables = (view, stack) => new Poll(view, pathOf(stack), () => 5000);
-
 /** `fromGit` is the stack's repository, if it has one. */
-export function variablesCard(poll, stack, fromGit, unused) {
-  const thenRefresh = (action, name) => () => action({ stack, fromGit }, name).then(() => poll.refresh());
+export function variablesCard(stack, fromGit) {
+  const { value: names } = read(pathOf(stack));
+  const unused = outsideFiles(stack).unused_variables;
+  const run = (action, name) => () => action({ stack, fromGit }, name);
   const tools = (name) =>
     h(
       "span",
       { class: "tools" },
-      h("button", { class: "button quiet", "aria-label": `Change ${name}`, onclick: thenRefresh(change, name) }, "Change"),
-      h("button", { class: "round", title: "Remove", "aria-label": `Remove ${name}`, onclick: thenRefresh(remove, name) }, icon("remove")),
+      h("button", { class: "button quiet", "aria-label": `Change ${name}`, onclick: run(change, name) }, "Change"),
+      h("button", { class: "round", title: "Remove", "aria-label": `Remove ${name}`, onclick: run(remove, name) }, icon("remove")),
     );
   const howToDeploy = may("operator") ? `: use ${fromGit ? "Deploy latest commit" : "Edit and deploy"}` : "";
   return h(
     "section",
     { class: "card stack", key: "variables", "aria-label": "Variables" },
-    h("div", { class: "row" }, h("h2", { class: "grow" }, "Variables"), may("operator") && h("button", { class: "button", onclick: thenRefresh(add) }, icon("plus"), "Add variables")),
-    poll.value.length > 0 && h("ul", { class: "stack" }, poll.value.map((name) => h("li", { class: "row", key: name }, h("div", { class: "grow break" }, h("p", { class: "mono" }, name), unused?.includes(name) && h("p", { class: "small muted" }, withCode(`Unused: no service gets it until the Compose file has \`\${${name}}\``))), may("operator") && tools(name)))),
-    poll.loaded && h("p", { class: "muted" }, poll.value.length ? `Changes apply at the next deploy${howToDeploy}.` : "No variables are stored for the Compose file."),
+    h("div", { class: "row" }, h("h2", { class: "grow" }, "Variables"), may("operator") && h("button", { class: "button", onclick: run(add) }, icon("plus"), "Add variables")),
+    names?.length > 0 && h("ul", { class: "stack" }, names.map((name) => h("li", { class: "row", key: name }, h("div", { class: "grow break" }, h("p", { class: "mono" }, name), unused?.includes(name) && h("p", { class: "small muted" }, withCode(`Unused: no service gets it until the Compose file has \`\${${name}}\``))), may("operator") && tools(name)))),
+    names && h("p", { class: "muted" }, names.length ? `Changes apply at the next deploy${howToDeploy}.` : "No variables are stored for the Compose file."),
   );
 }
 
 /** Returns the options of a form that posts its values to `path`, and deploys the stack if the user asks for it. */
 function saving({ stack, fromGit }, path) {
   const stackPath = `/api/stacks/${encodeURIComponent(stack)}`;
-  const submit = async (values, deploys) => {
+  const submit = async (values, { isAlternative: deploys }) => {
     const deployed = deploys && !fromGit && (await fetchJson("GET", `${stackPath}/files?unedited=true`));
     await fetchJson("POST", path, values);
     if (!deploys) return notify(`Saved. Deploy ${stack} to apply the change.`);

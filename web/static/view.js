@@ -1,34 +1,26 @@
-// The base class of views. A view redraws, at most once per frame, when data that it watches changes.
+// The base class of views. A view renders from the store, and is redrawn when that changes.
 
-import { cluster } from "./cluster.js";
 import { render } from "./dom.js";
+import { Observer } from "./store.js";
 
 export class View extends HTMLElement {
-  /** The kinds of objects that trigger a redraw. "status", "usage" and "connection" count as kinds. */
-  watches = [];
+  /** @type {{path: string, parts: string[], query: URLSearchParams}} */
   route = { path: "", parts: [], query: new URLSearchParams() };
-  /** Whether it shows relative times, and must redraw periodically. */
-  ticks = false;
-  #clock = 0;
-  #frame = 0;
-  #changed = (event) => {
-    if (this.watches.some((kind) => event.detail.kinds.has(kind))) this.update();
-  };
+  #observer = new Observer(() => render(this, this.render()));
 
   connectedCallback() {
-    cluster.addEventListener("change", this.#changed);
-    if (this.ticks) this.#clock = setInterval(() => this.update(), 10000);
-    this.opened?.();
+    this.opened();
     this.draw();
   }
 
   disconnectedCallback() {
-    cluster.removeEventListener("change", this.#changed);
-    clearInterval(this.#clock);
-    cancelAnimationFrame(this.#frame);
-    this.#frame = 0;
-    this.closed?.();
+    this.#observer.stop();
+    this.closed();
   }
+
+  opened() {}
+
+  closed() {}
 
   /** Called when the URL changes within this view. */
   routeChanged(route) {
@@ -36,19 +28,16 @@ export class View extends HTMLElement {
     this.update();
   }
 
-  /** Schedules a redraw. */
+  /** Schedules a redraw, after the user has changed something that only this view knows. */
   update() {
-    this.#frame ||= requestAnimationFrame(() => {
-      this.#frame = 0;
-      this.draw();
-    });
+    this.#observer.schedule();
   }
 
   draw() {
-    if (this.isConnected) render(this, this.render());
+    if (this.isConnected) this.#observer.draw();
   }
 
-  /** Returns the view's content, built with `h`. @returns {unknown[]} */
+  /** Returns the view's content, built with `h`. @returns {unknown} */
   render() {
     return [];
   }

@@ -1,6 +1,6 @@
 // Single sign-on, and the way from the sign-in page back to a private app.
 
-import { endSession, fetchJson } from "./api.js";
+import { fetchJson, signOut } from "./api.js";
 import { h, render } from "./dom.js";
 
 const RETURN_KEY = "after-sso";
@@ -63,10 +63,6 @@ async function finishAtProvider(answer) {
   if (answer.error) throw new Error(`The provider refused the sign-in (${answer.error.replace(/\W/g, "").slice(0, 40)}). ${advice}`);
   await fetchJson("POST", "/api/sso/finish", answer);
   location.reload();
-}
-
-async function signOut() {
-  if (await endSession()) location.reload();
 }
 
 /** Adds a way to sign out to the sign-in form, if the browser's session still opens private apps. */

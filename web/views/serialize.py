@@ -6,13 +6,26 @@
 from __future__ import annotations
 
 import dataclasses
+import hashlib
+import json
 import math
 from collections.abc import Callable, Mapping
 from functools import cache
 from typing import Any
 
 from pyswarm import specs
-from pyswarm.objects import Cluster, Config, Node, NodeDescription, Object, Secret, Service, Task, TaskState
+from pyswarm.objects import (
+    Cluster,
+    Config,
+    Node,
+    NodeDescription,
+    Object,
+    Secret,
+    Service,
+    Task,
+    TaskState,
+    Volume,
+)
 from pyswarm.plumbing.message import default_of, own_fields
 from pyswarm.rules.secrets.values import without_values
 from pyswarm.transport import wire
@@ -41,7 +54,21 @@ def brief(obj: Object) -> dict[str, Any]:
     found = _writer(type(obj), True)(obj)
     if isinstance(obj, _FILES):
         found.get("spec", {}).pop("data", None)
-    return found
+    return found | {"version": version_of(obj)}
+
+
+def version_of(obj: Object) -> str:
+    """Return a digest of what a page shows of the object, and a write depends on. Reports do not change it."""
+    match obj:
+        case Service():
+            shown = [_writer(type(obj.spec), False)(without_values(obj.spec)), obj.spec_version]
+        case Node():
+            shown = [_writer(type(obj.spec), False)(obj.spec), obj.status.state]
+        case Volume():
+            shown = [obj.node_id]
+        case _:
+            shown = []
+    return hashlib.sha256(json.dumps([obj.id, *shown], sort_keys=True).encode()).hexdigest()[:16]
 
 
 def full(obj: Object) -> dict[str, Any]:

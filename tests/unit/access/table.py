@@ -431,7 +431,7 @@ ENGINE = (
 
 WEB = (
     Web("+ + + + + + +", "GET /"),
-    Web("+ + + + + + +", "GET /static/theme.js"),
+    Web("+ + + + + + +", "GET /static/boot.js"),
     Web("? ? ? ? ? ? ?", "GET /api/unknown"),
     Web("+ + + + + + +", "POST /api/session", {"name": "guest", "password": PASSWORD}),
     Web("+ + + + + + +", "POST /api/sso"),
