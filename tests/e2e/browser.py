@@ -38,15 +38,18 @@ def find_browser() -> str:
 
 
 @contextmanager
-def open_web_ui(environment: Mapping[str, str], directory: Path, *, strict: bool = False) -> Iterator[Page]:
+def open_web_ui(
+    environment: Mapping[str, str], directory: Path, *, strict: bool = False, passwords: bool = False
+) -> Iterator[Page]:
     """Yield a browser page with the web UI of the cluster that `environment` names. A JavaScript error or a violation
-    of the content security policy fails the test, and with `strict` so does a refused request."""
+    of the content security policy fails the test, and with `strict` so does a refused request. With `passwords`,
+    the page asks its user to sign in."""
     browser = find_browser()
     with _namespace() as inside:
         wrapper = directory / "chromium"
         wrapper.write_text(f'#!/bin/sh\nexec {" ".join(inside)} {browser} "$@"\n')
         wrapper.chmod(0o755)
-        with _served(inside, environment) as address, sync_playwright() as playwright:
+        with _served(inside, environment, passwords) as address, sync_playwright() as playwright:
             chromium = playwright.chromium.launch(executable_path=wrapper, args=["--no-sandbox"])
             context = chromium.new_context(viewport={"width": WIDTH, "height": HEIGHT})
             context.set_default_timeout(TIMEOUT_MS)
@@ -104,9 +107,10 @@ def _namespace() -> Iterator[list[str]]:
 
 
 @contextmanager
-def _served(inside: list[str], environment: Mapping[str, str]) -> Iterator[str]:
+def _served(inside: list[str], environment: Mapping[str, str], passwords: bool) -> Iterator[str]:
     """Run `pyswarm ui`, yield the address that it prints, and stop it as Ctrl-C would."""
-    command = [*inside, sys.executable, "-m", "cli.main", "ui", "--no-open"]
+    server = ["tests.e2e.password_ui"] if passwords else ["cli.main", "ui", "--no-open"]
+    command = [*inside, sys.executable, "-m", *server]
     env = {**os.environ, **environment}
     with subprocess.Popen(
         command, stdout=subprocess.PIPE, stdin=subprocess.DEVNULL, text=True, env=env

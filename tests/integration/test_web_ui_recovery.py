@@ -49,17 +49,14 @@ def test_a_rehearsal_has_a_banner_until_it_takes_over(manager, page):
     expect(page.locator("#rehearsal")).to_be_hidden()
 
 
-def test_a_node_with_the_only_copy_of_a_volume_is_removed_only_by_force(manager, page):
+def test_a_node_with_the_only_copy_of_a_volume_is_removed_only_with_that_risk_accepted(manager, page):
     visit(page, "/nodes/cygnus")
     page.get_by_role("button", name="Remove", exact=True).click()
-    page.get_by_role("dialog").get_by_role("button", name="Remove").click()
     dialog = page.get_by_role("dialog")
     expect(dialog).to_contain_text("cygnus has the only copy of volume data, needed by db")
-    dialog.get_by_role("textbox").fill("atlas")
-    dialog.get_by_role("button", name="Force removal").click()
-    expect(dialog.get_by_role("alert")).to_have_text("The node's name is cygnus.")
+    expect(dialog.get_by_role("button", name="Remove")).to_be_disabled()
     assert manager.objects(lambda view: view.get(Node, LOST.id))
-    dialog.get_by_role("textbox").fill("cygnus")
-    dialog.get_by_role("button", name="Force removal").click()
+    dialog.get_by_label("Accept node-has-data").check()
+    dialog.get_by_role("button", name="Remove").click()
     expect(page.locator("#notices")).to_contain_text("Removed cygnus.")
     assert not manager.objects(lambda view: view.get(Node, LOST.id))

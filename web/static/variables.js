@@ -9,7 +9,7 @@ import { notify } from "./notices.js";
 import { outsideFiles } from "./outside-files.js";
 import { linkTo } from "./parts.js";
 import { go } from "./router.js";
-import { may } from "./session.js";
+import { mayOperate } from "./session.js";
 import { read } from "./store.js";
 
 export const VARIABLES_FIELD = { name: "variables", label: "Variables", type: "lines", hint: `NAME=value on each line, or paste a .env file. Quotes around a value are removed, and double quotes make \\n a line break. $ is kept, but \${NAME} takes a value from a line above.` };
@@ -28,12 +28,12 @@ export function variablesCard(stack, fromGit) {
       h("button", { class: "button quiet", "aria-label": `Change ${name}`, onclick: run(change, name) }, "Change"),
       h("button", { class: "round", title: "Remove", "aria-label": `Remove ${name}`, onclick: run(remove, name) }, icon("remove")),
     );
-  const howToDeploy = may("operator") ? `: use ${fromGit ? "Deploy latest commit" : "Edit and deploy"}` : "";
+  const howToDeploy = mayOperate(stack) ? `: use ${fromGit ? "Deploy latest commit" : "Edit and deploy"}` : "";
   return h(
     "section",
     { class: "card stack", key: "variables", "aria-label": "Variables" },
-    h("div", { class: "row" }, h("h2", { class: "grow" }, "Variables"), may("operator") && h("button", { class: "button", onclick: run(add) }, icon("plus"), "Add variables")),
-    names?.length > 0 && h("ul", { class: "stack" }, names.map((name) => h("li", { class: "row", key: name }, h("div", { class: "grow break" }, h("p", { class: "mono" }, name), unused?.includes(name) && h("p", { class: "small muted" }, withCode(`Unused: no service gets it until the Compose file has \`\${${name}}\``))), may("operator") && tools(name)))),
+    h("div", { class: "row" }, h("h2", { class: "grow" }, "Variables"), mayOperate(stack) && h("button", { class: "button", onclick: run(add) }, icon("plus"), "Add variables")),
+    names?.length > 0 && h("ul", { class: "stack" }, names.map((name) => h("li", { class: "row", key: name }, h("div", { class: "grow break" }, h("p", { class: "mono" }, name), unused?.includes(name) && h("p", { class: "small muted" }, withCode(`Unused: no service gets it until the Compose file has \`\${${name}}\``))), mayOperate(stack) && tools(name)))),
     names && h("p", { class: "muted" }, names.length ? `Changes apply at the next deploy${howToDeploy}.` : "No variables are stored for the Compose file."),
   );
 }
