@@ -158,6 +158,7 @@ def test_a_service_on_a_dead_node_is_started_from_a_copy(manager, page):
     page.get_by_role("button", name="Start on another node").click()
     options = page.get_by_role("dialog").get_by_role("option")
     expect(options).to_contain_text(["borea: copy from", "atlas: no copy, starts empty"])
+    page.get_by_role("button", name="Show plan").click()
     page.get_by_role("button", name="Start there").click()
     question = page.get_by_role("dialog", name="Continue with this change?")
     expect(question).to_contain_text("may still be writing to its own copy of data")

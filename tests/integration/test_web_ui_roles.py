@@ -115,6 +115,8 @@ def test_an_operator_creates_the_objects_of_her_stack(manager, page):
         visit(page, path)
         press(page, f"New {kind.__name__.lower()}")
         page.get_by_label("Name", exact=True).fill("shop_new")
+        if path == "/secrets":
+            page.get_by_label("Content").fill("text")
         check(page, f"new-{kind.__name__}")
         press(page, "Create")
         expect(page.get_by_text("Created shop_new.")).to_be_visible()
