@@ -2,21 +2,19 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncGenerator, Collection
+from collections.abc import AsyncGenerator, Collection, Sequence
 from contextlib import asynccontextmanager, suppress
 from typing import TYPE_CHECKING
 
 from cli.app import current_app, warn
 from pyswarm.errors import PyswarmError
-from pyswarm.identity.stack_names import shared_name, stack_filter, stack_of
-from pyswarm.objects.anonymous_volumes import ANONYMOUS
+from pyswarm.identity.stack_names import stack_of
 from pyswarm.plumbing.concurrency import run_concurrently
 from pyswarm.rules.tasks.states import ended_at
 from pyswarm.rules.tasks.stopping import describe_kill, kill_warning
-from pyswarm.rules.volumes.kept_data import is_kept
-from pyswarm.rules.volumes.volume_owners import display_name
 
 if TYPE_CHECKING:
+    from pyswarm.api import RemoveStackRequest
     from pyswarm.client import Client
 
 
@@ -41,33 +39,15 @@ async def reporting_kills(client: Client, stacks: Collection[str]) -> AsyncGener
         yield
 
 
-async def show_kept_volumes(client: Client, stack: str, *, purged: bool) -> None:
-    """Name the volumes that outlast a removed stack."""
-    remaining = await client.volumes([stack_filter(stack)])
-    volumes = [volume for volume in remaining if not is_kept(volume)]
-    named = sorted(display_name(volume) for volume in volumes if ANONYMOUS not in volume.spec.labels)
-    for name in named:
-        warn(f"Kept volume {name}")
-    if anonymous := len(volumes) - len(named):
-        warn(f"Kept {anonymous} anonymous volume{'s' * (anonymous != 1)}")
-    if count := len(remaining) - len(volumes):
-        warn(f"Kept {count} volume{'s' * (count != 1)} with checkpoints or replaced data")
-    if remaining and purged:
-        warn(
-            "`--volumes` leaves what other services mount. `pyswarm volume rm` deletes it once it is unused."
-        )
-    elif remaining:
-        warn(f"The next deploy uses the data again. `pyswarm stack rm --volumes {stack}` deletes it.")
+async def fetch_kept(client: Client, request: RemoveStackRequest) -> list[str]:
+    """Return what the leader's plan says will outlast a stack."""
+    with suppress(PyswarmError):  # the removal reports its own errors
+        return [effect.text for effect in (await client.plan([request])).effects if effect.kind == "stays"]
+    return []
 
 
-async def show_kept_inputs(client: Client, stack: str) -> None:
-    """Name the variables and the key that outlast a removed stack."""
-    for name, title, arguments in (
-        (stack, "variables", stack),
-        (shared_name(stack), "previews' variables", f"--previews {stack}"),
-    ):
-        if variables := await client.variables(name):
-            warn(f"Kept the {title} {', '.join(sorted(variables))}")
-            warn(f"A new stack must ask for them. `pyswarm stack env unset --all {arguments}` deletes them.")
-    if await client.stack_key(stack) or await client.stack_key(shared_name(stack)):
-        warn("Kept the key of its SOPS files")
+def show_kept(kept: Sequence[str], request: RemoveStackRequest) -> None:
+    for text in kept:
+        warn(f"Kept {text[0].lower()}{text[1:]}".replace("`", ""))
+    if kept and not request.volumes:
+        warn(f"`pyswarm stack rm --volumes {request.stack}` deletes its data and variables.")

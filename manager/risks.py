@@ -80,6 +80,7 @@ ROWS: Sequence[Callable[[Staged], Iterable[Reason]]] = (
     reboot_risks.find_paused_services,
     reboot_risks.find_stopped_runs,
     reboot_risks.find_fenced_volumes,
+    user_risks.find_last_admin,
     user_risks.find_ended_credentials,
     user_risks.find_ended_deploys,
     user_risks.find_continued_deploys,

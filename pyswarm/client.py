@@ -246,6 +246,20 @@ class Client:
             return (await self._stub.unary(methods.CHECK_RISKS, request, timeout=120)).risks
         return ()
 
+    def planning(self) -> Self:
+        """Return a client on the same connection that cannot write. Its first write raises Planned, with its plan."""
+        from pyswarm.transport.planning import PlanningStub
+
+        other = copy(self)
+        other._stub = cast("Stub", PlanningStub(self._stub))  # it has the methods that a client calls
+        return other
+
+    async def plan(self, writes: Sequence[object]) -> api.RisksResponse:
+        """Return the effects and risks of requests without sending them. Raises the error of one that would fail."""
+        from pyswarm.transport.planning import fetch_plan
+
+        return await fetch_plan(self._stub, writes)
+
     async def expect(self, writes: Iterable[api.Write]) -> None:
         """Declare the writes of a command that has several steps, so that it is refused or asks before the first."""
         if self.consent is not None:

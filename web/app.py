@@ -15,10 +15,11 @@ from pyswarm.host import memory_cap
 from pyswarm.plumbing.clock import Clock
 from pyswarm.rules.backups import rehearsal
 from pyswarm.rules.domains.addresses import Entrance
+from pyswarm.transport.planning import Planned
 from web import assets
 from web.auth import csrf
 from web.auth.authenticator import Authenticator
-from web.consent import Question, with_consent
+from web.consent import Question, asks_for_plan, describe_plan, describe_question, with_consent
 from web.forms import Form
 from web.request import Call, Changed, Route, error_response, json_response, read_body, read_object
 from web.routes import (
@@ -108,8 +109,6 @@ def application(
         try:
             csrf.check(request, hosts)
             return await handler(request)
-        except Question as error:
-            return error_response(409, str(error), unconfirmed=True, risks=error.risks)
         except Changed as error:
             return error_response(409, str(error), changed=True, version=error.version)
         except PyswarmError as error:
@@ -168,13 +167,26 @@ def _handler(route: Route, auth: Authenticator, clock: Clock) -> Next:
             if not user.may(route.needs):
                 raise PermissionDenied(f"you need the {route.needs} role; your role is {user.role}")
             client = with_consent(auth.client(user), request)
-            return await route.handler(Call(request, user, auth, clock, client))
+            return await _answer(route, Call(request, user, auth, clock, client))
         except PermissionDenied:
             if await auth.user(session, refresh=True) is None:
                 return error_response(401, "your session has ended", auth=auth.kind)
             raise
 
     return handle
+
+
+async def _answer(route: Route, call: Call) -> web.StreamResponse:
+    """Run the route, which may end at its first write with a plan or a question."""
+    try:
+        return await route.handler(call)
+    except Planned as planned:
+        return json_response(describe_plan(planned.plan))
+    except Question as question:
+        if asks_for_plan(call.request):  # the risks of a commit come from a read
+            return json_response({"effects": [], "risks": question.risks})
+        details = await describe_question(call.client, question)
+        return json_response({"error": str(question), "unconfirmed": True, **details}, 409)
 
 
 def _add_sessions(app: web.Application, auth: Authenticator, clock: Clock) -> None:

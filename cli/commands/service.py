@@ -332,14 +332,19 @@ async def scale(client: Client, scales: tuple[str, ...], **options: Any) -> None
             scaled = await _scale_one(client, old, count)
             changed.append(scaled.id)
             click.echo(f"{name} scaled to {count}")
-            note_autoscaling(scaled, options)
+            note_scaling(scaled, options)
     if changed:
         await converge(client, changed, options)
     failures.finish()
 
 
-def note_autoscaling(scaled: Service, options: Mapping[str, Any]) -> None:
-    """Say what autoscaling does with a count that was set by hand, unless the progress display is going to."""
+def note_scaling(scaled: Service, options: Mapping[str, Any]) -> None:
+    """Say if a count that was set by hand starts nothing. Also say what autoscaling does with it, unless the progress
+    display is going to."""
+    from pyswarm.rules.services.scaling_notes import note_on_scaling
+
+    if stopped := note_on_scaling(scaled.spec):
+        warn(stopped.replace("`", ""))
     if scaled.spec.autoscale is not None and (options.get("detach") or options.get("quiet")):
         from pyswarm.rules.services.convergence.progress import autoscaling_notes
 

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any, cast
 import click
 
 from cli.app import connected, show_warning, warn
-from cli.commands.service import assess_for_wait, converge, converge_edit, note_autoscaling
+from cli.commands.service import assess_for_wait, converge, converge_edit, note_scaling
 from cli.completers import complete
 from cli.consent import risk_options
 from cli.lazy import GoCommand
@@ -115,7 +115,7 @@ async def update(client: Client, name: str, **options: Any) -> None:
         )
     click.echo(name)
     if changed.replicas != found.replicas:
-        note_autoscaling(changed, options)
+        note_scaling(changed, options)
     if options["image"] and not rolling_back:
         _warn_unpinned(changed, options)
     _warn_of_unlikely_values(route for route in changed.spec.domains if route not in found.spec.domains)

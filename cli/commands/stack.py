@@ -181,7 +181,7 @@ async def remove(
     client: Client, names: tuple[str, ...], detach: bool, volumes: bool, timeout: float | None
 ) -> None:
     """Remove one or more stacks, and wait until their tasks have stopped."""
-    from cli.removal import reporting_kills, show_kept_inputs, show_kept_volumes
+    from cli.removal import fetch_kept, reporting_kills, show_kept
     from pyswarm.operations.removal import wait_until_gone
 
     for name in names:
@@ -190,6 +190,8 @@ async def remove(
     removed: list[str] = []
     previews = {each.stack: each for record in await client.previews() for each in record.previews}
     for name in names:
+        request = RemoveStackRequest(stack=name, volumes=volumes)
+        kept = [] if name in previews else await fetch_kept(client, request)
         try:
             response = await client.remove_stack(name, volumes=volumes)
         except NotFound:
@@ -201,9 +203,7 @@ async def remove(
         removed.append(name)
         if name in previews:
             warn("It is a preview, so its volumes and variables are deleted too")
-            continue
-        await show_kept_volumes(client, name, purged=volumes)
-        await show_kept_inputs(client, name)
+        show_kept(kept, request)
     if not detach:
         async with reporting_kills(client, removed):
             for name in removed:

@@ -146,7 +146,7 @@ _FILE_VERBS = ("task.stat", "task.read", "task.write", "task.changes")
 RULES: Mapping[str, Rule] = {
     "proxy.logs": _routes,
     **dict.fromkeys(
-        ("image.ls", "image.inspect", "image.history", "system.df", "task.sizes"),
+        ("image.ls", "image.identify", "image.inspect", "image.history", "system.df", "task.sizes"),
         _role_in_any_stack("viewer"),
     ),
     **dict.fromkeys(

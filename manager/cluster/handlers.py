@@ -96,7 +96,7 @@ class ClusterService:
     async def join_tokens(self, request: RotateRequest, peer: Peer) -> JoinTokensResponse:
         if request.worker_token or request.manager_token:
             await self.controller.submit(
-                self.permissions.authorized(peer, lambda tx: self._rotate(tx, request))
+                self.permissions.authorized(peer, lambda tx: self.stage_rotation(tx, request))
             )
         cluster = await self.controller.read_latest(cluster_of)
         worker, manager = self.manager.tokens(cluster)
@@ -104,7 +104,7 @@ class ClusterService:
             worker=worker, manager=manager, addresses=tuple(self.manager.join_addresses())
         )
 
-    def _rotate(self, tx: Transaction, request: RotateRequest) -> None:
+    def stage_rotation(self, tx: Transaction, request: RotateRequest) -> None:
         if tx.view.cluster is not None:
             tx.put(self.manager.rotate(tx.view.cluster, request))
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncGenerator, AsyncIterator, Collection
+from collections.abc import AsyncGenerator, AsyncIterator, Collection, Sequence
 from contextlib import aclosing, asynccontextmanager, nullcontext
 from dataclasses import dataclass, field
 
@@ -11,9 +11,10 @@ from manager.auth.permissions import Permissions
 from manager.control.streams import AgentStreams
 from manager.core.controller import Controller
 from manager.core.staged import Disks
+from manager.images import effects
 from manager.images.inventory import Inventory
 from manager.images.removals import find_only_copies
-from pyswarm.api import NodeCommand, NodeReply
+from pyswarm.api import Effect, NodeCommand, NodeReply
 from pyswarm.api.node_commands import RemoveImages, read
 from pyswarm.transport.rpc import Peer
 
@@ -45,10 +46,19 @@ class ImageRemovals:
         """Return `Disks.removed_images` for a command that is not sent. Raises PermissionDenied as it would."""
         if command.verb != RemoveImages.verb:
             return []
+        await self._authorize(command, peer)
+        return await self._survey(command, await self._find_node(command, peer), ())
+
+    async def describe(self, command: NodeCommand, peer: Peer) -> Sequence[Effect]:
+        """Return the effects of a command that is not sent. Raises PermissionDenied as it would."""
+        await self._authorize(command, peer)
+        node_id = await self._find_node(command, peer)
+        return await effects.describe(self.inventory, self.controller.state.view, node_id, command)
+
+    async def _authorize(self, command: NodeCommand, peer: Peer) -> None:
         await self.controller.read(
             lambda view: command_permissions.authorize(self.permissions.access(view, peer), view, command)
         )
-        return await self._survey(command, await self._find_node(command, peer), ())
 
     @asynccontextmanager
     async def _removing(self, command: NodeCommand, peer: Peer) -> AsyncGenerator[None]:

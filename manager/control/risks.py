@@ -1,4 +1,4 @@
-"""The Control method that tells the risks of writes without making them."""
+"""The Control method that tells the risks and effects of writes without making them."""
 
 from __future__ import annotations
 
@@ -8,34 +8,33 @@ from contextlib import suppress
 from dataclasses import dataclass, replace
 from functools import partial
 
-from manager import risks
-from manager.auth.permissions import Permissions
-from manager.backups.handlers import BackupService
+from manager import effects, risks
 from manager.control.image_removals import ImageRemovals
-from manager.control.objects import ObjectService
+from manager.control.staging import Stager
 from manager.core.controller import Controller
+from manager.core.effects import Draft
+from manager.core.factory import ObjectFactory
 from manager.core.planner import Transaction
 from manager.core.staged import Disks, Staged, list_drained
 from manager.core.state import View
 from manager.core.writes import dry_run
 from manager.mounts.mount_contents import find_contents
 from manager.nodes.disk_survey import DiskSurvey
-from manager.nodes.reboot_requests import stage_reboots
 from manager.nodes.removal_risks import list_removed
-from manager.releases.handlers.deploys import DeployService
-from manager.releases.handlers.revisions import RevisionService
-from manager.stacks.variables import VariableService
-from manager.users import handlers as user_handlers
+from manager.releases import edits
+from manager.releases.handlers.pinning import ImagePinning
 from pyswarm.api import (
     CheckRisksRequest,
     DeployRequest,
+    Effect,
+    NodeCommand,
     RisksResponse,
-    RollbackStackRequest,
     SpecBox,
     WriteBox,
 )
+from pyswarm.api.planned_methods import PLANNED_METHODS
 from pyswarm.errors import Invalid, PyswarmError
-from pyswarm.objects import Node
+from pyswarm.objects import Node, Reason
 from pyswarm.specs import ServiceSpec
 from pyswarm.transport.rpc import Peer
 
@@ -59,45 +58,80 @@ def _has_new_image_for_data(view: View, write: WriteBox) -> bool:
     return False
 
 
+@dataclass(frozen=True, slots=True)
+class _Trial:
+    """What one dry run has shown."""
+
+    risks: tuple[Reason, ...]
+    drafts: Sequence[Draft]
+    drained: Sequence[Node]
+    removed: Sequence[Node]
+
+
 @dataclass(frozen=True)
 class RiskService:
     controller: Controller
-    permissions: Permissions
-    objects: ObjectService
-    deploys: DeployService
-    revisions: RevisionService
-    variables: VariableService
+    factory: ObjectFactory
+    stager: Stager
+    pinning: ImagePinning
     disk_survey: DiskSurvey
     image_removals: ImageRemovals
 
     async def check(self, request: CheckRisksRequest, peer: Peer) -> RisksResponse:
         if len(request.writes) > MAX_WRITES:
             raise Invalid(f"one command can change at most {MAX_WRITES:,} objects")
+        if request.plan and not all(type(write.request) in PLANNED_METHODS for write in request.writes):
+            raise Invalid("one of these writes has no plan: ask only for its risks")
+        request = replace(request, writes=tuple(await self._pin_images(request.writes, peer)))
+        commands = [write.node_command for write in request.writes if write.node_command]
+        removed_images = await self._list_removed_images(commands, peer)
 
-        writes = await self._pin_images(request.writes, peer)
-        removed_images = await self._list_removed_images(writes, peer)
+        async def run(disks: Disks) -> _Trial:
+            disks = replace(disks, removed_images=removed_images)
+            return await self.controller.submit(partial(dry_run, partial(self._try, request, peer, disks)))
 
-        def find(disks: Disks, tx: Transaction) -> tuple[RisksResponse, list[Node], list[Node]]:
-            release, disks = self._stage_all(tx, writes, peer), replace(disks, removed_images=removed_images)
-            deploy = release if isinstance(release, DeployRequest) else None
-            staged = Staged(
-                tx, self.permissions.factory, release.stack if release else "", disks, request=deploy
+        trial = await run(Disks())
+        # The first run has shown which nodes to ask, and that the caller may change them.
+        if trial.drained or trial.removed:
+            trial = await run(await self.disk_survey.take(trial.drained, trial.removed))
+        described = await self._add_sizes(trial.drafts)
+        for command in commands if request.plan else ():
+            described += await self.image_removals.describe(command, peer)
+        return RisksResponse(risks=trial.risks, effects=tuple(described))
+
+    def _try(self, request: CheckRisksRequest, peer: Peer, disks: Disks, tx: Transaction) -> _Trial:
+        writes = self._stage_all(tx, request, peer)
+        releases = [release for write in writes if (release := write.deploy or write.rollback_stack)]
+        removals = [write.remove_stack for write in writes if write.remove_stack]
+        staged = Staged(
+            tx,
+            self.factory,
+            releases[-1].stack if releases else "",
+            disks,
+            request=releases[-1] if releases and isinstance(releases[-1], DeployRequest) else None,
+            purged=[removal.stack for removal in removals if removal.volumes],
+            removed_stacks=[removal.stack for removal in removals],
+        )
+        tx.risks = risks.find(staged)
+        # `ObjectService` records its writes in their stacks' histories, after it has found their risks.
+        if request.plan and any(write.create or write.update or write.remove for write in writes):
+            edits.record_changes(tx, self.factory)
+        drafts = effects.find(staged) if request.plan else ()
+        return _Trial(tx.risks, drafts, list_drained(staged), list_removed(staged))
+
+    async def _add_sizes(self, drafts: Sequence[Draft]) -> list[Effect]:
+        volumes = [draft.sized for draft in drafts if draft.sized]
+        sizes = await self.disk_survey.describe_sizes(volumes) if volumes else {}
+        return [
+            Effect(
+                kind=draft.kind, text=f"{draft.text} ({sizes[draft.sized.id]})" if draft.sized else draft.text
             )
-            return RisksResponse(risks=risks.find(staged)), list_drained(staged), list_removed(staged)
+            for draft in drafts
+        ]
 
-        response, drained, removed = await self.controller.submit(partial(dry_run, partial(find, Disks())))
-        if (
-            drained or removed
-        ):  # the first run has shown which nodes to ask, and that the caller may change them
-            disks = await self.disk_survey.take(drained, removed)
-            response, _, _ = await self.controller.submit(partial(dry_run, partial(find, disks)))
-        return response
-
-    backups: BackupService
-
-    async def _list_removed_images(self, writes: Sequence[WriteBox], peer: Peer) -> list[str]:
+    async def _list_removed_images(self, commands: Sequence[NodeCommand], peer: Peer) -> list[str]:
         images: list[str] = []
-        for command in filter(None, (write.node_command for write in writes)):
+        for command in commands:
             with suppress(PyswarmError):  # the write itself reports this
                 images += await self.image_removals.rehearse(command, peer)
         return images
@@ -113,7 +147,7 @@ class RiskService:
         return pinned
 
     async def _pin(self, write: WriteBox, peer: Peer) -> WriteBox:
-        pinning = self.deploys.pinning
+        pinning = self.pinning
         if write.deploy:
             services, _ = await pinning.pinned_for_deploy(peer, write.deploy)
             return replace(write, deploy=replace(write.deploy, services=tuple(services)))
@@ -124,47 +158,17 @@ class RiskService:
         [spec], _ = await pinning.pinned(peer, _list_specs(write), write.update.resolve_image)
         return replace(write, update=replace(write.update, spec=SpecBox(service=spec)))
 
-    def _stage_all(
-        self, tx: Transaction, writes: Sequence[WriteBox], peer: Peer
-    ) -> DeployRequest | RollbackStackRequest | None:
-        """Stage the writes that would succeed, and return the last that deploys or rolls back a stack, if any."""
-        release = None
-        for write in writes:
+    def _stage_all(self, tx: Transaction, request: CheckRisksRequest, peer: Peer) -> list[WriteBox]:
+        """Stage the writes that would succeed, and return them. For a plan, raise the first error instead."""
+        staged: list[WriteBox] = []
+        for write in request.writes:
             mark = len(tx.changes)
             try:
-                self._stage(tx, write, peer)
-            except PyswarmError:  # the write itself reports this
-                tx.undo(mark)
-                continue
-            release = write.deploy or write.rollback_stack or release
-        return release
-
-    def _stage(self, tx: Transaction, write: WriteBox, peer: Peer) -> None:
-        """Stage a write as its own method would, and raise PermissionDenied unless the caller may make it."""
-        access, mark = self.permissions.begin(tx, peer), len(tx.changes)
-        if write.change_variables:
-            self.variables.stage(tx, write.change_variables, peer)
-            return  # it checks the role itself, because users may not write its records directly
-        if write.create:
-            self.objects.stage_create(tx, write.create, peer)
-        elif write.update:
-            self.objects.stage_update(tx, replace(write.update, version=0), peer)
-        elif write.remove:
-            self.objects.stage_remove(tx, write.remove)
-        elif write.deploy:
-            self.deploys.stage_deploy(tx, replace(write.deploy, dry_run=True), peer)
-        elif write.remove_stack:
-            self.deploys.stage_removal(tx, write.remove_stack, peer)
-        elif write.rollback_stack:
-            self.revisions.stage_rollback(tx, write.rollback_stack, peer)
-        elif write.reboot_nodes:
-            stage_reboots(tx, write.reboot_nodes)
-        elif write.set_up_backups:
-            self.backups.stage(tx, write.set_up_backups, created=False)
-        elif write.save_user:
-            user_handlers.stage_save(tx, write.save_user)
-        elif write.remove_user:
-            user_handlers.stage_removal(tx, write.remove_user)
-        elif write.refill:
-            self.objects.stage_refill(tx, write.refill, peer, is_trial=True)
-        access.authorize(tx.view, tx.changes[mark:])
+                self.stager.stage(tx, write, peer)
+            except PyswarmError:
+                if request.plan:
+                    raise
+                tx.undo(mark)  # the write itself reports this
+            else:
+                staged.append(write)
+        return staged

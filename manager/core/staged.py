@@ -10,7 +10,7 @@ from manager.core.factory import ObjectFactory
 from manager.core.planner import Transaction
 from manager.core.state import View
 from pyswarm.api import DeployRequest
-from pyswarm.objects import Node, NodeReboot, Object, Service, StackRevision, Volume
+from pyswarm.objects import Node, NodeReboot, Object, Preview, Service, StackPreviews, StackRevision, Volume
 from pyswarm.specs import ServiceSpec
 
 ObjectT = TypeVar("ObjectT", bound=Object)
@@ -43,8 +43,10 @@ class Staged:
     """The images that a deploy will build after this dry run."""
     request: DeployRequest | None = None
     """The deploy that the transaction stages, if a client has sent one. It says where the specs' values came from."""
-    purged: str = ""
-    """The stack that the transaction removes with its data, if any."""
+    purged: Collection[str] = ()
+    """The stacks that the transaction removes with their data."""
+    removed_stacks: Collection[str] = ()
+    """The stacks that the transaction removes. Only a plan has them."""
 
     def awaits_build(self, spec: ServiceSpec) -> bool:
         """Return whether an earlier build stands in for the spec's image, which is then judged once it is built."""
@@ -83,6 +85,30 @@ class Staged:
     def updated(self, kind: type[ObjectT]) -> list[tuple[ObjectT, ObjectT]]:
         """Like `changed`, without the objects that are created or deleted."""
         return [(before, after) for before, after in self.changed(kind) if before and after]
+
+    def deleted(self, kind: type[ObjectT]) -> list[ObjectT]:
+        return [before for before, after in self.changed(kind) if before and after is None]
+
+    def before(self, kind: type[ObjectT], id: str) -> ObjectT | None:
+        """Return an object as it was before the transaction."""
+        changes = (
+            before for before, after in self.changed(kind) if (obj := before or after) and obj.id == id
+        )
+        return next(changes, self.view.get(kind, id))
+
+
+def list_removed_services(staged: Staged) -> list[Service]:
+    removed = (new for old, new in staged.updated(Service) if new.pending_delete and not old.pending_delete)
+    return sorted(removed, key=lambda service: service.spec.name)
+
+
+def list_removed_previews(staged: Staged) -> list[Preview]:
+    return [
+        preview
+        for before, after in staged.updated(StackPreviews)
+        for preview in before.active
+        if preview.stack not in {remaining.stack for remaining in after.active}
+    ]
 
 
 def list_drained(staged: Staged) -> list[Node]:

@@ -10,6 +10,7 @@ from manager.cluster.handlers import ClusterService
 from manager.control.image_removals import ImageRemovals
 from manager.control.objects import ObjectService
 from manager.control.risks import RiskService
+from manager.control.staging import Stager
 from manager.domains.certificates.handlers import DomainService
 from manager.domains.dns_records.handlers import DnsService
 from manager.domains.visits import VisitService
@@ -80,9 +81,8 @@ def control_handlers(parts: LeaderParts) -> Handlers:
     variables = VariableService(controller, factory, clock, follower.check_soon)
     backups = BackupService(controller, permissions, factory, dispatcher.broker, parts.info)
     image_removals = ImageRemovals(controller, permissions, parts.inventory, parts.streams)
-    risks = RiskService(
-        controller, permissions, objects, deploys, revisions, variables, disk_survey, image_removals, backups
-    )
+    stager = Stager(permissions, objects, deploys, revisions, variables, backups, git, cluster)
+    risks = RiskService(controller, factory, stager, pinning, disk_survey, image_removals)
     catalog = MomentCatalog(controller, permissions, factory, dispatcher.broker)
     restores = RestoreService(
         controller,

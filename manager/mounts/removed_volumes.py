@@ -17,11 +17,11 @@ def record_removal(tx: Transaction, volume: Volume, *, skips_trash: bool = False
         name=volume.spec.name, volume_id=generation_of(volume).volume_id, at=tx.now, skips_trash=skips_trash
     )
     for node in list(tx.view.nodes()):
-        if _may_have_data(node, volume):
+        if may_have_data(node, volume):
             tx.put(replace(node, removed_volumes=(*node.removed_volumes, removal)))
 
 
-def _may_have_data(node: Node, volume: Volume) -> bool:
+def may_have_data(node: Node, volume: Volume) -> bool:
     if volume.node_id in ("", node.id):  # without a home node, each node may have its own
         return True
     has_copy = any(copy.node_id == node.id for copy in (*volume.copies, *volume.replaced_copies))

@@ -1,18 +1,19 @@
-"""Asks the nodes about their disks, for the risks of a drain or of a node's removal."""
+"""Asks the nodes about their disks, for a plan, and for the risks of a drain or of a node's removal."""
 
 from __future__ import annotations
 
 import asyncio
 import contextlib
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
 from manager.core.controller import Controller
 from manager.core.staged import Disks
 from manager.history.usage_history import UsageHistory
 from manager.images.inventory import Inventory
+from manager.nodes.volume_sizes import describe_sizes
 from pyswarm.api.node_commands import MeasureVolume
-from pyswarm.objects import Node
+from pyswarm.objects import Node, Volume
 from pyswarm.rules.volumes.held_volumes import services_needing
 
 TIMEOUT = 8.0
@@ -38,6 +39,9 @@ class DiskSurvey:
                 for node in removed:
                     disks.only_images[node.id] = await self._list_only_images(node)
         return disks
+
+    async def describe_sizes(self, volumes: Sequence[Volume]) -> Mapping[str, str]:
+        return await describe_sizes(self.inventory, self.controller.state.view, volumes)
 
     async def _measure_volumes(self, node: Node, sizes: dict[str, int]) -> None:
         view = self.controller.state.view

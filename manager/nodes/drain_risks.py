@@ -43,7 +43,7 @@ def find_stranded_services(staged: Staged) -> Iterator[Reason]:
         movable = (task for task in tasks if task.slot and live(task))
         by_service, stopped = group_by(movable, lambda task: task.service_name), set[str]()
         for name, replicas in by_service.items():
-            obstacles = [obstacle for task in replicas if (obstacle := _reserve_place(view, usage, task))]
+            obstacles = [obstacle for task in replicas if (obstacle := reserve_place(view, usage, task))]
             if obstacles:
                 total = sum(map(live, view.tasks_of_service(replicas[0].service_id)))
                 effect = (
@@ -78,7 +78,7 @@ def _find_blocked_dependents(
         yield from _find_blocked_dependents(view, node, set(moving) - blocked, also_stopped)
 
 
-def _reserve_place(view: View, usage: Usage, task: Task) -> str | None:
+def reserve_place(view: View, usage: Usage, task: Task) -> str | None:
     """Count the task in `usage` on the emptiest node that can take it, or return why there is none."""
     if service := view.get(Service, task.service_id):  # a change of placement alone has not replaced the task
         task = replace(task, spec=replace(task.spec, placement=service.spec.task.placement))

@@ -38,4 +38,4 @@ def find_overlapping_runs(staged: Staged) -> Iterator[Reason]:
 
 
 def list_removed(staged: Staged) -> list[Node]:
-    return [before for before, after in staged.changed(Node) if before and after is None]
+    return staged.deleted(Node)

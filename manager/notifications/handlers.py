@@ -68,11 +68,7 @@ class ChannelService:
         return Empty()
 
     async def remove(self, request: ChannelRequest, peer: Peer) -> Empty:
-        def write(tx: Transaction) -> None:
-            tx.delete(_named(tx.view, request.name))
-            incidents.forget_channel(request.name, tx)
-
-        await self.controller.submit(write)
+        await self.controller.submit(lambda tx: stage_removal(tx, request))
         return Empty()
 
     async def test(self, request: ChannelRequest, peer: Peer) -> Empty:
@@ -96,6 +92,11 @@ class ChannelService:
         if failure := attempts.join_failures(outcome.refusal, outcome.error):
             raise Invalid(f"cannot deliver to notification channel {channel.id}: {failure}")
         return Empty()
+
+
+def stage_removal(tx: Transaction, request: ChannelRequest) -> None:
+    tx.delete(_named(tx.view, request.name))
+    incidents.forget_channel(request.name, tx)
 
 
 def _for_clients(channel: Channel) -> Channel:

@@ -230,7 +230,10 @@ def _with_new_spec(
         changed = replace(changed, canary_requests=0, canary_errors=0)
     # Stopping or starting a project's containers makes no version to roll back to.
     is_same_version = is_project_service(spec) and replace(service.spec, stopped=spec.stopped) == spec
-    if not is_same_version:
+    # Nor does starting a scheduled job by hand.
+    as_run = replace(service.spec, task=replace(service.spec.task, force_update=spec.task.force_update))
+    is_run_now = spec.cron is not None and rollback is None and as_run == spec
+    if not (is_same_version or is_run_now):
         changed = _with_previous_spec(changed, service, rolling_back=rollback is not None)
     tx.put(changed)
     return changed

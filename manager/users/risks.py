@@ -18,6 +18,22 @@ MAX_LISTED = 10
 """The most names in one list of a message."""
 
 
+def find_last_admin(staged: Staged) -> Iterator[Reason]:
+    """Find the only administrator who gives up her own role. Nothing delays another person's revocation of it."""
+    users = staged.view.cluster.users if staged.view.cluster else ()
+    for before, _ in list_changed(staged):
+        if before.name == staged.tx.by and _is_admin(before) and not any(map(_is_admin, users)):
+            text = (
+                f"you, {before.name}, are the only administrator, and could not undo this: only root on a manager "
+                "could make a new one. First give another user the admin role"
+            )
+            yield new_risk(RiskCode.LAST_ADMIN_LEAVES, text, user=before.name)
+
+
+def _is_admin(user: User) -> bool:
+    return any(grant.role == "admin" for grant in user.grants)
+
+
 def find_ended_credentials(staged: Staged) -> Iterator[Reason]:
     now = staged.tx.now
     for before, after in _list_revoked(staged):
@@ -34,7 +50,7 @@ def find_ended_credentials(staged: Staged) -> Iterator[Reason]:
 
 
 def find_ended_deploys(staged: Staged) -> Iterator[Reason]:
-    for before, after in _list_changed(staged):
+    for before, after in list_changed(staged):
         ended = _list_deployed_stacks(staged.view, before) - _list_deployed_stacks(staged.view, after)
         for stack in sorted(ended):
             text = (
@@ -66,7 +82,7 @@ def find_known_secrets(staged: Staged) -> Iterator[Reason]:
 def _describe_readable(staged: Staged, user: User) -> Iterator[str]:
     view, factory = staged.view, staged.factory
 
-    is_admin = any(grant.role == "admin" for grant in user.grants)
+    is_admin = _is_admin(user)
     operated = [grant.stack for grant in user.grants if grant.role == "operator"]
 
     def operates(obj: Object) -> bool:
@@ -118,7 +134,7 @@ def _has_role(view: View, user: User, role: PersonRole, obj: Object) -> bool:
     return any(grant.covers(role, name) for grant in user.grants for name in (stack.name, stack.owner))
 
 
-def _list_changed(staged: Staged) -> Iterator[tuple[User, User | None]]:
+def list_changed(staged: Staged) -> Iterator[tuple[User, User | None]]:
     """Yield each changed user as she was, and as she is unless she is removed."""
     for before, after in staged.updated(Cluster):
         remaining = {user.identity: user for user in after.users}
@@ -128,7 +144,7 @@ def _list_changed(staged: Staged) -> Iterator[tuple[User, User | None]]:
 
 
 def _list_revoked(staged: Staged) -> Iterator[tuple[User, User | None]]:
-    return ((before, after) for before, after in _list_changed(staged) if not after or after.id != before.id)
+    return ((before, after) for before, after in list_changed(staged) if not after or after.id != before.id)
 
 
 def _join(names: Iterable[str]) -> str:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from manager.core.staged import Staged
-from pyswarm.identity.stack_names import stack_of
+from pyswarm.identity.stack_names import shared_name, stack_of
 from pyswarm.objects import Reason, StackVariables, Volume
 from pyswarm.rules.volumes.kept_data import is_kept
 from pyswarm.rules.volumes.volume_owners import display_name
@@ -13,15 +13,14 @@ from pyswarm.status.risks import RiskCode, new_risk
 
 
 def find_purged_data(staged: Staged) -> Iterator[Reason]:
-    if not (stack := staged.purged):
-        return
-    volumes = [
-        before
-        for before, after in staged.changed(Volume)
-        if before and not after and stack_of(before) == stack
-    ]
+    for stack in staged.purged:
+        yield from _find_in_stack(staged, stack)
+
+
+def _find_in_stack(staged: Staged, stack: str) -> Iterator[Reason]:
+    volumes = [volume for volume in staged.deleted(Volume) if stack_of(volume) == stack]
     names = ", ".join(sorted(display_name(volume) for volume in volumes if not is_kept(volume)))
-    has_variables = any(before and not after for before, after in staged.changed(StackVariables))
+    has_variables = any(record.id in (stack, shared_name(stack)) for record in staged.deleted(StackVariables))
     parts = (
         names and f"the data in {names}",
         "its checkpoints and kept volumes" if any(map(is_kept, volumes)) else "",

@@ -1,6 +1,8 @@
-"""Messages with which a client learns the risks of its writes before it sends them."""
+"""Messages with which a client learns the risks and effects of its writes before it sends them."""
 
 from __future__ import annotations
+
+from typing import Literal
 
 from pyswarm.api.backups import SetUpBackupsRequest
 from pyswarm.api.control import (
@@ -8,11 +10,15 @@ from pyswarm.api.control import (
     DeployRequest,
     RemoveRequest,
     RemoveStackRequest,
+    RotateRequest,
     UpdateRequest,
 )
+from pyswarm.api.domains import RenewCertificateRequest
+from pyswarm.api.git import ChangeGitRequest
+from pyswarm.api.notifications import ChannelRequest
 from pyswarm.api.reboots import RebootNodesRequest
 from pyswarm.api.refills import RefillRequest
-from pyswarm.api.releases import RollbackStackRequest
+from pyswarm.api.releases import CancelReleaseRequest, RollbackStackRequest
 from pyswarm.api.streams import NodeCommand
 from pyswarm.api.users import RemoveUserRequest, SaveUserRequest
 from pyswarm.api.variables import ChangeVariablesRequest
@@ -39,7 +45,9 @@ Write = (
 )
 """The requests that have `accepted_risks`."""
 
-_FIELDS = {
+EffectKind = Literal["goes", "stays", "pauses", "changes"]
+
+_FIELDS: dict[type, str] = {
     CreateRequest: "create",
     UpdateRequest: "update",
     RemoveRequest: "remove",
@@ -53,6 +61,11 @@ _FIELDS = {
     RemoveUserRequest: "remove_user",
     RefillRequest: "refill",
     NodeCommand: "node_command",
+    ChannelRequest: "remove_channel",
+    ChangeGitRequest: "change_git",
+    RenewCertificateRequest: "renew_certificate",
+    CancelReleaseRequest: "cancel_release",
+    RotateRequest: "rotate_tokens",
 }
 
 
@@ -73,9 +86,18 @@ class WriteBox(Message):
     remove_user: RemoveUserRequest | None = None
     refill: RefillRequest | None = None
     node_command: NodeCommand | None = None
+    remove_channel: ChannelRequest | None = None
+    change_git: ChangeGitRequest | None = None
+    renew_certificate: RenewCertificateRequest | None = None
+    cancel_release: CancelReleaseRequest | None = None
+    rotate_tokens: RotateRequest | None = None
+
+    @property
+    def request(self) -> object:
+        return next(filter(None, (getattr(self, name) for name in _FIELDS.values())), None)
 
     @classmethod
-    def of(cls, write: Write) -> WriteBox:
+    def of(cls, write: object) -> WriteBox:
         return cls(**{_FIELDS[type(write)]: write})  # pyright: ignore[reportArgumentType] - the table pairs them
 
 
@@ -84,8 +106,21 @@ class CheckRisksRequest(Message):
     """Asks for the risks that these writes have together. Nothing changes. A write that would fail is left out."""
 
     writes: tuple[WriteBox, ...] = ()
+    plan: bool = False
+    """Also return their `effects`, with the sizes that the nodes report now. A write that would fail then raises its
+    error. See `planned_methods`."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Effect(Message):
+    """One line of a plan."""
+
+    kind: EffectKind = "changes"
+    text: str = ""
+    """A sentence or noun phrase without a final period, with names in backticks."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RisksResponse(Message):
     risks: tuple[Reason, ...] = ()
+    effects: tuple[Effect, ...] = ()

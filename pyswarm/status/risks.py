@@ -72,6 +72,7 @@ class RiskCode(StrEnum):
     GIT_DEPLOYS_END = "git-deploys-end"
     GIT_DEPLOYS_CONTINUE = "git-deploys-continue"
     SECRETS_KNOWN = "secrets-known"
+    LAST_ADMIN_LEAVES = "last-admin-leaves"
 
 
 ADDED_WRITERS = frozenset({Code.SECOND_WRITER, Code.NEW_SHARED_VOLUME, Code.SECOND_DATABASE_SERVER})
@@ -132,6 +133,8 @@ VERDICTS: Mapping[str, Verdict] = {
     RiskCode.PREVIEW_GETS_VALUES: Verdict.REFUSE,
     # A domain would fail, and its working task may be stopped.
     RiskCode.PORT_CLOSED: Verdict.REFUSE,
+    # No user could undo the change.
+    RiskCode.LAST_ADMIN_LEAVES: Verdict.REFUSE,
     # Sharing uploads is normal, and a removed service's data stays.
     Code.SECOND_WRITER: Verdict.WARN,
     Code.NEW_SHARED_VOLUME: Verdict.WARN,

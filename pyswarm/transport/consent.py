@@ -42,6 +42,8 @@ class Consent:
     """Whether to learn the risks before the first write, so that the user can also decline one that only warns."""
     last_risks: Sequence[Reason] = field(default=(), init=False)
     """The risks of the last write that was made."""
+    reviewed: Sequence[Write] = field(default=(), init=False)
+    """The writes whose risks were looked up last."""
     _told: set[str] = field(default_factory=set[str], init=False)
     """The ids of the risks that the user has seen, and has accepted unless they only warn."""
     _expected: Sequence[Write] = field(default=(), init=False)
@@ -67,14 +69,14 @@ class Consent:
         """Review all the writes of a command together, before the first."""
         self._expected = writes
         if writes and self.checks_first:
-            self.announce(await find(writes))
+            self.announce(await self._find(writes, find))
 
     async def send(
         self, write: WriteT, call: Callable[[WriteT], Awaitable[AnswerT]], find: FindRisks
     ) -> AnswerT:
         """Make a write with `call`. Raises Unconfirmed if the leader refuses it, and the user cannot be asked."""
         if self.checks_first and not self._has_checked:
-            self.announce(await find([write]))
+            self.announce(await self._find([write], find))
         own = write.accepted_risks or ()
         while True:
             try:
@@ -88,9 +90,13 @@ class Consent:
             self._warn(self.last_risks)
         return answer
 
+    async def _find(self, writes: Sequence[Write], find: FindRisks) -> Sequence[Reason]:
+        self.reviewed = writes
+        return await find(writes)
+
     async def _review_refused(self, write: Write, find: FindRisks) -> bool:
         """Review the risks of a write that the leader has refused, and return whether more is accepted now."""
-        known, risks = len(self._told), await find([write])
+        known, risks = len(self._told), await self._find([write], find)
         # A risk that the command's other writes remove again is not part of its effect.
         self._review(await find([*self._expected, write]) if len(self._expected) > 1 else risks)
         self.record_answer(risks)

@@ -2297,7 +2297,7 @@ class CopyVolumesRequest(_message.Message):
     def __init__(self, scratch: _Optional[_Mapping[str, str]] = ...) -> None: ...
 
 class WriteBox(_message.Message):
-    __slots__ = ("create", "update", "remove", "deploy", "remove_stack", "rollback_stack", "change_variables", "reboot_nodes", "set_up_backups", "save_user", "remove_user", "refill", "node_command")
+    __slots__ = ("create", "update", "remove", "deploy", "remove_stack", "rollback_stack", "change_variables", "reboot_nodes", "set_up_backups", "save_user", "remove_user", "refill", "node_command", "remove_channel", "change_git", "renew_certificate", "cancel_release", "rotate_tokens")
     CREATE_FIELD_NUMBER: _ClassVar[int]
     UPDATE_FIELD_NUMBER: _ClassVar[int]
     REMOVE_FIELD_NUMBER: _ClassVar[int]
@@ -2311,6 +2311,11 @@ class WriteBox(_message.Message):
     REMOVE_USER_FIELD_NUMBER: _ClassVar[int]
     REFILL_FIELD_NUMBER: _ClassVar[int]
     NODE_COMMAND_FIELD_NUMBER: _ClassVar[int]
+    REMOVE_CHANNEL_FIELD_NUMBER: _ClassVar[int]
+    CHANGE_GIT_FIELD_NUMBER: _ClassVar[int]
+    RENEW_CERTIFICATE_FIELD_NUMBER: _ClassVar[int]
+    CANCEL_RELEASE_FIELD_NUMBER: _ClassVar[int]
+    ROTATE_TOKENS_FIELD_NUMBER: _ClassVar[int]
     create: CreateRequest
     update: UpdateRequest
     remove: RemoveRequest
@@ -2324,19 +2329,36 @@ class WriteBox(_message.Message):
     remove_user: RemoveUserRequest
     refill: RefillRequest
     node_command: NodeCommand
-    def __init__(self, create: _Optional[_Union[CreateRequest, _Mapping]] = ..., update: _Optional[_Union[UpdateRequest, _Mapping]] = ..., remove: _Optional[_Union[RemoveRequest, _Mapping]] = ..., deploy: _Optional[_Union[DeployRequest, _Mapping]] = ..., remove_stack: _Optional[_Union[RemoveStackRequest, _Mapping]] = ..., rollback_stack: _Optional[_Union[RollbackStackRequest, _Mapping]] = ..., change_variables: _Optional[_Union[ChangeVariablesRequest, _Mapping]] = ..., reboot_nodes: _Optional[_Union[RebootNodesRequest, _Mapping]] = ..., set_up_backups: _Optional[_Union[SetUpBackupsRequest, _Mapping]] = ..., save_user: _Optional[_Union[SaveUserRequest, _Mapping]] = ..., remove_user: _Optional[_Union[RemoveUserRequest, _Mapping]] = ..., refill: _Optional[_Union[RefillRequest, _Mapping]] = ..., node_command: _Optional[_Union[NodeCommand, _Mapping]] = ...) -> None: ...
+    remove_channel: ChannelRequest
+    change_git: ChangeGitRequest
+    renew_certificate: RenewCertificateRequest
+    cancel_release: CancelReleaseRequest
+    rotate_tokens: RotateRequest
+    def __init__(self, create: _Optional[_Union[CreateRequest, _Mapping]] = ..., update: _Optional[_Union[UpdateRequest, _Mapping]] = ..., remove: _Optional[_Union[RemoveRequest, _Mapping]] = ..., deploy: _Optional[_Union[DeployRequest, _Mapping]] = ..., remove_stack: _Optional[_Union[RemoveStackRequest, _Mapping]] = ..., rollback_stack: _Optional[_Union[RollbackStackRequest, _Mapping]] = ..., change_variables: _Optional[_Union[ChangeVariablesRequest, _Mapping]] = ..., reboot_nodes: _Optional[_Union[RebootNodesRequest, _Mapping]] = ..., set_up_backups: _Optional[_Union[SetUpBackupsRequest, _Mapping]] = ..., save_user: _Optional[_Union[SaveUserRequest, _Mapping]] = ..., remove_user: _Optional[_Union[RemoveUserRequest, _Mapping]] = ..., refill: _Optional[_Union[RefillRequest, _Mapping]] = ..., node_command: _Optional[_Union[NodeCommand, _Mapping]] = ..., remove_channel: _Optional[_Union[ChannelRequest, _Mapping]] = ..., change_git: _Optional[_Union[ChangeGitRequest, _Mapping]] = ..., renew_certificate: _Optional[_Union[RenewCertificateRequest, _Mapping]] = ..., cancel_release: _Optional[_Union[CancelReleaseRequest, _Mapping]] = ..., rotate_tokens: _Optional[_Union[RotateRequest, _Mapping]] = ...) -> None: ...
 
 class CheckRisksRequest(_message.Message):
-    __slots__ = ("writes",)
+    __slots__ = ("writes", "plan")
     WRITES_FIELD_NUMBER: _ClassVar[int]
+    PLAN_FIELD_NUMBER: _ClassVar[int]
     writes: _containers.RepeatedCompositeFieldContainer[WriteBox]
-    def __init__(self, writes: _Optional[_Iterable[_Union[WriteBox, _Mapping]]] = ...) -> None: ...
+    plan: bool
+    def __init__(self, writes: _Optional[_Iterable[_Union[WriteBox, _Mapping]]] = ..., plan: _Optional[bool] = ...) -> None: ...
+
+class Effect(_message.Message):
+    __slots__ = ("kind", "text")
+    KIND_FIELD_NUMBER: _ClassVar[int]
+    TEXT_FIELD_NUMBER: _ClassVar[int]
+    kind: str
+    text: str
+    def __init__(self, kind: _Optional[str] = ..., text: _Optional[str] = ...) -> None: ...
 
 class RisksResponse(_message.Message):
-    __slots__ = ("risks",)
+    __slots__ = ("risks", "effects")
     RISKS_FIELD_NUMBER: _ClassVar[int]
+    EFFECTS_FIELD_NUMBER: _ClassVar[int]
     risks: _containers.RepeatedCompositeFieldContainer[_objects_pb2.Reason]
-    def __init__(self, risks: _Optional[_Iterable[_Union[_objects_pb2.Reason, _Mapping]]] = ...) -> None: ...
+    effects: _containers.RepeatedCompositeFieldContainer[Effect]
+    def __init__(self, risks: _Optional[_Iterable[_Union[_objects_pb2.Reason, _Mapping]]] = ..., effects: _Optional[_Iterable[_Union[Effect, _Mapping]]] = ...) -> None: ...
 
 class ConfirmRoutesResponse(_message.Message):
     __slots__ = ("unconfirmed",)

@@ -27,6 +27,7 @@ from pyswarm.objects import (
     Service,
     TaskState,
     TaskStatus,
+    User,
     Volume,
 )
 from pyswarm.plumbing.clock import SystemClock
@@ -345,6 +346,29 @@ async def test_a_restore_names_a_removed_member_of_the_backup(cluster, monkeypat
     )
     async with cluster("operator", back_up_with_log) as world:
         assert row.text in await client(world, row, monkeypatch)
+
+
+async def test_the_only_administrator_is_asked_before_she_gives_up_her_role(tmp_path, monkeypatch):
+    ann, bob = (User(id=name, name=name, grants=(Grant(role="admin"),)) for name in ("ann", "bob"))
+    monkeypatch.setattr("tests.unit.cli_manager.identify_local", lambda _: Peer("user", "ann"))
+    async with web_client_over(tmp_path, Cluster(id="c" * 25, users=(ann, bob))) as ui:
+        lowering = {"name": "ann", "roles": "viewer"}
+        assert (await ui("POST", "/api/users?plan=1", lowering))["risks"] == []
+        await ui("POST", "/api/users", {"name": "bob", "roles": "viewer"})
+        for request in (("POST", "/api/users", lowering), ("DELETE", "/api/users/ann")):
+            assert (await ui(*request, status=409))["risks"][0]["name"] == "last-admin-leaves"
+        command = ("user", "update", "--role", "viewer", "ann")
+        assert "--accept last-admin-leaves" in (await asyncio.to_thread(ui.manager, *command, code=1)).stderr
+        await asyncio.to_thread(ui.manager, *command, "--accept", "last-admin-leaves")
+
+
+async def test_deleting_a_stacks_data_is_asked_about_on_a_terminal(cluster, monkeypatch):
+    row = Row("loses for good: the data in shop_data", "stack rm -d --volumes shop", ())
+    async with cluster() as world:
+        at_terminal(monkeypatch)
+        assert row.text in await run(world, row, input="n\n", code=130)
+        await run(world, row, input="y\n")
+        assert volume(world.manager) is None
 
 
 @pytest.mark.parametrize("client", [in_terminal, in_browser])

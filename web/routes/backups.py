@@ -12,10 +12,11 @@ from pyswarm.objects import Volume
 from pyswarm.operations.backups import events
 from pyswarm.operations.backups.on_request import back_up_cluster, back_up_volume
 from pyswarm.operations.backups.setup import set_up_backups
-from pyswarm.operations.backups.volume_restore import list_backups, restore_volume
+from pyswarm.operations.backups.volume_restore import list_backups, restore_volume, start_restore
 from pyswarm.operations.backups.wording import amount, describe
 from pyswarm.plumbing.concurrency import run_concurrently, until_first
 from pyswarm.specs import DataBackupSpec
+from web.consent import asks_for_plan
 from web.forms import Form
 from web.request import Call, Route, json_response
 
@@ -98,6 +99,8 @@ async def restore(call: Call) -> web.StreamResponse:
     volume, backup, only = await call.get_object(Volume), call.text("backup"), call.text("only") == "true"
     if not backup:
         raise Invalid("choose a backup")
+    if asks_for_plan(call.request):  # this ends the request, which is then no WebSocket
+        await start_restore(call.client, volume, backup, "", only=only)
 
     async def work(note: events.OnEvent) -> Iterable[object]:
         restored = await restore_volume(call.client, volume, note, backup=backup, only=only, clock=call.clock)

@@ -2,32 +2,25 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterable
 
 from aiohttp import web
 
-from pyswarm.api.node_commands import ListImages, PruneImages, PullImage, RemoveImages
+from pyswarm.api.node_commands import IdentifyImages, ListImages, PruneImages, PullImage, RemoveImages
 from pyswarm.errors import Invalid
-from pyswarm.images.references import familiar, tagged
 from pyswarm.objects import Node, TaskState
 from pyswarm.plumbing.concurrency import run_concurrently, until_first
 from pyswarm.remote.node_client import ask, remove_images
+from pyswarm.rules.backups.image_rules import images_of
 from web.request import Call, Route, json_response
 
 PROGRESS_PERIOD = 0.25
 """Seconds between two progress messages of a pull."""
 
 
-def _is_image(reference: str, tags: Sequence[str], digests: Sequence[str]) -> bool:
-    """Return whether a task's image reference means the image with these names. A digest decides if both have one."""
-    name, _, digest = reference.partition("@")
-    if digest and digests:
-        return any(each.endswith(digest) for each in digests)
-    return familiar(tagged(name)) in map(familiar, tags)
-
-
 async def images(call: Call) -> web.StreamResponse:
-    """List a node's images, each with the other nodes on which a task runs it."""
+    """List a node's images, each with the ids of the services that name it, even at 0 replicas, and of the other nodes
+    on which a task runs it."""
     node = await call.get_object(Node)
     found = await ask(call.client, ListImages(), node=node.id)
     running = {
@@ -35,24 +28,30 @@ async def images(call: Call) -> web.StreamResponse:
         for task in await call.client.tasks()
         if task.status.state == TaskState.RUNNING and task.node_id != node.id
     }
+    named = {
+        (name, service.id) for service in await call.client.services() for name in images_of(service.spec)
+    }
+    references = {*(image["Id"] for image in found), *(name for name, _ in running | named)}
+    aliases = await ask(call.client, IdentifyImages(references=tuple(sorted(references))), node=node.id)
+
+    def select_users(image_id: str, users: Iterable[tuple[str, str]]) -> list[str]:
+        return sorted(
+            {id for name, id in users if name in aliases and aliases[name] == aliases.get(image_id)}
+        )
+
     return json_response(
         [
             {
-                "id": each["Id"],
-                "tags": each.get("RepoTags") or [],
-                "digests": each.get("RepoDigests") or [],
-                "created": each.get("Created", 0),
-                "size": each.get("Size", 0),
-                "containers": each.get("Containers", 0),
-                "other_nodes": sorted(
-                    {
-                        node_id
-                        for image, node_id in running
-                        if _is_image(image, each.get("RepoTags") or [], each.get("RepoDigests") or [])
-                    }
-                ),
+                "id": image["Id"],
+                "tags": image.get("RepoTags") or [],
+                "digests": image.get("RepoDigests") or [],
+                "created": image.get("Created", 0),
+                "size": image.get("Size", 0),
+                "containers": image.get("Containers", 0),
+                "services": select_users(image["Id"], named),
+                "other_nodes": select_users(image["Id"], running),
             }
-            for each in found
+            for image in found
         ]
     )
 

@@ -7,7 +7,7 @@ from typing import Any, cast
 
 from aiohttp import web
 
-from pyswarm.api import JoinTokensResponse, RemoveRequest, RotateRequest
+from pyswarm.api import JoinTokensResponse, RotateRequest
 from pyswarm.api.node_commands import DescribeProgram, DiskUse
 from pyswarm.errors import Invalid
 from pyswarm.objects import Node
@@ -19,7 +19,6 @@ from pyswarm.rules.networks.encryption import plain_text_reminder
 from pyswarm.rules.networks.peer_paths import PathMap
 from pyswarm.rules.nodes.joining import join_command
 from pyswarm.status.wording import advice
-from web.consent import describe_risks
 from web.request import Call, Route, json_response
 
 MAX_PATHS = 200
@@ -64,13 +63,6 @@ async def set_labels(call: Call) -> web.StreamResponse:
     if not all(key.strip() and isinstance(value, str) for key, value in labels.items()):
         raise Invalid("each label needs a name and a string value")
     return await _change(call, labels=labels)
-
-
-async def removal(call: Call) -> web.StreamResponse:
-    """Return the risks of removing a node, so that one dialog can ask about the removal and about them."""
-    request = RemoveRequest(kind="node", ref=(await call.get_object(Node)).id, force=True)
-    risks = await call.client.check_risks([request])
-    return json_response({"warnings": [risk.text for risk in risks], "risks": describe_risks(risks)})
 
 
 async def remove(call: Call) -> web.StreamResponse:
@@ -155,7 +147,6 @@ ROUTES = (
     Route("POST", "/api/nodes/{id}/reboot", reboot, needs="admin"),
     Route("POST", "/api/nodes/{id}/role", set_role, needs="admin"),
     Route("POST", "/api/nodes/{id}/labels", set_labels, needs="admin"),
-    Route("GET", "/api/nodes/{id}/removal", removal, needs="admin"),
     Route("DELETE", "/api/nodes/{id}", remove, needs="admin"),
     Route("GET", "/api/nodes/{id}/disk", disk),
     Route("GET", "/api/nodes/{id}/upgrade", upgrade, needs="admin"),

@@ -9,6 +9,7 @@ from aiohttp import web
 from pyswarm.errors import Invalid
 from pyswarm.objects import Service
 from pyswarm.operations.restarting import restart_service, run_job
+from pyswarm.rules.services.scaling_notes import note_on_scaling
 from pyswarm.specs import IMAGE_LABEL, ServiceSpec, with_container
 from web.request import Call, Route, json_response
 
@@ -35,7 +36,9 @@ async def scale(call: Call) -> web.StreamResponse:
         mode = replace(mode, total_completions=count)
     else:
         raise Invalid(f"{found.spec.name} is a global service and cannot be scaled")
-    return await _change(call, found, replace(found.spec, mode=mode))
+    changed = await call.client.update(found, spec := replace(found.spec, mode=mode), resolve_image="never")
+    note = note_on_scaling(spec)
+    return json_response({"id": changed.id, **({"note": f"{note}."} if note else {})})
 
 
 async def update_image(call: Call) -> web.StreamResponse:

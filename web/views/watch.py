@@ -46,6 +46,7 @@ from web.views.databases import describe_database
 from web.views.fixes import Fix
 from web.views.serialize import brief
 from web.views.stack_summaries import Releases, StackSummaries
+from web.views.volume_uses import describe_use
 
 log = logging.getLogger(__name__)
 
@@ -90,6 +91,8 @@ class Status:
     paths_down: int = 0
     """The number of a node's paths that are down."""
     database: Mapping[str, object] | None = None
+    use: Mapping[str, object] | None = None
+    """A volume's `display_name`, `services` and `is_kept`."""
 
 
 class Viewer:
@@ -336,6 +339,12 @@ class Watch:
     def _apply(self, event: EventMessage) -> None:
         obj = unbox(event.object)
         kind = kind_of(obj)
+        if isinstance(obj, Service):
+            before = cast("Service | None", self._objects.get(kind, {}).get(obj.id))
+            if event.action == "remove" or before is None or before.spec.task != obj.spec.task:
+                self._mark_stale(
+                    {("volume", id) for id in self._objects.get("volume", {})}
+                )  # for their users
         if event.action == "remove":
             self._objects.get(kind, {}).pop(obj.id, None)
             self._statuses.pop((kind, obj.id), None)
@@ -436,12 +445,14 @@ class Watch:
 
     def _volume_status(self, volume: Volume) -> Status:
         answer = explanations.volume(self._with_settings(volume), self._cluster(()))
+        services = cast("dict[str, Service]", self._objects.get("service", {})).values()
         progress = {"step": MOVE_STEPS.get(volume.move.phase, volume.move.phase)} if volume.move else None
         return Status(
             progress,
             None if answer.well else answer,
             fixes.for_volume(volume, answer.health),
             fingerprint=dismissal.for_volume(answer.health),
+            use=describe_use(volume, services, self._tasks),
         )
 
     def _node_status(self, node: Node, tasks: Sequence[Task]) -> Status:
@@ -501,7 +512,7 @@ def _serialize_status(status: Status | None) -> dict[str, Any] | None:
     """Serialize a status; None for a removed object."""
     if status is None:
         return None
-    found: dict[str, Any] = {}
+    found: dict[str, Any] = dict(status.use or {})
     if status.progress is not None:
         found["progress"] = {name: value for name, value in status.progress.items() if value}
     if status.summary is not None:

@@ -43,22 +43,22 @@ class DomainService:
 
     async def renew_certificate(self, request: RenewCertificateRequest, peer: Peer) -> Empty:
         """Order a host's certificate now. The caller must be an operator of a service with that host."""
-
-        def renew(tx: Transaction) -> None:
-            access = access_of(tx.view, peer, tx.now)
-            seen = {
-                route.host: (service, route)
-                for service, route in certificate_sources.routes(tx.view)
-                if access.sees(service)
-            }
-            if request.host not in seen:
-                raise NoSuchObject("domain", request.host, did_you_mean(request.host, seen))
-            service, route = seen[request.host]
-            access.authorize_owner(service)
-            record = tx.view.get(Certificate, certificate_sources.certified_name(tx.view, service, route))
-            if record is None or record.unused:
-                raise Invalid(f"{request.host} has no certificate, because its routes have `tls: off`")
-            tx.put(schedule.renewing_now(record))
-
-        await self.controller.submit(renew)
+        await self.controller.submit(lambda tx: stage_renewal(tx, request, peer))
         return Empty()
+
+
+def stage_renewal(tx: Transaction, request: RenewCertificateRequest, peer: Peer) -> None:
+    access = access_of(tx.view, peer, tx.now)
+    seen = {
+        route.host: (service, route)
+        for service, route in certificate_sources.routes(tx.view)
+        if access.sees(service)
+    }
+    if request.host not in seen:
+        raise NoSuchObject("domain", request.host, did_you_mean(request.host, seen))
+    service, route = seen[request.host]
+    access.authorize_owner(service)
+    record = tx.view.get(Certificate, certificate_sources.certified_name(tx.view, service, route))
+    if record is None or record.unused:
+        raise Invalid(f"{request.host} has no certificate, because its routes have `tls: off`")
+    tx.put(schedule.renewing_now(record))

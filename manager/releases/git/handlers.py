@@ -176,43 +176,43 @@ class GitService:
         return source
 
     async def change(self, request: ChangeGitRequest, peer: Peer) -> Empty:
-        def write(tx: Transaction) -> None:
-            source = self._own_source(tx, request.stack, peer)
-            if request.action == "disconnect":
-                variables.detach(tx, self.factory, request.stack)
-                tx.delete(source)
-                previews.forget_branches(tx, request.stack)
-            elif request.action == "deploy":
-                user = access_of(tx.view, peer, tx.now).name
-                # A running fetch or build may have an older commit, so it ends and the request gets its own.
-                tx.put(
-                    replace(
-                        sources.idle(source),
-                        cancellations=source.cancellations + 1,
-                        requested=True,
-                        requested_by=user,
-                        keep_changes=request.keep_changes,
-                        accepted_risks=request.accepted_risks,
-                        trouble="",
-                    )
-                )
-            elif not CHOOSES_REPOSITORY.holds(tx.view.stack(request.stack).kind):
-                raise Invalid(
-                    f"a preview follows its branch for as long as --previews of stack {source.preview_of} matches it"
-                )
-            elif not source.settings.follow:
-                raise Invalid(
-                    f"stack {request.stack} does not follow its repository (new commits are not deployed "
-                    "automatically): deploy it with --follow"
-                )
-            elif request.action == "pause":
-                tx.put(replace(sources.idle(source), paused=True))
-            else:
-                tx.put(replace(source, paused=False))
-
-        await self.controller.submit(write)
+        await self.controller.submit(lambda tx: self.stage_change(tx, request, peer))
         self.follower.check_soon(request.stack)
         return Empty()
+
+    def stage_change(self, tx: Transaction, request: ChangeGitRequest, peer: Peer) -> None:
+        source = self._own_source(tx, request.stack, peer)
+        if request.action == "disconnect":
+            variables.detach(tx, self.factory, request.stack)
+            tx.delete(source)
+            previews.forget_branches(tx, request.stack)
+        elif request.action == "deploy":
+            user = access_of(tx.view, peer, tx.now).name
+            # A running fetch or build may have an older commit, so it ends and the request gets its own.
+            tx.put(
+                replace(
+                    sources.idle(source),
+                    cancellations=source.cancellations + 1,
+                    requested=True,
+                    requested_by=user,
+                    keep_changes=request.keep_changes,
+                    accepted_risks=request.accepted_risks,
+                    trouble="",
+                )
+            )
+        elif not CHOOSES_REPOSITORY.holds(tx.view.stack(request.stack).kind):
+            raise Invalid(
+                f"a preview follows its branch for as long as --previews of stack {source.preview_of} matches it"
+            )
+        elif not source.settings.follow:
+            raise Invalid(
+                f"stack {request.stack} does not follow its repository (new commits are not deployed "
+                "automatically): deploy it with --follow"
+            )
+        elif request.action == "pause":
+            tx.put(replace(sources.idle(source), paused=True))
+        else:
+            tx.put(replace(source, paused=False))
 
     async def webhook_key(self, request: GitWebhookKeyRequest, peer: Peer) -> GitWebhookKeyResponse:
         def read_or_rotate(tx: Transaction) -> bytes:

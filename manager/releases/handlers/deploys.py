@@ -183,7 +183,7 @@ class DeployService:
         def remove(tx: Transaction) -> DeployResponse:
             response = self.stage_removal(tx, request, peer)
             return risks.add_to_response(
-                Staged(tx, self.factory, purged=request.stack if request.volumes else ""), response
+                Staged(tx, self.factory, purged=[request.stack] if request.volumes else ()), response
             )
 
         mutation = self.permissions.authorized(peer, remove, request.accepted_risks)

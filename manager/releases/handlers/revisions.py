@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable, Collection
 from dataclasses import dataclass, replace
 from functools import partial
 
@@ -121,15 +122,6 @@ class RevisionService:
         ]
 
     async def cancel_release(self, request: CancelReleaseRequest, peer: Peer) -> DeployResponse:
-        def cancel(tx: Transaction) -> DeployResponse:
-            access = self.permissions.access(tx.view, peer)
-            access.authorize_stack(tx.view, DeployRequest(stack=request.stack))
-            has_revision = any(map(in_progress, tx.view.revisions(request.stack)))
-            if not has_revision and self.follower.cancel(tx, request.stack, access.name):
-                return DeployResponse()
-            keep_output(tx)
-            return steps.cancel(tx, self.factory, request.stack, access, lost_images)
-
         await self.controller.read(
             lambda view: self.permissions.access(view, peer).authorize_stack(
                 view, DeployRequest(stack=request.stack)
@@ -140,5 +132,23 @@ class RevisionService:
         lost_images = await self.inventory.lost_images(
             lambda tx: steps.cancel(tx, self.factory, request.stack, self.permissions.access(tx.view, peer))
         )
-        mutation = self.permissions.authorized(peer, cancel)
+        mutation = self.permissions.authorized(
+            peer, lambda tx: self.stage_cancel(tx, request, peer, keep_output, lost_images)
+        )
         return with_all_warnings(await when_free(self.controller, self.clock, mutation))
+
+    def stage_cancel(
+        self,
+        tx: Transaction,
+        request: CancelReleaseRequest,
+        peer: Peer,
+        keep_output: Callable[[Transaction], object] = lambda _: None,
+        lost_images: Collection[str] = (),
+    ) -> DeployResponse:
+        access = self.permissions.access(tx.view, peer)
+        access.authorize_stack(tx.view, DeployRequest(stack=request.stack))
+        has_revision = any(map(in_progress, tx.view.revisions(request.stack)))
+        if not has_revision and self.follower.cancel(tx, request.stack, access.name):
+            return DeployResponse()
+        keep_output(tx)
+        return steps.cancel(tx, self.factory, request.stack, access, lost_images)

@@ -7,8 +7,9 @@ delete.
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 
+from pyswarm.api import Effect
 from pyswarm.errors import Conflict
 from pyswarm.identity.workloads import STAYS_WITH_NODE_PATHS, SWARM, keeps_anonymous_volumes, workload_of
 from pyswarm.objects import SLOT_OF_LABEL, Node, NodeState, Reason, Service, Task, Volume, volume_name
@@ -238,30 +239,50 @@ def drain_notices(
             )
     if summary := kept_data.summarize(kept_volumes, kept_data.find_expiries(volumes, services, nodes)):
         notices.append(f"kept data stays on {host}: {summary}")
+    return notices + [effect.text for effect in describe_left_paths(node, volumes, services, tasks)]
+
+
+def describe_left_paths(
+    node: Node, volumes: Sequence[Volume], services: Iterable[Service], tasks: Sequence[Task]
+) -> Iterator[Effect]:
+    """Say what a drain does to the data that a node's `tasks` have outside the cluster's volumes."""
+    host = node.description.hostname
     for service in services:
+        name = service.spec.name
         service_tasks = [task for task in tasks if task.service_id == service.id and wanted(task)]
-        kept = keeps_anonymous_volumes(service.spec)
-        if service_tasks and not kept and (paths := anonymous_paths(service.spec, service_tasks)):
-            notices.append(
-                f"{service.spec.name} leaves its anonymous volume at {', '.join(paths)} in the trash of {host} "
+        if not service_tasks:
+            continue
+        if not keeps_anonymous_volumes(service.spec) and (
+            paths := anonymous_paths(service.spec, service_tasks)
+        ):
+            text = (
+                f"{name} leaves its anonymous volume at {', '.join(paths)} in the trash of {host} "
                 "(`pyswarm volume trash`)"
             )
-        pinned = [path for path, ids in recorded_nodes(service.spec.labels).items() if set(ids) == {node.id}]
-        if service_tasks and (pinned := pinned or tying_paths(service, volumes)):
-            notices.append(
-                f"{service.spec.name} cannot run until {host}, which has {', '.join(pinned)}, is active"
+            yield Effect(kind="goes", text=text)
+        if pinned := list_pinning_paths(service, node, volumes):
+            yield Effect(
+                kind="pauses",
+                text=f"{name} cannot run until {host}, which has {', '.join(pinned)}, is active",
             )
-        elif service_tasks and (paths := bound_paths(service.spec) + device_paths(service.spec, volumes)):
-            notices.append(
-                f"{service.spec.name} leaves {', '.join(paths)} behind on {host}, and starts with another node's "
-                "directory, which may be empty"
+        elif paths := bound_paths(service.spec) + device_paths(service.spec, volumes):
+            text = (
+                f"{name} leaves {', '.join(paths)} behind on {host}, and starts with another node's directory, which "
+                "may be empty"
             )
-        if service_tasks and (paths := _per_node_project_paths(service, volumes)):
-            notices.append(
-                f"{service.spec.name} leaves any changes that it made to {', '.join(paths)} behind on {host}. "
-                "With `x-pyswarm: {per_node: false}` on a mount, its changes move with the service"
+            yield Effect(kind="changes", text=text)
+        if paths := _per_node_project_paths(service, volumes):
+            text = (
+                f"{name} leaves any changes that it made to {', '.join(paths)} behind on {host}. With "
+                "`x-pyswarm: {per_node: false}` on a mount, its changes move with the service"
             )
-    return notices
+            yield Effect(kind="changes", text=text)
+
+
+def list_pinning_paths(service: Service, node: Node, volumes: Sequence[Volume]) -> list[str]:
+    """Return the directories that keep a service, which runs on this node, from running on any other."""
+    pinned = [path for path, ids in recorded_nodes(service.spec.labels).items() if set(ids) == {node.id}]
+    return pinned or tying_paths(service, volumes)
 
 
 def _per_node_project_paths(service: Service, volumes: Iterable[Volume]) -> list[str]:

@@ -252,4 +252,9 @@ def _writes(service: ServiceSpec, name: str) -> bool:
 def _on_every_node(spec: VolumeSpec) -> bool:
     if spec.per_node is not None:
         return spec.per_node
+    return mounts_device(spec)
+
+
+def mounts_device(spec: VolumeSpec) -> bool:
+    """Return whether the volume only mounts something else, such as a share or a node's directory."""
     return bool(spec.driver.options.get("device") or spec.driver.options.get("type"))

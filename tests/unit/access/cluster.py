@@ -61,6 +61,8 @@ AGENT_READS = {
     ],
     "volume.copies": [],
     "image.ls": [],
+    "image.identify": {},
+    "volume.measure": 1,
     "image.inspect": {
         "Id": "sha256:" + "1" * 64,
         "Config": {"Cmd": ["sh"]},
@@ -72,8 +74,8 @@ AGENT_READS = {
     "task.sizes": {},
 }
 OLD_IMAGE = "removed-service:1"
-LOOK_UPS = {*AGENT_READS, "image.resolve", "logs"}
-"""The commands that a route may send before it is refused, because the caller could also send them directly."""
+LOOK_UPS = {*AGENT_READS, "image.resolve", "image.locate", "logs"}
+"""The commands that a route may send before it is refused, because they only read."""
 
 
 def service(name="shop_web", replicas=1, **container):

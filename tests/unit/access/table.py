@@ -230,7 +230,7 @@ ADMIN_VERBS = """
     backup.check
     docker.bind-compare docker.call docker.image docker.secret docker.volume-compare docker.volume-export
     docker.volume-import docker.volume-swap
-    image.backup image.identify image.prefetch image.restore
+    image.backup image.prefetch image.restore
     image.build_in_sandbox image.collect image.ensure image.import image.load image.locate image.send image.tag
     logs.forget
     node.doctor node.judge node.probe node.program node.reboot node.repair node.settings node.take node.upgrade
@@ -245,6 +245,7 @@ ADMIN_VERBS = """
 VERBS = (
     *(Verb("- - - - + - -", verb, TASK | VOLUME) for verb in ADMIN_VERBS.split()),
     Verb("+ + + + + - -", "image.ls"),
+    Verb("+ + + + + - -", "image.identify"),
     Verb("+ + + + + - -", "image.inspect", {"name": IMAGE}),
     Verb("+ + + + + - -", "image.history", {"name": IMAGE}),
     Verb("+ + + + + - -", "system.df"),
@@ -530,7 +531,6 @@ WEB = (
     Web("- - - - + - -", "POST /api/nodes/$node/reboot?accepted=$reboot_risk"),
     Web("- - - - + - -", "POST /api/nodes/$worker/role", {"role": "worker"}),
     Web("- - - - + - -", "POST /api/nodes/$worker/labels", {"labels": {"a": "b"}}),
-    Web("- - - - + - -", "GET /api/nodes/$worker/removal"),
     Web("- - - - + - -", "DELETE /api/nodes/$worker?force=1"),
     Web("- - - - + - -", "GET /api/join"),
     Web("- - - - + - -", "POST /api/join/rotate"),

@@ -2,6 +2,7 @@
 
 import base64
 import re
+from dataclasses import replace
 
 import pytest
 import pytest_asyncio
@@ -14,6 +15,7 @@ from tests.unit.access.requests import CALLERS, ERROR, NOT_FOUND, OK, REFUSED, a
 pytestmark = [pytest.mark.asyncio(loop_scope="module"), pytest.mark.needs("git")]
 
 CONFIDENTIAL = (SECRET, base64.b64encode(SECRET.encode()).decode(), VARIABLE)
+OUTSIDE_OF_SESSIONS = ("/api/session", "/api/visit")
 
 
 @pytest_asyncio.fixture(scope="module", loop_scope="module")
@@ -71,6 +73,20 @@ async def test_a_user_without_a_role_can_only_visit_and_sign_out(cluster, sectio
     assert {name for name, (kind, _, effect) in answers.items() if kind != REFUSED or effect} == allowed[
         section
     ]
+
+
+async def test_a_request_for_a_plan_changes_nothing_and_tells_only_those_who_may_make_the_change(cluster):
+    wrong = []
+    for row in table.WEB:
+        method, path = row.name.split(" ")
+        if method in ("GET", "WS") or path.startswith(OUTSIDE_OF_SESSIONS):
+            continue
+        planned = replace(row, name=f"{row.name}{'&' if '?' in path else '?'}plan=1")
+        for name, expected in zip(CALLERS, row.expected.split(), strict=True):
+            kind, text, effect = await attempt(cluster, planned, cluster.callers[name])
+            if effect or (expected != "+" and '"kind"' in text) or "unexpected" in text:
+                wrong.append(f"{row.name}: {name} got {kind}, {text}, {effect}"[:300])
+    assert not wrong, "\n".join(wrong)
 
 
 async def test_every_grpc_method_has_a_row():

@@ -72,7 +72,7 @@ def test_a_deploy_succeeds_if_its_addresses_cannot_be_listed(swarm, monkeypatch)
 
 def test_rm_names_the_volumes_that_it_keeps(swarm):
     swarm("stack", "deploy")
-    assert "Kept volume shop_data\n" in swarm("stack", "rm", "shop").stderr
+    assert "Kept volume shop_data (" in swarm("stack", "rm", "shop").stderr
 
 
 def test_the_outcome_is_shown_although_the_watch_never_reports(swarm, monkeypatch):

@@ -221,9 +221,8 @@ async def test_nodes_are_changed(tmp_path):
 async def test_removing_a_node_warns_of_the_only_copy_of_a_volume(tmp_path):
     volume = Volume(id="v1", spec=VolumeSpec(name="data"), node_id="n1")
     async with web_client_over(tmp_path, NODE, volume) as ui:
-        assert (await ui("GET", "/api/nodes/n1/removal"))["warnings"] == [
-            "atlas has the only copy of volume data"
-        ]
+        (risk,) = (await ui("DELETE", "/api/nodes/n1?force=1&plan=1"))["risks"]
+        assert risk["text"] == "atlas has the only copy of volume data"
 
 
 async def test_networks_secrets_and_configs_are_created_and_removed(tmp_path):
