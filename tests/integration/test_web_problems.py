@@ -159,10 +159,11 @@ def test_a_service_on_a_dead_node_is_started_from_a_copy(manager, page):
     options = page.get_by_role("dialog").get_by_role("option")
     expect(options).to_contain_text(["borea: copy from", "atlas: no copy, starts empty"])
     page.get_by_role("button", name="Show plan").click()
+    expect(page.get_by_role("region", name="Plan")).to_contain_text(
+        "may still be writing to its own copy of data"
+    )
+    page.get_by_label("Accept home-may-still-write").check()
     page.get_by_role("button", name="Start there").click()
-    question = page.get_by_role("dialog", name="Continue with this change?")
-    expect(question).to_contain_text("may still be writing to its own copy of data")
-    question.get_by_role("button", name="Continue").click()
     expect(page.get_by_role("dialog")).to_have_count(0)
     assert manager.objects(lambda view: view.get(Volume, "data")).node_id == BOREA.id
 

@@ -42,7 +42,6 @@ def expect_whole_warning(scope):
 def remove_domain(page):
     visit(page, "/domains")
     page.get_by_role("row").filter(has_text=ADDRESS).get_by_role("button", name="Remove").click()
-    press(page.get_by_role("dialog"), "Remove")
 
 
 def edit_domain(page):
@@ -55,13 +54,11 @@ def edit_domain(page):
 def remove_service(page):
     visit(page, "/services/admin_web")
     press(page, "Remove")
-    press(page.get_by_role("dialog"), "Remove")
 
 
 def remove_stack(page):
     visit(page, "/stacks/admin")
     press(page, "Remove")
-    press(page.get_by_role("dialog"), "Remove")
 
 
 def deploy(page):
@@ -79,7 +76,7 @@ def deploy(page):
 def test_each_change_asks_before_it_opens_a_domain(manager, tmp_path_factory):
     before = specs(manager)
     with open_web_ui({"PYSWARM_RUN_DIR": str(manager.run_dir)}, tmp_path_factory.mktemp("browser")) as page:
-        question = page.get_by_role("dialog", name="Continue with this change?")
+        question = page.get_by_role("dialog").filter(has=page.get_by_role("region", name="Plan"))
         for change in (
             remove_domain,
             edit_domain,
@@ -90,7 +87,8 @@ def test_each_change_asks_before_it_opens_a_domain(manager, tmp_path_factory):
             change(page)
             expect_whole_warning(question)
             page.keyboard.press("Enter")  # one key press too many must open nothing
-            expect(page.get_by_text("You cancelled the change.")).to_be_visible()
+            page.keyboard.press("Escape")
+            expect(question).to_have_count(0)
             assert specs(manager) == before
 
         visit(page, "/domains")
@@ -107,6 +105,8 @@ def test_each_change_asks_before_it_opens_a_domain(manager, tmp_path_factory):
         expect(question).to_be_visible()
         check(page, "opening")
         check_on_phone(page, "opening")
-        press(question, "Continue")
+        expect(question.get_by_role("button", name="Remove")).to_be_disabled()
+        question.get_by_label("Accept domain-opened").check()
+        press(question, "Remove")
         expect(page.get_by_text(f"Removed {ADDRESS}.")).to_be_visible()
         assert not specs(manager)["admin_web"].domains
