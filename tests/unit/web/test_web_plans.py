@@ -185,7 +185,9 @@ async def test_scaling_a_stopped_service_says_that_nothing_starts(tmp_path):
 
 
 async def test_running_a_job_now_makes_no_version_to_roll_back_to(tmp_path):
-    async with staged(tmp_path, "node n1", "create job image=once mode=job history= cron=@yearly") as ui:
+    async with staged(
+        tmp_path, "node n1", "create job image=once mode=job restart.condition=none cron=@yearly"
+    ) as ui:
         before = ui.manager.objects(lambda view: view.service_named("job"))
         await ui("POST", "/api/services/job/restart")
         job = ui.manager.objects(lambda view: view.service_named("job"))
