@@ -6,6 +6,7 @@ import asyncio
 import json
 import logging
 from collections.abc import AsyncIterator, Awaitable, Callable
+from contextlib import suppress
 from dataclasses import dataclass
 from types import TracebackType
 from typing import Any, TypeVar, cast
@@ -31,6 +32,8 @@ BODY_TIMEOUT = 30.0
 """Seconds that a client has to send a body."""
 HEARTBEAT = 20.0
 """Seconds between WebSocket pings, which detect a browser that disappeared without closing."""
+PAGE_PING = ""
+"""The message with which a page checks that this server still answers. It is sent back."""
 MAX_MESSAGE_SIZE = 4 * 1024 * 1024
 """The maximum size of a WebSocket message from a browser, in bytes."""
 
@@ -161,7 +164,10 @@ class Socket:
 
     async def _read(self, block: asyncio.Task[Any]) -> None:
         async for message in self.response:
-            if message.type in (WSMsgType.TEXT, WSMsgType.BINARY):
+            if message.type == WSMsgType.TEXT and message.data == PAGE_PING:
+                with suppress(ConnectionError):  # the next read ends the loop
+                    await self.response.send_str(PAGE_PING)
+            elif message.type in (WSMsgType.TEXT, WSMsgType.BINARY):
                 await self._messages.put(message.data)
         self._gone = True
         block.cancel()

@@ -2,6 +2,10 @@
 
 export const NO_SERVER = "The web UI's server is not responding. If you started it with `pyswarm ui`, check that it is still running.";
 
+const PING = ""; // the server sends it back
+const PING_INTERVAL = 5000; // milliseconds
+const MAX_UNANSWERED = 3;
+
 /** An error response. The message is the server's reason, and `more` its whole answer. The status is 0 without one. */
 export class RequestError extends Error {
   constructor(message, status = 0, more = {}) {
@@ -59,21 +63,33 @@ export function openSocket(path, { message, opened = () => {}, closed }) {
   stream.binaryType = "arraybuffer";
   let reason = "";
   let question = null;
+  let unanswered = 0;
+  const send = (data) => stream.readyState === WebSocket.OPEN && stream.send(typeof data === "string" || data instanceof ArrayBuffer || ArrayBuffer.isView(data) ? /** @type {any} */ (data) : JSON.stringify(data));
+  const close = () => {
+    clearInterval(pinging);
+    stream.onclose = null;
+    stream.close();
+  };
+  const end = () => {
+    close();
+    closed?.(reason, question);
+  };
+  // A server that loses power closes nothing, and browsers hide the protocol's own pings from scripts.
+  const pinging = setInterval(() => (unanswered++ < MAX_UNANSWERED ? send(PING) : end()), PING_INTERVAL);
   stream.onopen = () => opened();
   stream.onmessage = ({ data }) => {
+    unanswered = 0;
+    if (data === PING) return;
     if (typeof data !== "string") return message(data);
     const found = JSON.parse(data);
     if (found?.error !== undefined && Object.keys(found).length === 1) reason = found.error;
     else if (found?.unconfirmed) question = found;
     else message(found);
   };
-  stream.onclose = () => closed?.(reason, question);
+  stream.onclose = end;
   return {
-    send: (data) => stream.readyState === WebSocket.OPEN && stream.send(typeof data === "string" || data instanceof ArrayBuffer || ArrayBuffer.isView(data) ? /** @type {any} */ (data) : JSON.stringify(data)),
-    close: () => {
-      stream.onclose = null;
-      stream.close();
-    },
+    send,
+    close,
     get waiting() {
       return stream.bufferedAmount;
     },
