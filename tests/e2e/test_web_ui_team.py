@@ -16,6 +16,7 @@ from tests.e2e import backup_servers
 from tests.e2e.cluster import busybox_context, until
 from tests.e2e.keyboard import activate, type_into
 from tests.e2e.lab_cluster import SERVE, inside
+from tests.e2e.manager_roles import leader
 from tests.e2e.team_site import PASSWORD, UI, USER, Site, running_site, sign_in
 from tests.integration.image_lab import serve_registry
 from tests.integration.web_pages import press
@@ -80,6 +81,14 @@ def confirm(page: Page, answer: str, operate: Callable[[Locator], None] = Locato
     operate(button(dialog, answer))
 
 
+def scale(page: Page, count: int) -> None:
+    dialog = page.get_by_role("dialog")
+    press(page.get_by_role("main"), "Scale")
+    dialog.get_by_label("Replicas").fill(str(count))
+    press(dialog, "Scale")
+    expect(running(page, count)).to_be_visible()
+
+
 def test_the_main_flows_work_with_the_keyboard_alone(site: Site) -> None:
     with site.open() as page:
         keys, main, dialog = page.keyboard, page.get_by_role("main"), page.get_by_role("dialog")
@@ -134,6 +143,42 @@ def test_the_main_flows_work_with_the_keyboard_alone(site: Site) -> None:
         confirm(page, "Remove", lambda control: activate(control, "Space"))
         until(lambda: "keys" not in site.swarm.cli("stack", "ls"), "the stack is gone")
         expect(link(page, "keys")).to_have_count(0)
+
+
+def test_open_pages_follow_a_leader_change(site: Site) -> None:
+    """One page is served by a manager that survives, and one by the leader itself."""
+    old = leader(site.swarm)
+    survivor = next(machine for machine in site.managers if machine != old)
+    placed = {**QUICK, "placement": {"constraints": [f"node.hostname=={survivor.name}"]}}
+    deploy(site, "steady", compose(service("steady", deploy=placed)))
+    with (
+        site.open(f"https://{survivor.address}:8443") as page,
+        site.open(f"https://{old.address}:8443") as cut,
+    ):
+        for each in (page, cut):
+            sign_in(each)
+            each.goto("/services/steady_web")
+            expect(running(each, 1)).to_be_visible()
+            each.evaluate("window.neverReloaded = true")
+        warning = "out of date"
+
+        old.kill()
+        expect(cut.get_by_text(warning)).to_be_visible()
+        assert leader(site.swarm) != old
+        survivor.pyswarm("service", "scale", "-d", "steady_web=2")
+        expect(running(page, 2)).to_be_visible()
+        expect(page.get_by_text(warning)).to_be_hidden()
+        scale(page, 3)
+
+        old.start()
+        expect(running(cut, 3)).to_be_visible()
+        expect(cut.get_by_text(warning)).to_be_hidden()
+        scale(cut, 1)
+        expect(running(page, 1)).to_be_visible()
+        assert page.evaluate("window.neverReloaded") and cut.evaluate("window.neverReloaded")
+    site.swarm.cli("stack", "rm", "steady")
+    until(lambda: "Down" not in site.swarm.cli("node", "ls"), "the old leader is ready")
+    until(lambda: site.request(UI)[0] == 200, "the web UI's domain is served")
 
 
 def test_tags_come_from_a_registry(site: Site, page: Page, tmp_path) -> None:
