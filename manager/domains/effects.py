@@ -8,6 +8,8 @@ from manager.core.effects import Draft, quote_name
 from manager.core.staged import Staged, list_removed_services
 from pyswarm.identity.mentions import about
 from pyswarm.objects import Certificate, Service
+from pyswarm.rules.tasks.states import live
+from pyswarm.rules.tasks.up_to_date import Matcher
 from pyswarm.status.phrases import phrase
 
 
@@ -22,7 +24,8 @@ def describe_removed_routes(staged: Staged) -> Iterator[Draft]:
         for address in sorted(removed):
             text = f"Domain `{address}`: `{service.spec.name}` no longer gets its requests"
             yield Draft("goes", about(text, service))
-        if removed and before.spec.task == service.spec.task and not service.spec.stopped:
+        tasks = list(filter(live, staged.view.tasks_of_service(service.id)))
+        if removed and tasks and all(map(Matcher(staged.view, service).clean, tasks)):
             yield Draft("stays", phrase("Service {}, which keeps running", quote_name(service)))
 
 

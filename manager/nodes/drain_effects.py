@@ -9,11 +9,12 @@ from manager.core.staged import Staged, list_drained
 from manager.core.state import View
 from manager.nodes.drain_risks import reserve_place
 from manager.scheduler.usage import Usage
-from manager.volumes.users import volumes_moving_with
-from pyswarm.objects import Service, Task
+from manager.volumes.users import eligible_targets, move_group
+from pyswarm.objects import Service, Task, Volume
 from pyswarm.rules.tasks.states import age_order, is_global, live
 from pyswarm.rules.volumes.data_loss import describe_left_paths, list_pinning_paths
 from pyswarm.rules.volumes.held_volumes import services_needing, tasks_to_drain
+from pyswarm.rules.volumes.volume_owners import display_name
 from pyswarm.status.phrases import Phrase, phrase
 
 
@@ -32,11 +33,6 @@ def describe_tasks(staged: Staged) -> Iterator[Draft]:
                 (waiting if reserve_place(view, usage, task) else moving).append(task)
         if moving:
             yield Draft("changes", phrase("Other nodes take over {}", describe_group(view, moving)))
-        for volume in {
-            volume.id: volume for task in moving for volume in volumes_moving_with(view, task)
-        }.values():
-            text = phrase("Volume {} moves too, and its services pause for the last step", quote_name(volume))
-            yield Draft("changes", text, volume)
         if waiting:
             yield Draft("pauses", phrase("{}, which no other node can take", describe_group(view, waiting)))
         if ending:
@@ -48,14 +44,29 @@ def describe_tasks(staged: Staged) -> Iterator[Draft]:
 
 
 def describe_data(staged: Staged) -> Iterator[Draft]:
-    """Name the data that does not follow the tasks."""
+    """Say which data follows the tasks, and which does not."""
     view = staged.view
     for node in list_drained(staged):
         volumes, services, tasks = list(view.volumes()), list(view.services()), list(view.tasks())
         for effect in describe_left_paths(node, volumes, services, list(view.tasks_of_node(node.id))):
             yield Draft(effect.kind, effect.text)
-        stored = (volume for volume in volumes if volume.node_id == node.id)
-        if unused := [volume for volume in stored if not services_needing(volume, services, tasks)]:
+        stored = sorted((volume for volume in volumes if volume.node_id == node.id), key=display_name)
+        unused: list[Volume] = []
+        for volume in stored:
+            name = quote_name(volume)
+            if not services_needing(volume, services, tasks):
+                unused.append(volume)
+            elif view.is_ready(node.id) and eligible_targets(view, move_group(view, volume)):
+                yield Draft(
+                    "changes",
+                    phrase("Volume {} moves too, and its services pause for the last step", name),
+                    volume,
+                )
+            else:
+                yield Draft(
+                    "stays", phrase("Volume {}, for which its services wait until it can move", name), volume
+                )
+        if unused:
             yield Draft(
                 "stays",
                 phrase("The volumes on {} that no service uses: {}", quote_name(node), list_names(unused)),

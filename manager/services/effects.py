@@ -14,6 +14,7 @@ from pyswarm.rules.services.change_sentences import summarize_service
 from pyswarm.rules.services.rollouts import update_settings
 from pyswarm.rules.services.scaling_notes import note_on_scaling
 from pyswarm.rules.tasks.states import is_job, live
+from pyswarm.rules.tasks.up_to_date import Matcher
 from pyswarm.specs import ServiceSpec
 from pyswarm.status.phrases import phrase
 
@@ -40,8 +41,8 @@ def describe_updates(staged: Staged) -> Iterator[Draft]:
             if note := note_on_scaling(new):
                 yield Draft("pauses", about(note, service))
         yield from _describe_settings(before, service)
-        if old.task != new.task and not new.stopped:
-            yield _describe_replacement(staged.view, before, service)
+        if old != new and not new.stopped:
+            yield from _describe_replacement(staged.view, before, service)
 
 
 def _describe_settings(before: Service, service: Service) -> Iterator[Draft]:
@@ -64,16 +65,29 @@ def _only_settings(old: ServiceSpec, new: ServiceSpec) -> ServiceSpec:
     return replace(new, task=task, mode=old.mode, stopped=old.stopped, domains=domains)
 
 
-def _describe_replacement(view: View, before: Service, service: Service) -> Draft:
-    name, tasks, settings = quote_name(service), _count_tasks(view, service), update_settings(service)
+def _describe_replacement(view: View, before: Service, service: Service) -> Iterator[Draft]:
+    name, settings = quote_name(service), update_settings(service)
     if is_job(service):
-        when = "runs now" if before.job_status != service.job_status else "changes with its next run"
-        return Draft("changes", phrase("The job {} {}", name, when))
-    if not tasks:
-        return Draft("changes", phrase("Service {} has no running task to replace", name))
-    if settings.order == "start-first" or 0 < settings.parallelism < tasks:
-        return Draft("changes", phrase("A rolling update replaces the {} of {}", count(tasks, "task"), name))
-    return Draft("pauses", phrase("Service {}, while an update replaces its {}", name, count(tasks, "task")))
+        if (
+            before.job_status
+            and service.job_status
+            and service.job_status.iteration > before.job_status.iteration
+        ):
+            yield Draft("changes", phrase("The job {} runs now", name))
+        return
+    tasks, matcher = list(filter(live, view.tasks_of_service(service.id))), Matcher(view, service)
+    outdated = sum(not matcher.clean(task) for task in tasks)
+    keeps_serving = (
+        settings.order == "start-first" or outdated < len(tasks) or 0 < settings.parallelism < outdated
+    )
+    if outdated and keeps_serving:
+        yield Draft("changes", phrase("A rolling update replaces {} of {}", count(outdated, "task"), name))
+    elif outdated:
+        yield Draft(
+            "pauses", phrase("Service {}, while an update replaces its {}", name, count(outdated, "task"))
+        )
+    elif not tasks and before.spec.task != service.spec.task:
+        yield Draft("stays", phrase("Service {} has no task to replace", name))
 
 
 def _count_tasks(view: View, service: Service) -> int:

@@ -12,10 +12,10 @@ from pyswarm.docker import human
 from pyswarm.identity.mentions import about
 from pyswarm.identity.stack_names import stack_of
 from pyswarm.identity.workloads import keeps_anonymous_volumes
-from pyswarm.objects import Service, Volume
+from pyswarm.objects import SLOT_OF_LABEL, Service, Volume
 from pyswarm.plumbing.grouping import group_by
 from pyswarm.rules.tasks.states import live
-from pyswarm.rules.volumes.data_loss import anonymous_paths
+from pyswarm.rules.volumes.data_loss import anonymous_paths, mounted_names
 from pyswarm.rules.volumes.kept_data import is_kept
 from pyswarm.rules.volumes.volume_groups import mounts_device
 from pyswarm.rules.volumes.volume_owners import display_name
@@ -35,19 +35,21 @@ def describe_deletions(staged: Staged) -> Iterator[Draft]:
 
 def describe_kept_data(staged: Staged) -> Iterator[Draft]:
     """Name the volumes that outlast their stack or a service."""
-    removed = {service.id for service in list_removed_services(staged)}
+    removed = list_removed_services(staged)
     if not removed and not staged.removed_stacks:
         return
+    is_mounted, owners = mounted_names(removed), {service.spec.name for service in removed}
     going = {volume.id for volume in _list_of_previews(staged)}
     earlier_states = 0
     for volume in sorted(staged.view.volumes(), key=display_name):
         if volume.id in going or volume.is_scratch:
             continue
         is_of_stack = stack_of(volume) in staged.removed_stacks
+        is_inherited = volume.owner is not None and volume.owner.service in owners
         if is_of_stack and is_kept(volume):
             earlier_states += 1
-        elif is_of_stack or any(
-            user.id in removed for user in query.services_with_volume(staged.view, volume)
+        elif (
+            is_of_stack or is_inherited or is_mounted(volume.spec.labels.get(SLOT_OF_LABEL, volume.spec.name))
         ):
             yield Draft("stays", _title(volume), volume)
     if earlier_states:

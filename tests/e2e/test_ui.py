@@ -105,6 +105,22 @@ def test_the_buttons_of_a_service_take_effect(cluster, page):
     until(lambda: "spare" not in cluster.cli("service", "ls"), "the service is gone")
 
 
+def test_plans_say_what_the_nodes_have_now(cluster, page):
+    def ask(method: str, path: str):
+        return page.evaluate("async ([method, path]) => (await fetch(path, {method})).json()", [method, path])
+
+    visit(page, "/")
+    for megabytes in (1, 50):
+        script = f"dd if=/dev/zero of=/data/file bs=1M count={megabytes}"
+        cluster.cli("run", "--rm", "-v", "scratch:/data", "web", "sh", "-c", script)
+        planned = until(lambda: ask("DELETE", "/api/volumes/scratch?plan=1").get("effects"), "it is unused")
+        assert re.search(rf"\({megabytes}(\.\d+)?MiB on ", planned[0]["text"]), planned
+
+    images = f"/api/nodes/{cluster.cli('node', 'inspect', 'self', '-f', '{{.ID}}').strip()}/images"
+    (image,) = (image for image in ask("GET", images) if "web:latest" in str(image["tags"]))
+    assert cluster.cli("service", "inspect", "shop_report", "-f", "{{.ID}}").strip() in image["services"]
+
+
 def test_the_buttons_of_a_node_take_effect(cluster, page):
     visit(page, "/nodes/w1")
     press(page, "Add labels", "Save", **{"One name=value per line": "disk=ssd"})

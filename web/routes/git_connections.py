@@ -8,7 +8,7 @@ from dataclasses import replace
 
 from aiohttp import web
 
-from pyswarm.api import ChangeGitRequest, ConnectGitRequest, GitInputs, SourceFile
+from pyswarm.api import ChangeGitRequest, ConnectGitRequest, GitInputs, RemoveRequest, SourceFile
 from pyswarm.client import Client
 from pyswarm.errors import AlreadyExists, Invalid, NotFound, PermissionDenied, Unconfirmed
 from pyswarm.identity.stack_names import stack_labels
@@ -16,6 +16,7 @@ from pyswarm.objects import GitSettings, GitSource
 from pyswarm.rules.stacks.git import uses_ssh
 from pyswarm.rules.stacks.names import check_name
 from pyswarm.specs import SecretSpec
+from web.consent import asks_for_plan, describe_plan
 from web.forms import Form
 from web.request import Call, Route, json_response
 from web.routes.variables import parse_variables
@@ -46,7 +47,11 @@ async def change_settings(call: Call) -> web.StreamResponse:
 
 async def disconnect(call: Call) -> web.StreamResponse:
     source = await _source_of(call)
-    await call.client.change_git(ChangeGitRequest(stack=call.part("name"), action="disconnect"))
+    request = ChangeGitRequest(stack=call.part("name"), action="disconnect")
+    if source is not None and asks_for_plan(call.request):  # a plan would end with the first write
+        removals = await _list_credential_removals(call.client, source.settings.secret, without=source.id)
+        return json_response(describe_plan(await call.client.plan([request, *removals])))
+    await call.client.change_git(request)
     if source is not None:
         await _remove_unused_credentials(call.client, source.settings.secret)
     return json_response({})
@@ -106,11 +111,19 @@ def _read_settings(form: Form, previous: GitSettings) -> GitSettings:
 
 
 async def _remove_unused_credentials(client: Client, name: str) -> None:
-    if any(source.settings.secret == name for source in await client.git_sources()):
-        return
-    for secret in await client.secrets():
-        if secret.spec.name == name and CREDENTIALS_LABEL in secret.spec.labels:
-            await client.remove("secret", secret.id)
+    for removal in await _list_credential_removals(client, name):
+        await client.remove("secret", removal.ref)
+
+
+async def _list_credential_removals(client: Client, name: str, without: str = "") -> list[RemoveRequest]:
+    """Return the removal of a secret that the web UI has made, unless a stack other than `without` fetches with it."""
+    if any(source.settings.secret == name and source.id != without for source in await client.git_sources()):
+        return []
+    return [
+        RemoveRequest(kind="secret", ref=secret.id)
+        for secret in await client.secrets()
+        if secret.spec.name == name and CREDENTIALS_LABEL in secret.spec.labels
+    ]
 
 
 ROUTES = (

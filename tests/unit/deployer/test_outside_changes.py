@@ -236,6 +236,12 @@ async def test_the_history_names_changes_without_their_values(ui):
     assert [revision["description"] for revision in revisions] == expected
 
 
+def test_a_command_without_a_port_is_refused_if_the_service_listens_elsewhere(manager):
+    report_ports(manager, "shop_web", (8080,))
+    refusal = manager("service", "update", "-d", "--domain-add", "a.test", "shop_web", code=1).stderr
+    assert "port-closed" in refusal and "listens on port 8080" in refusal
+
+
 @pytest.mark.parametrize(
     ("listening", "ports"),
     [((8080,), [8080]), ((22, 8080, 40000), [8080]), ((80, 8080), [0]), ((8080, 9000), [])],

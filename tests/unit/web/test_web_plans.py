@@ -6,14 +6,25 @@ from dataclasses import replace
 from pyswarm.docker.labels import KEPT_OF
 from pyswarm.errors import Unavailable
 from pyswarm.identity.stack_names import stack_labels
-from pyswarm.objects import Channel, GitSource, Volume, VolumeOwner
-from pyswarm.specs import BackupSpec, Mount, VolumeSpec, with_container
+from pyswarm.objects import (
+    Channel,
+    Cluster,
+    GitSettings,
+    GitSource,
+    Secret,
+    StackPreviews,
+    Volume,
+    VolumeOwner,
+)
+from pyswarm.specs import BackupSpec, Mount, SecretSpec, VolumeSpec, with_container
 from tests.golden.stage import Stage
 from tests.unit import cli_manager
 from tests.unit.leader import FACTS
-from tests.unit.stack_releases import NODES, service, write
+from tests.unit.previews import deploy_preview, write_shop
+from tests.unit.stack_releases import NODES, agents, service, write
 from tests.unit.web.state_stream import following_state
 from tests.unit.web_client import web_client_over
+from web.routes.git_connections import CREDENTIALS_LABEL
 
 MIB = 1 << 20
 SERVICES = (
@@ -48,11 +59,11 @@ async def test_a_drain_counts_only_the_tasks_that_other_nodes_take_over(tmp_path
     async with staged(tmp_path, *SERVICES) as ui:
         assert await plan(ui, "POST /api/nodes/n1/availability", {"availability": "drain"}) == [
             "changes: Other nodes take over 3 tasks of `db`, `web`",
-            "changes: Volume `data` moves too, and its services pause for the last step (50MiB on `n1`)",
-            "changes: Volume `logs` moves too, and its services pause for the last step (50MiB on `n1`)",
             "pauses: 1 task of `pinned`, which no other node can take",
             "pauses: 1 task of `agent`: global services do not replace them elsewhere",
             "changes: Node `n1` gets no new tasks until it is active again",
+            "changes: Volume `data` moves too, and its services pause for the last step (50MiB on `n1`)",
+            "changes: Volume `logs` moves too, and its services pause for the last step (50MiB on `n1`)",
             "risk: service-stranded",
         ]
         question = await ui("POST", "/api/nodes/n1/availability", {"availability": "drain"}, status=409)
@@ -71,7 +82,7 @@ async def test_each_action_has_a_plan(tmp_path, monkeypatch):
         ),
         ("POST /api/volumes/data/move", {"node": "n2"}, "pauses: `db`, for the last step of the copy"),
         ("DELETE /api/services/db", None, "stays: Volume `data` (50MiB on `n1`)"),
-        ("POST /api/services/web/restart", None, "changes: A rolling update replaces the 2 tasks of `web`"),
+        ("POST /api/services/web/restart", None, "changes: A rolling update replaces 2 tasks of `web`"),
         ("POST /api/services/db/restart", None, "pauses: Service `db`, while an update replaces its 1 task"),
         ("POST /api/services/web/rollback", None, "changes: Changed the image of web"),
         ("POST /api/services/web/stop", None, "pauses: Service `web` runs no tasks until you start it again"),
@@ -84,8 +95,11 @@ async def test_each_action_has_a_plan(tmp_path, monkeypatch):
         ("POST /api/join/rotate", None, "goes: The present join tokens"),
         ("DELETE /api/channels/ops", None, "goes: Channel `ops`"),
         ("DELETE /api/stacks/blog/repository", None, "stays: Stack `blog`, which keeps running"),
+        ("DELETE /api/stacks/blog/repository", None, "goes: Secret `token`"),
     ]
-    async with staged(tmp_path, *SERVICES, "cluster", more=[Channel(id="ops"), GitSource(id="blog")]) as ui:
+    token = Secret(id="t", spec=SecretSpec(name="token", labels={CREDENTIALS_LABEL: ""}))
+    more = [Channel(id="ops"), GitSource(id="blog", settings=GitSettings(secret="token")), token]
+    async with staged(tmp_path, *SERVICES, "cluster", more=more) as ui:
         for request, body, start in expected:
             lines = await plan(ui, request, body)
             assert any(line.startswith(start) for line in lines), (request, lines)
@@ -174,6 +188,32 @@ async def test_removing_a_stack_or_its_last_service_names_what_goes_and_stays(tm
         cancelling = await plan(ui, "POST /api/stacks/shop/cancel", {"number": 1})
         assert cancelling[0] == "changes: Revision 1 of `shop` stops, and is marked as failed"
         assert "Kept anonymous volume shop_old:/config" in await cli(ui, "stack rm -d shop")
+
+
+async def test_a_previews_plan_deletes_its_data_and_a_domains_keeps_its_service(
+    tmp_path, project, monkeypatch
+):
+    monkeypatch.setattr("cli.output.domains.WAIT", 0.0)
+    write_shop(project)
+    async with web_client_over(tmp_path, Cluster(id="c" * 25), *NODES, live=True) as ui:
+        with agents(ui.manager):
+            await cli(ui, "network create --ingress ingress")
+            await cli(ui, "deploy")
+            await asyncio.to_thread(deploy_preview, ui.manager, "pr1")
+        (preview,) = ui.manager.objects(lambda view: view.get(StackPreviews, "shop").previews)
+        of_preview = await plan(ui, f"DELETE /api/stacks/{preview.stack}?only=preview")
+        of_stack = await plan(ui, "DELETE /api/stacks/shop")
+        assert (
+            of_preview[0] == "goes: Preview `pr1` of `shop`, with its services, volumes, variables and images"
+        )
+        assert any("its data on all nodes, for good (50MiB" in line for line in of_preview)
+        assert all(line.startswith("goes") and line in of_stack for line in of_preview)
+        assert (await plan(ui, "DELETE /api/services/shop_api/domains?address=api.shop.test"))[-2:] == [
+            "goes: Domain `api.shop.test`: `shop_api` no longer gets its requests",
+            "stays: Service `shop_api`, which keeps running",
+        ]
+        (renewal,) = await plan(ui, "POST /api/domains/shop.test/renew")
+        assert renewal.startswith("changes: A new certificate for `shop.test`")
 
 
 async def test_scaling_a_stopped_service_says_that_nothing_starts(tmp_path):
