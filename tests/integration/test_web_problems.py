@@ -13,7 +13,6 @@ from playwright.sync_api import expect
 
 from manager.control.streams import AgentStreams
 from pyswarm.api import LogMessage
-from pyswarm.errors import Invalid
 from pyswarm.objects import (
     Cluster,
     Endpoint,
@@ -198,7 +197,8 @@ def test_images_are_listed_pulled_and_removed(manager, page):
         {"Id": "sha256:" + "ab" * 32, "RepoTags": ["app:1"], "Size": 5 << 20, "Containers": 2}
     ]
     answers["image.pull"] = {"id": "x", "digest": "", "newer": True}
-    answers["image.rm"] = Invalid("image app:1 is in use")
+    answers["image.identify"] = dict.fromkeys(("app:1", answers["image.ls"][0]["Id"]), "ab")
+    answers["image.rm"] = []
     visit(page, "/images")
     expect(page.get_by_role("row").last).to_contain_text("5.0 MiB2 containers")
     page.get_by_role("button", name="Pull").click()
@@ -206,11 +206,13 @@ def test_images_are_listed_pulled_and_removed(manager, page):
     page.keyboard.press("Enter")
     expect(page.get_by_text("Pulled app:2.")).to_be_visible()
     page.get_by_role("button", name="Remove app:1").click()
+    expect(page.get_by_role("alert")).to_contain_text("uses it")
+    answers["image.ls"][0]["Containers"] = 0
+    page.keyboard.press("Escape")
+    page.get_by_role("button", name="Remove app:1").click()
     page.get_by_role("dialog").get_by_role("button", name="Remove").click()
-    expect(page.get_by_role("alert")).to_contain_text("is in use")
+    expect(page.get_by_text("Removed app:1.")).to_be_visible()
     assert next(args for verb, args in manager.played.asked if verb == "image.rm")["references"] == ["app:1"]
-    page.get_by_role("link", name="Nodes").click()
-    expect(page.get_by_role("alert")).to_have_count(0)
 
 
 def test_an_upgrade_shows_its_step(manager, page):

@@ -168,8 +168,8 @@ def test_escape_asks_before_it_discards_input(page):
 def test_a_refused_action_shows_its_reason(page):
     visit(page, "/secrets")
     page.get_by_role("button", name="Remove shop_password").click()
-    page.get_by_role("dialog").get_by_role("button", name="Remove").click()
     expect(page.get_by_role("alert")).to_contain_text("in use")
+    expect(page.get_by_role("dialog").get_by_role("button", name="Remove")).to_be_disabled()
 
 
 def test_a_service_is_removed(manager, page):
@@ -184,7 +184,7 @@ def test_a_service_is_removed(manager, page):
 def test_a_stack_is_removed_and_keeps_its_volumes(manager, page):
     visit(page, "/stacks/shop")
     page.get_by_role("button", name="Remove", exact=True).click()
-    expect(page.get_by_role("dialog")).to_contain_text("These volumes are kept: shop_data")
+    expect(page.get_by_role("group", name="Kept")).to_contain_text("Volume shop_data")
     page.get_by_role("dialog").get_by_role("button", name="Remove").click()
     expect(page.get_by_text("Removing shop.")).to_be_visible()
     assert page.url.endswith("/stacks")

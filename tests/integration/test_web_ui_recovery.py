@@ -53,7 +53,7 @@ def test_a_node_with_the_only_copy_of_a_volume_is_removed_only_with_that_risk_ac
     visit(page, "/nodes/cygnus")
     page.get_by_role("button", name="Remove", exact=True).click()
     dialog = page.get_by_role("dialog")
-    expect(dialog).to_contain_text("cygnus has the only copy of volume data, needed by db")
+    expect(dialog).to_contain_text("cygnus has the only copy of volume data. db stays down")
     expect(dialog.get_by_role("button", name="Remove")).to_be_disabled()
     assert manager.objects(lambda view: view.get(Node, LOST.id))
     dialog.get_by_label("Accept node-has-data").check()

@@ -6,7 +6,8 @@ from dataclasses import replace
 
 from playwright.sync_api import expect
 
-from pyswarm.objects import Cluster, Service, Volume, VolumeMove, VolumeOwner
+from pyswarm.identity.workloads import DEFAULTS_LABEL
+from pyswarm.objects import Cluster, GroupMembership, Service, Volume, VolumeMove, VolumeOwner
 from pyswarm.rules.volumes.changed_files import UNTIL_CHANGED_LABEL
 from pyswarm.rules.volumes.volume_owners import inherited_volume
 from pyswarm.specs import (
@@ -69,14 +70,18 @@ def test_back_up_now_reports_the_outcome(tmp_path_factory):
 def member(name, *ports, **container):
     task = TaskSpec(container=ContainerSpec(image="app", **container))
     spec = ServiceSpec(
-        name=f"iot_{name}", labels={STACK_LABEL: "iot"}, task=task, endpoint=EndpointSpec(ports=ports)
+        name=f"iot_{name}",
+        labels={STACK_LABEL: "iot", DEFAULTS_LABEL: "compose"},
+        task=task,
+        endpoint=EndpointSpec(ports=ports),
     )
     return Service(id=name, spec=spec)
 
 
-def anonymous(name):
+def anonymous(name, *sharers):
     owner = VolumeOwner(service="iot_red", replica="1", path=f"/{name}")
-    return replace(inherited_volume(name, "iot", owner), id=name, node_id=HOME.id)
+    sharers = tuple(GroupMembership(stack="iot", service=sharer) for sharer in sharers)
+    return replace(inherited_volume(name, "iot", owner), id=name, node_id=HOME.id, memberships=sharers)
 
 
 def test_a_stack_with_anonymous_volumes_and_a_bound_file(tmp_path_factory):
@@ -86,7 +91,7 @@ def test_a_stack_with_anonymous_volumes_and_a_bound_file(tmp_path_factory):
         *OBJECTS,
         member("red", PortConfig(target_port=1880, published_port=1880), mounts=mounts),
         member("export", volume_sources=(VolumeSource(service="iot_red"),)),
-        anonymous("flows"),
+        anonymous("flows", "iot_export"),
         anonymous("covered"),
         Volume(id="settings", spec=settings),
     )

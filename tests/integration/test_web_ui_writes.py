@@ -90,8 +90,8 @@ def test_a_removal_names_the_size_of_the_volume_now(manager, page):
     press(page, "Create")
     volume = manager.wait_for(lambda view: view.by_name(Volume, "uploads"))
     manager.note(volume, node_id=ATLAS.id)
-    for size, text in ((8 << 10, "8"), (50 << 20, "50")):
-        manager.played.answers["volume.copies"] = [{"Name": "uploads", "Size": size}]
+    for size, text in ((8 << 10, "8KiB on atlas"), (50 << 20, "50MiB on atlas")):
+        manager.played.answers["volume.measure"] = size
         press(page, "Remove uploads")
         expect(page.get_by_role("group", name="Removed")).to_contain_text(text)
         press(page, "Cancel")

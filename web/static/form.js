@@ -61,7 +61,7 @@ function differences(opened, current) {
   const changed = current.filter(({ name, value }) => String(value ?? "") !== String(opened.find((field) => field.name === name)?.value ?? ""));
   const show = ({ type, value }) => (type === "checkbox" ? (value ? "yes" : "no") : String(value ?? "") || "(empty)");
   if (changed.length === 0) return null;
-  return h("section", { class: "plan-warning above", key: "differences", "aria-label": "Changed in the meantime" }, h("h3", {}, "Changed in the meantime"), changed.map((field) => [h("p", {}, field.label), h("pre", {}, show(field))]));
+  return h("section", { class: "plan-warning above", key: "differences", "aria-label": "Changed in the meantime" }, h("h3", {}, "Changed in the meantime"), changed.map((field) => [h("p", {}, field.label), h("pre", { tabindex: "0" }, show(field))]));
 }
 
 export const commaSeparated = (text) => text.split(",").map((item) => item.trim()).filter(Boolean);

@@ -25,7 +25,7 @@ export function riskField(name, texts, accepted, redraw, disabled = false) {
   return h(
     "div",
     { key: name },
-    texts.map((text) => h("p", { class: "bad-text break" }, withCode(text))),
+    texts.map((text) => h("p", { class: "bad-text break" }, h("strong", {}, "Risk: "), withCode(text))),
     h("label", { class: "checkbox" }, h("input", { type: "checkbox", checked: accepted.has(name), disabled, onchange }), h("span", {}, "Accept ", h("code", {}, name))),
   );
 }
@@ -41,7 +41,7 @@ function planSection(plan, accepted, redraw) {
     "section",
     { class: "stack", key: "plan", "aria-label": "Plan" },
     Object.entries(HEADINGS).map(group),
-    risks.filter(({ refuses }) => !refuses).map(({ text }) => h("p", { class: "plan-warning" }, withCode(text))),
+    risks.filter(({ refuses }) => !refuses).map(({ text }) => h("p", { class: "plan-warning" }, "Warning: ", withCode(text))),
     namesToAccept(plan).map((name) => riskField(name, risks.filter((risk) => risk.name === name).map(({ text }) => text), accepted, redraw)),
   );
 }

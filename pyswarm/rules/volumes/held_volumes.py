@@ -10,10 +10,9 @@ from pyswarm.api.dispatcher import HeldVolume, HeldVolumesResponse
 from pyswarm.errors import Conflict
 from pyswarm.identity.workloads import FOLLOWS_AVAILABILITY, keeps_anonymous_volumes
 from pyswarm.objects import SLOT_OF_LABEL, Node, NodeState, Service, Task, Volume, volume_name
-from pyswarm.objects.anonymous_volumes import mounts_of
+from pyswarm.objects.anonymous_volumes import clean_path, is_anonymous, mounts_of
 from pyswarm.rules.tasks.states import holds_resources, wanted
 from pyswarm.rules.volumes.left_data import holds_offered_data
-from pyswarm.rules.volumes.volume_owners import inherited_at
 from pyswarm.rules.volumes.volume_titles import bound_path
 from pyswarm.status.wording import MOVE_STEPS
 
@@ -115,12 +114,15 @@ def services_needing(volume: Volume, services: Sequence[Service], tasks: Sequenc
 def _inherits(service: Service, volume: Volume, tasks: Sequence[Task]) -> bool:
     """Return whether a replica of the service still needs its anonymous volume. It does not once its task mounts
     another one. The volume of a global service belongs to its node, and is of no use elsewhere."""
-    slot = volume.owner.slot if volume.owner and volume.owner.service == service.spec.name else 0
-    if not slot or not keeps_anonymous_volumes(service.spec):
+    owner = volume.owner
+    if not (
+        owner and owner.slot and owner.service == service.spec.name and keeps_anonymous_volumes(service.spec)
+    ):
         return False
-    in_slot = [task for task in tasks if task.service_id == service.id and task.slot == slot]
+    in_slot = [task for task in tasks if task.service_id == service.id and task.slot == owner.slot]
     if not any(map(wanted, in_slot)):
-        return True
+        mounts = service.spec.task.container.mounts
+        return owner.path not in (clean_path(m.target) for m in mounts if not is_anonymous(m))
     current = (task for task in in_slot if wanted(task) or holds_resources(task))
     return any(mount.source == volume.spec.name for task in current for mount in mounts_of(task))
 
