@@ -1009,7 +1009,12 @@ class Client:
 
     def log_batches(self, request: api.LogsRequest) -> AsyncIterator[api.LogMessage]:
         """Stream logs with many lines per message (`LogMessage.lines`), which is faster than one line per message."""
-        return self._stub.stream(methods.LOGS, replace(request, batches=True))
+        if request.search is None:
+            return self._stub.stream(methods.LOGS, replace(request, batches=True))
+        from pyswarm.logs.search import Search  # imported lazily: most commands do not need it
+
+        # A leader of the previous release ignores the search.
+        return Search(request.search).apply(self._stub.stream(methods.LOGS, replace(request, batches=True)))
 
     def exec(self, inputs: AsyncIterator[api.ExecInputMessage]) -> AsyncGenerator[api.ExecOutputMessage]:
         """Run a command in a task. The first input message must set the field `start`, and the output stream ends with
@@ -1054,13 +1059,11 @@ async def ending(
                 yield event
 
 
-LONGEST_LINE = 1 << 20
-"""Maximum number of bytes buffered while waiting for the end of a line."""
-
-
 async def whole_lines(messages: AsyncIterator[api.LogMessage]) -> AsyncIterator[api.LogMessage]:
     """Reassemble log lines from fragments, because a container's output is logged in the pieces in which it was read. A
     line gets the timestamp of its first fragment."""
+    from pyswarm.logs.batches import LONGEST_LINE
+
     fragments: dict[tuple[str, str], api.LogMessage] = {}
     async for message in messages:
         if message.warning or message.mark:

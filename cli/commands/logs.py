@@ -11,16 +11,18 @@ import click
 from cli.app import connected, current_app, works_locally
 from cli.completers import complete
 from cli.lazy import GoCommand
-from cli.output.log_levels import LEVELS, Threshold
 from cli.project import SERVICE, TASK, current_project, given_project, name_argument, short_names
-from pyswarm.api import LogMessage
-from pyswarm.docker import expressions
+from pyswarm.api import LogSearch
 from pyswarm.errors import Invalid, NoSuchObject
+from pyswarm.logs.levels import LEVELS
+from pyswarm.logs.search import MAX_CONTEXT, Search
 from pyswarm.logs.time_options import with_times
-from pyswarm.remote.log_lines import Prefix, ShortPrefix, lines, log_sources
+from pyswarm.remote.log_lines import Prefix, ShortPrefix, format_lines, log_sources
 
 if TYPE_CHECKING:
     from pyswarm.client import Client
+
+_CONTEXT = click.IntRange(0, MAX_CONTEXT)
 
 
 def parse_tail(text: str) -> int:
@@ -35,13 +37,20 @@ def parse_tail(text: str) -> int:
 @name_argument(
     "names", (*TASK, "stack"), nargs=-1, metavar="[SERVICE|TASK|STACK]...", shell_complete=complete("service")
 )
+@click.option("-A", "--after-context", type=_CONTEXT, metavar="N", help="Also show N lines after each match.")
 @click.option("--all", "everything", is_flag=True, help="Show the logs of all services.")
+@click.option(
+    "-B", "--before-context", type=_CONTEXT, metavar="N", help="Also show N lines before each match."
+)
+@click.option(
+    "-C", "--context-lines", "around", type=_CONTEXT, metavar="N", help="Also show N lines around each match."
+)
 @click.option("--details", is_flag=True, help="Show extra details provided to logs.")
 @click.option(
     "--grep",
     default="",
     metavar="REGEX",
-    help="Only show lines that match, in RE2's syntax (applied after --tail).",
+    help="Only show lines that match, in RE2's syntax, with their stack traces (applied after --tail).",
 )
 @click.option("-f", "--follow", is_flag=True, help="Follow log output.")
 @click.option(
@@ -77,6 +86,9 @@ async def logs(client: Client, names: tuple[str, ...], everything: bool, **optio
 async def show_logs(
     client: Client,
     names: tuple[str, ...],
+    after_context: int | None,
+    before_context: int | None,
+    around: int | None,
     details: bool,
     grep: str,
     follow: bool,
@@ -92,10 +104,10 @@ async def show_logs(
 ) -> None:
     """Print the logs of the named services, tasks and stacks, or of all services if `names` is empty."""
     from engine_api.containers.replicas import run_ids
-    from pyswarm.remote.resuming import log_lines
+    from pyswarm.remote.resuming import log_batches
 
     del details  # pyswarm's log driver records no details, like Docker's json-file driver without labels.
-    matches = _grep(grep)
+    search = _parse_search(grep, level, before_context, after_context, around)
     async with current_app().learning_managers(client):
         sources = await log_sources(client, names)
     services, tasks = sources.services, sources.tasks
@@ -104,7 +116,7 @@ async def show_logs(
     request = replace(
         sources.request(), tasks=tuple(runs), follow=follow, tail=parse_tail(tail), tail_until=bool(until)
     )
-    request = with_times(request, since, until, timestamps=timestamps, now=now)
+    request = with_times(replace(request, search=search), since, until, timestamps=timestamps, now=now)
     prefix = None
     if not raw:
         nodes = {} if no_resolve else {n.id: n.description.hostname for n in await client.nodes()}
@@ -117,36 +129,31 @@ async def show_logs(
                 await client.tasks([("service", service.id) for service in services]) if services else ()
             )
             prefix = ShortPrefix(services, [*tasks, *replicas], nodes)
-    threshold = Threshold(level) if level else None
-
-    def severe_enough(message: LogMessage) -> bool:
-        source = message.task_id, message.stream
-        return threshold is None or threshold.passes(source, message.data.decode(errors="replace"))
-
-    async for message in log_lines(client, request):
-        if message.warning or (severe_enough(message) and matches(message.data)):
-            show(message, prefix, timestamps)
+    async for message, lines in log_batches(client, request):
+        if message.warning:
+            click.echo(f"warning: {message.warning}", err=True)
+        for stream, text in format_lines(lines, prefix.of(message) if prefix and lines else "", timestamps):
+            out = sys.stderr.buffer if stream == b"stderr" else sys.stdout.buffer
+            out.write(text)
+            out.flush()
 
 
-def _grep(pattern: str) -> expressions.Matcher:
-    """Return the test of a line for --grep. Raises Invalid if the pattern is not a valid regular expression."""
-    if not pattern:
-        return lambda line: True
+def _parse_search(
+    grep: str, level: str | None, before: int | None, after: int | None, around: int | None
+) -> LogSearch | None:
+    """Return the search that the flags ask for, if any. As in grep, -A and -B take precedence over -C."""
+    if not (grep or level):
+        if before or after or around:
+            raise click.UsageError("-A, -B and -C need --grep or --level")
+        return None
+    search = LogSearch(
+        pattern=grep,
+        level="warning" if level == "warn" else level or "",
+        before=(around or 0) if before is None else before,
+        after=(around or 0) if after is None else after,
+    )
     try:
-        matches = expressions.matcher(pattern)
+        Search(search)
     except Invalid as error:
-        raise Invalid(
-            f"invalid value for --grep: {error}: use RE2's syntax, which has no lookarounds or backreferences"
-        ) from None
-    return lambda line: matches(line.rstrip(b"\r\n"))  # RE2's `$` does not match before a line's end
-
-
-def show(message: LogMessage, prefix: Prefix | ShortPrefix | None, timestamps: bool) -> None:
-    """Write one log message to the stream that the container wrote it to. Warnings go to standard error."""
-    if message.warning:
-        click.echo(f"warning: {message.warning}", err=True)
-        return
-    out = sys.stderr.buffer if message.stream == "stderr" else sys.stdout.buffer
-    for line in lines(message, prefix.of(message) if prefix else "", timestamps):
-        out.write(line)
-    out.flush()
+        raise Invalid(f"invalid value for --grep: {error}") from None
+    return search

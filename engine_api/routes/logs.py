@@ -11,8 +11,8 @@ from aiohttp import web
 from engine_api.http.frames import HEAD, OUTPUTS, framed, media_type
 from engine_api.http.request import Call, start_stream
 from pyswarm.api import LogMessage, LogsRequest
-from pyswarm.client import LONGEST_LINE
 from pyswarm.errors import Invalid, PyswarmError
+from pyswarm.logs.batches import LONGEST_LINE
 from pyswarm.logs.time_options import with_times
 from pyswarm.plumbing.clock import rfc3339_nanos
 from pyswarm.remote import resuming

@@ -60,6 +60,8 @@ from pyswarm.api.node_commands import (
 )
 from pyswarm.errors import Conflict, Invalid, NoSuchObject, PyswarmError, Unavailable
 from pyswarm.identity.stack_names import stack_of
+from pyswarm.logs.batches import unpacked
+from pyswarm.logs.search import searched
 from pyswarm.objects import Task, TaskState
 from pyswarm.plumbing.concurrency import run_concurrently
 from pyswarm.status.phrases import phrase
@@ -92,10 +94,14 @@ class AgentStreams:
     async def logs(self, request: LogsRequest, peer: Peer) -> AsyncIterator[LogMessage]:
         access = partial(self.permissions.access, peer=peer)
         stored = await self.history.stored_logs(request, peer)
-        query = LogQuery(self.controller, self.broker, request, lambda view: access(view).sees, stored)
+        query = LogQuery(self.controller, self.broker, request, access, stored)
         masked = MaskedLog(self.controller, self.maskers, request, access, query.stack_of)
-        async with aclosing(query.messages()) as log, aclosing(masked.of(log)) as messages:
-            async for message in messages:
+        # The search comes after the masking, or its matches would reveal the masked values.
+        async with (
+            aclosing(query.messages()) as log,
+            aclosing(searched(request.search, masked.of(log))) as messages,
+        ):
+            async for message in messages if request.batches else unpacked(messages):
                 yield message
 
     async def exec(

@@ -20,6 +20,10 @@ from pyswarm.objects import Cluster, Service, StackRevision
 from pyswarm.rules.masking import Masker
 
 
+def is_masked(request: LogsRequest, access: Access, stack: str) -> bool:
+    return request.masked or not access.may("operator", stack)
+
+
 @dataclass(eq=False)
 class MaskedLog:
     """One answer. The logs that need no masking pass untouched."""
@@ -50,15 +54,16 @@ class MaskedLog:
                 if not (masker := self._maskers[stack]):
                     yield message
                 elif masked := logs[stack, message.task_id].add(message, masker):
-                    yield masked
+                    # A node has searched these lines if the reader has lost a role since the request.
+                    yield replace(masked, searched=False)
         for (stack, _), lines in logs.items():
             for message in lines.finish(self._maskers[stack]):
-                yield message
+                yield replace(message, searched=False)
 
     def _update_masker(self, stack: str, view: View) -> None:
         # It forgets no value, because tasks still print them while their stack is being removed.
         masker = self._maskers.get(stack, Masker())
-        if self._request.masked or not self._access(view).may("operator", stack):
+        if is_masked(self._request, self._access(view), stack):
             masker |= self._current.get(view, stack)
         self._maskers[stack] = masker
         self._up_to_date.add(stack)

@@ -10,12 +10,19 @@ from manager.logs import gaps
 from manager.logs.selection import NodePart
 from pyswarm.api import Demand, LogMessage, LogsRequest
 from pyswarm.errors import Outage, Unavailable
-from pyswarm.logs.following import MAX_QUEUED_BATCHES, Log
+from pyswarm.logs.following import LIVE, MAX_QUEUED_BATCHES, Log
 from pyswarm.objects import Task
 from pyswarm.plumbing.clock import Clock
 
 MAX_QUEUED_LINES = 1_000
 """The number of single lines that are buffered for a slow client."""
+
+
+class NodeAway(Exception):
+    """A node that was to be followed has not begun to answer, so it can be asked again."""
+
+    def __init__(self, warning: LogMessage) -> None:
+        self.warning = warning
 
 
 async def read_node(
@@ -24,26 +31,31 @@ async def read_node(
     """Yield a node's messages with their tasks' names. If the node does not answer, a warning says what is missing.
 
     `recorded` is as in `Selection`. With `request.kept`, losing a followed node raises Outage instead,
-    so that the client resumes the request."""
+    so that the client resumes the request. Raises NodeAway if a node that is to be followed does not answer at all."""
     names = _Names(part, recorded)
     request = replace(request, services=tuple(names.services), tasks=tuple(names.tasks), nodes=(), stacks=())
     depth = MAX_QUEUED_BATCHES if request.batches else MAX_QUEUED_LINES
-    awaits_end = request.kept
+    awaits_end, has_answered = request.kept, False
     try:
         async with broker.ask(part.node_id, Demand(id="", logs=request), depth) as conversation:
             async for answer in conversation.answers():
+                has_answered = True
                 if answer.log is not None and answer.log.mark == "end":
                     awaits_end = False
+                elif answer.log is not None and answer.log.mark == "live":
+                    yield LIVE
                 elif answer.log is not None:
                     message = names.add_to(answer.log)
-                    if message.service_id or message.mark == "live" or not request.kept:
+                    if message.service_id or not request.kept:
                         yield message
                 elif answer.reply is not None and answer.reply.kind == "error":
                     awaits_end = False
-                    yield LogMessage(node_id=part.node_id, warning=answer.reply.text)
+                    yield LogMessage(warning=answer.reply.text)
         if conversation.lost or awaits_end:
             raise Outage(f"the connection to node {conversation.node_name} was lost")
     except Unavailable as error:
+        if request.follow and not has_answered:
+            raise NodeAway(gaps.unreachable(part, error, clock.now())) from error
         if request.kept and request.follow and isinstance(error, Outage):
             raise
         yield gaps.unreachable(part, error, clock.now())

@@ -8,24 +8,30 @@ from __future__ import annotations
 import asyncio
 import math
 from collections.abc import AsyncGenerator, Callable, Collection, Iterable, Sequence
-from contextlib import AsyncExitStack, aclosing
+from contextlib import AsyncExitStack, aclosing, suppress
 from dataclasses import dataclass, field, replace
+from functools import partial
 
+from manager.auth.rbac import Access
 from manager.core.broker import LogBroker
 from manager.core.controller import Controller
 from manager.core.state import View
 from manager.logs import gaps
-from manager.logs.node_log import labelled, read_node
-from manager.logs.selection import NodePart, Sees, Selection, check, select, selected_tasks
+from manager.logs.masking import is_masked
+from manager.logs.node_log import NodeAway, labelled, read_node
+from manager.logs.selection import NodePart, Selection, check, select, selected_tasks
 from pyswarm.api import LogMessage, LogsRequest, StoredFailure
 from pyswarm.identity.stack_names import stack_of
-from pyswarm.logs.batches import merged, unpacked
+from pyswarm.logs.batches import merged
 from pyswarm.logs.following import LIVE, Log, interleaved, until_live
 from pyswarm.logs.retention import MAX_AGE
 from pyswarm.logs.tails import Tails, replica_of
 from pyswarm.objects import Service, Task
 from pyswarm.plumbing.concurrency import within
 from pyswarm.plumbing.grouping import group_by
+
+_RETRY_PAUSE = 1.0
+"""Seconds before a connected node that has not answered is asked again."""
 
 
 @dataclass(eq=False)
@@ -35,7 +41,7 @@ class LogQuery:
     _controller: Controller
     _broker: LogBroker
     _request: LogsRequest
-    _sees: Callable[[View], Sees]
+    _access: Callable[[View], Access]
     """Is asked again for each task that starts, because permissions can change."""
     _stored: Sequence[StoredFailure] = ()
     """The managers' copies of the logs of requested tasks that are no longer on record."""
@@ -45,14 +51,15 @@ class LogQuery:
     """By service id. A service may be deleted before its last lines arrive."""
 
     async def messages(self) -> Log:
-        """Yield the lines and warnings. Raises NotFound if a service or task does not exist."""
+        """Yield the lines, which may be in batches and not searched yet, and the warnings. Raises NotFound if a service
+        or task does not exist."""
         selection = await self._controller.read(self._select)
-        needs_unpacking = (
-            self._request.kept and not self._request.batches
-        )  # only batches can be cut to a tail
-        request = replace(self._request, batches=True) if needs_unpacking else self._request
+        needs_batches = (
+            self._request.kept or self._request.search is not None
+        )  # to be cut to a tail, or searched
+        request = replace(self._request, batches=True) if needs_batches else self._request
         async with aclosing(self._answer(request, selection)) as answer:
-            async for message in unpacked(answer) if needs_unpacking else answer:
+            async for message in answer:
                 yield message
 
     def stack_of(self, message: LogMessage) -> str:
@@ -66,8 +73,8 @@ class LogQuery:
     def _select(self, view: View) -> Selection:
         deleted = {failure.task.id for failure in self._stored}
         on_record = tuple(id for id in self._request.tasks if id not in deleted)
-        check(view, replace(self._request, tasks=on_record), self._sees(view))
-        return select(view, self._request, self._sees(view))
+        check(view, replace(self._request, tasks=on_record), self._access(view).sees)
+        return select(view, self._request, self._access(view).sees)
 
     async def _answer(self, request: LogsRequest, selection: Selection) -> Log:
         tails = self._new_tails()
@@ -134,14 +141,16 @@ class LogQuery:
         """Yield a node's past and, when following, LIVE and its new lines."""
         if not self._broker.connected(part.node_id) and self._has_nothing(part):
             return
-        # After an election, a client may resume its stream before the agents have found the new leader.
-        if request.follow and not await self._broker.connects_soon(part.node_id):
-            log = self._of_late_node(part, request, recorded)
-        else:
-            log = self._of_connected_node(part, request, recorded, tails)
-        async with aclosing(log):
-            async for message in log:
-                yield message
+        try:
+            async with aclosing(self._of_connected_node(part, request, recorded, tails)) as log:
+                async for message in log:
+                    yield message
+        except NodeAway as away:
+            yield away.warning
+            yield LIVE
+            async with aclosing(self._of_late_node(part, request, recorded)) as log:
+                async for message in log:
+                    yield message
 
     def _has_nothing(self, part: NodePart) -> bool:
         now = self._controller.clock.now()
@@ -152,6 +161,8 @@ class LogQuery:
     ) -> Log:
         if request.follow and not request.kept:
             yield LIVE  # the node will not say where its past ends
+        if request.search and not await self._controller.read(partial(self._node_may_search, part, request)):
+            request = replace(request, search=None)
         async with aclosing(read_node(self._broker, self._controller.clock, part, request, recorded)) as log:
             async for message in log:
                 if message.mark == "task":
@@ -160,18 +171,27 @@ class LogQuery:
                 else:
                     yield message
 
+    def _node_may_search(self, part: NodePart, request: LogsRequest, view: View) -> bool:
+        """A search applies to what is left after the leader has cut the tails and masked the values."""
+        stacks = {stack_of(source) for source in (*part.tasks, *part.services)}
+        return request.tail <= 0 and not any(
+            is_masked(request, self._access(view), stack) for stack in stacks
+        )
+
     async def _of_late_node(self, part: NodePart, request: LogsRequest, recorded: Collection[str]) -> Log:
-        """Wait for a node that is not connected. Its past is too late to be merged, and gets tails of its own."""
-        yield gaps.unreachable(part, self._broker.not_connected(part.node_id), self._controller.clock.now())
-        yield LIVE
-        if not await within(self._time_left(), self._broker.wait_connected(part.node_id)):
-            return
-        tails = self._new_tails()
-        async with aclosing(self._of_connected_node(part, request, recorded, tails)) as log:
-            async for message in self._trimmed(until_live(log), tails):
-                yield message
-            async for message in log:
-                yield message
+        """Ask a node that was away until it answers. Its past is too late to be merged, and gets tails of its own."""
+        while self._time_left() != 0 and await within(
+            self._time_left(), self._broker.wait_connected(part.node_id)
+        ):
+            tails = self._new_tails()
+            with suppress(NodeAway):
+                async with aclosing(self._of_connected_node(part, request, recorded, tails)) as log:
+                    async for message in self._trimmed(until_live(log), tails):
+                        yield message
+                    async for message in log:
+                        yield message
+                return
+            await asyncio.sleep(_RETRY_PAUSE)
 
     # ------------------------------------------------------------------------------------ following
 
@@ -190,7 +210,7 @@ class LogQuery:
                 is_last = self._time_left() == 0
 
     def _new_parts(self, view: View) -> list[NodePart]:
-        tasks = selected_tasks(view, self._request, self._sees(view))
+        tasks = selected_tasks(view, self._request, self._access(view).sees)
         unread = [task for task in tasks if task.id not in self._read]
         self._note_stacks(unread)
         new = group_by(unread, lambda task: task.node_id)

@@ -5,18 +5,18 @@ from __future__ import annotations
 import heapq
 import math
 from collections.abc import AsyncGenerator, Callable, Mapping, Sequence
-from contextlib import AsyncExitStack, aclosing
+from contextlib import AsyncExitStack, aclosing, nullcontext
 from dataclasses import dataclass, replace
 
 from node_agent.interfaces import LogSelection, Paths
 from node_agent.logs import rotation
 from node_agent.logs.kept_logs import KeptLogs
-from node_agent.logs.log_files import Locate, Logs, Point, tail_time
+from node_agent.logs.log_files import Locate, Logs, Point, Reading, opened
 from node_agent.threads import in_thread
-from pyswarm.api import LogMessage, LogsRequest
-from pyswarm.logs.batches import batch, merged, unpacked
+from pyswarm.api import LogMessage, LogSearch, LogsRequest
+from pyswarm.logs.batches import merged, time_of, unpacked
 from pyswarm.logs.following import LIVE, interleaved, until_live
-from pyswarm.logs.position import Mark
+from pyswarm.logs.search import searched
 from pyswarm.logs.tails import LineStarts
 from pyswarm.objects import Task, terminal
 from pyswarm.plumbing.grouping import group_by
@@ -41,6 +41,8 @@ class _Log:
     last: float = math.inf
     """The range of its lines' times, in nanoseconds. It is known only for a kept log."""
     line_count: int = 0
+    reading: Reading | None = None
+    """Set if the log had to be opened early, because it may grow after its lines were counted."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -53,19 +55,22 @@ class LogAnswers:
 
     async def answer(self, request: LogsRequest) -> AsyncGenerator[LogMessage]:
         """Yield the past lines in order of time and, when following, the new ones as they are written."""
-        async with aclosing(self._batches(request)) as batches:
-            async for message in batches if request.batches else unpacked(batches):
-                if request.kept or not message.mark:
-                    yield message
+        async with AsyncExitStack() as readings:
+            async with aclosing(self._batches(request, readings)) as batches:
+                async for message in batches if request.batches else unpacked(batches):
+                    if request.kept or not message.mark:
+                        yield message
         if request.kept:
             yield LogMessage(mark="end")
 
-    async def _batches(self, request: LogsRequest) -> AsyncGenerator[LogMessage]:
+    async def _batches(self, request: LogsRequest, readings: AsyncExitStack) -> AsyncGenerator[LogMessage]:
         logs = await in_thread(self._select, request, self.tasks())
         if request.kept and request.tail > 0:
             replicas = group_by(logs, lambda log: (log.service_id, log.slot))
             logs = [
-                log for replica in replicas.values() for log in await self._tail_of(replica, request.tail)
+                log
+                for replica in replicas.values()
+                for log in await self._tail_of(replica, request.tail, readings)
             ]
         for log in logs:
             yield LogMessage(
@@ -77,7 +82,8 @@ class LogAnswers:
             )
         async with AsyncExitStack() as stack:
             sources = [
-                await stack.enter_async_context(aclosing(self._read(chain))) for chain in _chains(logs)
+                await stack.enter_async_context(aclosing(self._read(chain, request.search)))
+                for chain in _chains(logs)
             ]
             async with aclosing(merged([until_live(source) for source in sources])) as past:
                 async for message in past:
@@ -133,39 +139,57 @@ class LogAnswers:
             wanted=wanted,
         )
 
-    async def _tail_of(self, replica: Sequence[_Log], tail: int) -> list[_Log]:
-        """Narrow a replica's logs to a time range that has its last lines, and count those in it. The leader, which
+    async def _tail_of(self, replica: Sequence[_Log], tail: int, readings: AsyncExitStack) -> list[_Log]:
+        """Narrow a replica's logs to the parts that have its last lines, and count those in them. The leader, which
         also knows what the replica wrote on other nodes, drops the surplus."""
         chosen: list[_Log] = []
         count, start = 0, math.inf
         for log in sorted(replica, key=lambda log: log.last, reverse=True):
             if count >= tail and log.last < start:
                 break
-            nanos = await in_thread(tail_time, log.locate, replace(log.wanted, tail=tail + TAIL_MARGIN))
-            wanted = replace(log.wanted, tail=-1, since=max(log.wanted.since, Mark(nanos).since))
-            line_count = await self._count(log, wanted)
-            chosen.append(replace(log, wanted=wanted, line_count=line_count))
+            wanted = replace(log.wanted, tail=tail + TAIL_MARGIN)
+            async with AsyncExitStack() as stack:
+                reading = await stack.enter_async_context(opened(wanted, log.locate))
+                nanos, line_count = (
+                    await in_thread(reading.first_time),
+                    await self._count(log.task_id, reading),
+                )
+                may_grow = log.last == math.inf
+                if may_grow:  # the others are opened again, because a job can have thousands
+                    readings.push_async_exit(stack.pop_all())
+            chosen.append(
+                replace(log, wanted=wanted, line_count=line_count, reading=reading if may_grow else None)
+            )
             if count < tail and line_count:
                 count, start = count + line_count, min(start, nanos)
         return chosen
 
-    async def _count(self, log: _Log, wanted: LogSelection) -> int:
+    async def _count(self, task_id: str, reading: Reading) -> int:
         count, starts = 0, LineStarts()
-        async for part in self.logs.stream(log.task_id, replace(wanted, follow=False), log.locate):
-            if not isinstance(part, Point):
-                count += sum(starts.begins_line(log.task_id, piece) for piece in part)
+        async with reading.past() as past:
+            async for part in self.logs.stream(task_id, past):
+                if not isinstance(part, Point):
+                    count += sum(starts.begins_line(task_id, piece) for piece in part.split(b"\n"))
         return count
 
-    async def _read(self, chain: Sequence[_Log]) -> AsyncGenerator[LogMessage]:
+    async def _read(self, chain: Sequence[_Log], search: LogSearch | None) -> AsyncGenerator[LogMessage]:
         for log in chain:
-            async with aclosing(self.logs.stream(log.task_id, log.wanted, log.locate)) as parts:
-                async for part in parts:
-                    if part is Point.LIVE:
-                        yield LIVE
-                    elif part is Point.GAP:
-                        yield await in_thread(self._cut_of, log.task_id)
-                    else:
-                        yield batch(log.task_id, part)
+            async with aclosing(searched(search, self._read_log(log))) as messages:
+                async for message in messages:
+                    yield message
+
+    async def _read_log(self, log: _Log) -> AsyncGenerator[LogMessage]:
+        async with (
+            nullcontext(log.reading) if log.reading else opened(log.wanted, log.locate) as reading,
+            aclosing(self.logs.stream(log.task_id, reading)) as parts,
+        ):
+            async for part in parts:
+                if part is Point.LIVE:
+                    yield LIVE
+                elif part is Point.GAP:
+                    yield await in_thread(self._cut_of, log.task_id)
+                else:
+                    yield LogMessage(task_id=log.task_id, nanos=time_of(part), lines=part)
 
     def _cut_of(self, task_id: str) -> LogMessage:
         return LogMessage(mark="cut", task_id=task_id, nanos=rotation.complete_from(self.paths.log(task_id)))

@@ -4,13 +4,11 @@ conmon gives one timestamp to all the output that it reads at once, and splits a
 
 from __future__ import annotations
 
-import time
-from functools import lru_cache
-
 from node_agent.interfaces import LogLine
+from pyswarm.logs.batches import format_time
 from pyswarm.logs.position import Mark
 
-_SPLIT_NANOS = 250_000_000
+SPLIT_NANOS = 250_000_000
 """A piece that follows its line's start within this time is selected together with it. A later piece is selected by its
 own time, because a reader may have been sent the unfinished line."""
 
@@ -29,7 +27,7 @@ class LineTimes:
         self._mark = self._mark.next(line.nanos)
         nanos = line.nanos + self._mark.number - 1
         start = self._unfinished.pop(line.stream, nanos)
-        if nanos - start > _SPLIT_NANOS:
+        if nanos - start > SPLIT_NANOS:
             start = nanos
         if not line.data.endswith(b"\n"):
             self._unfinished[line.stream] = start
@@ -38,10 +36,4 @@ class LineTimes:
 
 def with_time(text: bytes, nanos: int) -> bytes:
     """Replace the timestamp of a line in conmon's format."""
-    seconds, fraction = divmod(nanos, 1_000_000_000)
-    return b"%s.%09d+00:00 %s" % (_date_and_time(seconds), fraction, text.partition(b" ")[2])
-
-
-@lru_cache(maxsize=16)
-def _date_and_time(seconds: int) -> bytes:
-    return time.strftime("%Y-%m-%dT%H:%M:%S", time.gmtime(seconds)).encode()
+    return b"%s %s" % (format_time(nanos), text.partition(b" ")[2])

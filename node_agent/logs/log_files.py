@@ -8,21 +8,23 @@ from __future__ import annotations
 
 import asyncio
 import itertools
+import math
 import os
 from collections.abc import AsyncGenerator, AsyncIterator, Callable, Sequence
-from contextlib import aclosing, closing, suppress
-from dataclasses import dataclass, field
+from contextlib import AbstractAsyncContextManager, aclosing, asynccontextmanager, closing, suppress
+from dataclasses import dataclass, field, replace
 from enum import Enum, auto
 from pathlib import Path
 
 from node_agent.interfaces import LogLine, LogSelection, Paths
 from node_agent.logs import log_format, rotation
-from node_agent.logs.exact_times import LineTimes, with_time
+from node_agent.logs.exact_times import SPLIT_NANOS, LineTimes, with_time
 from node_agent.logs.log_format import Parser, end_at, last_time, lines_backward, tail_start, time_at
 from node_agent.logs.rotation import Limits, held, numbered
-from node_agent.threads import in_thread
+from node_agent.threads import entered, in_thread
 from pyswarm.errors import Unavailable
 from pyswarm.host import inotify
+from pyswarm.logs.batches import time_of
 from pyswarm.plumbing.clock import Clock, SystemClock
 from pyswarm.plumbing.concurrency import within
 
@@ -56,6 +58,8 @@ class _Files:
     descriptors: list[int] = field(default_factory=list[int])
     offset: int = 0
     carry: bytes = b""
+    end: int | None = None
+    """The size of the newest file when it was opened, where the past ends. None while new lines are read."""
     has_gap: bool = False
     """Whether `advance` has passed over deleted lines."""
 
@@ -67,6 +71,11 @@ class _Files:
             self.close()
             self.path = moved
             self.open()
+        self.end = os.fstat(self.descriptors[-1]).st_size if self.descriptors else 0
+
+    def copy(self) -> _Files:
+        """Return a second reader at the same position, with the same end."""
+        return replace(self, descriptors=[os.dup(descriptor) for descriptor in self.descriptors])
 
     def open(self) -> None:
         """Open the current log file and all its rotated files.
@@ -100,16 +109,18 @@ class _Files:
         del self.descriptors[:index]
         self.offset, self.carry = offset, b""
 
-    def read(self) -> list[bytes] | None:
-        """Return the next complete lines of the current file, or None at its end."""
+    def read(self) -> bytes | None:
+        """Return the next complete lines of the current file as a batch, which may be empty, or None at its end."""
         if not self.descriptors:
             return None
-        block = os.pread(self.descriptors[0], log_format.CHUNK, self.offset)
+        size = log_format.CHUNK
+        if self.end is not None and len(self.descriptors) == 1:
+            size = max(0, min(size, self.end - self.offset))
+        block = os.pread(self.descriptors[0], size, self.offset)
         if not block:
             return None
         self.offset += len(block)
-        lines = (self.carry + block).split(b"\n")
-        self.carry = lines.pop()
+        lines, _, self.carry = (self.carry + block).rpartition(b"\n")
         return lines
 
     def previous_group(self) -> list[bytes]:
@@ -162,6 +173,35 @@ class _Files:
         return -1
 
 
+@dataclass(frozen=True, slots=True)
+class Reading:
+    """An opened log. The start and the end of its past are offsets, which later lines and rotations do not change."""
+
+    wanted: LogSelection
+    files: _Files
+
+    def past(self) -> AbstractAsyncContextManager[Reading]:
+        """Open a second reading of the same past."""
+        return entered(lambda: closing(Reading(replace(self.wanted, follow=False), self.files.copy())))
+
+    def first_time(self) -> int:
+        """Return the time, in nanoseconds, of the line at the start; 0 if there is none. Blocks."""
+        descriptors, offset = self.files.descriptors, self.files.offset
+        times = (time_at(descriptor, 0 if index else offset) for index, descriptor in enumerate(descriptors))
+        return next(filter(None, times), 0)
+
+    def close(self) -> None:
+        self.files.close()
+
+
+@asynccontextmanager
+async def opened(wanted: LogSelection, locate: Locate) -> AsyncGenerator[Reading]:
+    """Open a log at the first line that can be wanted."""
+    async with entered(lambda: closing(Reading(wanted, _Files(Path())))) as reading:
+        await in_thread(_seek_start, reading.files, wanted, locate)
+        yield reading
+
+
 class Logs:
     """Reads, follows and rotates the container logs in one agent's state directory."""
 
@@ -184,34 +224,31 @@ class Logs:
 
         Following stops when the container has exited and its last line was read.
         """
-        async with aclosing(self.stream(task_id, wanted, lambda: self._paths.log(task_id))) as parts:
+        async with (
+            opened(wanted, lambda: self._paths.log(task_id)) as reading,
+            aclosing(self.stream(task_id, reading)) as parts,
+        ):
             async for part in parts:
                 if not isinstance(part, Point):
-                    yield part
+                    yield part.split(b"\n")
 
-    async def stream(
-        self, task_id: str, wanted: LogSelection, locate: Locate
-    ) -> AsyncGenerator[Sequence[bytes] | Point]:
-        """Like `batches`, for a log that may have left its task's directory, and with the points between batches."""
-        files = _Files(self._paths.log(task_id))
-        try:
-            chosen = await in_thread(_begin, files, wanted, locate)
-            source = self._followed(task_id, files, wanted.until) if wanted.follow else _existing_lines(files)
-            async with aclosing(source):
-                async for part in source:
-                    if found := part if isinstance(part, Point) else chosen.of(part):
-                        yield found
-                    if chosen.done:
-                        return
-        finally:
-            await in_thread(files.close)
+    async def stream(self, task_id: str, reading: Reading) -> AsyncGenerator[bytes | Point]:
+        """Yield an opened log in the format of `pyswarm.logs.batches`, with the points between the batches."""
+        files, wanted = reading.files, reading.wanted
+        chosen = await in_thread(_LineFilter, wanted, files)
+        source = self._followed(task_id, files, wanted.until) if wanted.follow else _existing_lines(files)
+        async with aclosing(source):
+            async for part in source:
+                if found := part if isinstance(part, Point) else chosen.of(part):
+                    yield found
+                if chosen.done:
+                    return
 
-    async def _followed(
-        self, task_id: str, files: _Files, until: float
-    ) -> AsyncGenerator[list[bytes] | Point]:
+    async def _followed(self, task_id: str, files: _Files, until: float) -> AsyncGenerator[bytes | Point]:
         async for lines in _existing_lines(files):
             yield lines
         yield Point.LIVE
+        files.end = None
         changed = asyncio.Event()
 
         def wake(name: str) -> None:
@@ -289,14 +326,14 @@ class Logs:
 class _LineFilter:
     """Filters log lines by stream and time."""
 
-    def __init__(self, wanted: LogSelection, written: float) -> None:
-        """Create a filter for the log lines that `wanted` selects. `written` is the log file's modification time.
+    def __init__(self, wanted: LogSelection, files: _Files) -> None:
+        """Create a filter for the log lines that `wanted` selects, from the position of `files` on. Blocks.
 
         Normally the filter stops at the first line whose timestamp is after `wanted.until`. But if the file was last
         modified at or before `wanted.until`, such a line shows that the clock was set back. Later lines may then
         match again, so the filter keeps reading.
         """
-        self._in_order = written > wanted.until
+        self._in_order = files.written() > wanted.until
         self._streams = wanted.streams
         self._first, self._last = round(wanted.since * 1e9), round(wanted.until * 1e9)
         self._times = LineTimes() if wanted.exact else None
@@ -307,10 +344,26 @@ class _LineFilter:
         self._parser = Parser("")
         self.done = False
         """Whether all remaining lines are newer than `until`."""
+        self._changes_times = wanted.exact is not None and not wanted.exact.bounds_only
+        if wanted.exact:  # a line's time must not depend on where the tail starts
+            self._select(files.previous_group())
 
-    def of(self, lines: Sequence[bytes]) -> Sequence[bytes]:
-        if len(self._streams) == 2 and not (self._first or self._last or self._times):
-            return lines
+    def of(self, batch: bytes) -> bytes:
+        if len(self._streams) == 2 and not self._changes_times and self._is_within_bounds(batch):
+            return batch
+        return b"\n".join(self._select(batch.split(b"\n")))
+
+    def _is_within_bounds(self, batch: bytes) -> bool:
+        """Return whether all lines are so far from the bounds that none needs a decision of its own."""
+        if not (self._first or self._last):
+            return True
+        lines = batch.split(b"\n")
+        times = [time_of(line) for line in (lines[0], lines[-1], min(lines), max(lines))]
+        margin = SPLIT_NANOS if self._times else 0
+        first, last = max(self._first, self._resumed), self._last or math.inf
+        return first + margin < min(times) and max(times) < last - margin
+
+    def _select(self, lines: Sequence[bytes]) -> list[bytes]:
         found: list[bytes] = []
         for text in lines:
             line = self._parser.parse(text)
@@ -328,27 +381,14 @@ class _LineFilter:
         return found
 
 
-def tail_time(locate: Locate, wanted: LogSelection) -> int:
-    """Return the time, in nanoseconds, of the first line of a selection's tail; 0 for an empty log. Blocks."""
-    with closing(_Files(Path())) as files:
-        _begin(files, wanted, locate)
-        starts = (time_at(each, 0 if index else files.offset) for index, each in enumerate(files.descriptors))
-        return next(filter(None, starts), 0)
-
-
-def _begin(files: _Files, wanted: LogSelection, locate: Locate) -> _LineFilter:
-    """Open the files, seek to the first line that can match, and return the filter for the lines from there."""
+def _seek_start(files: _Files, wanted: LogSelection, locate: Locate) -> None:
     files.open_at(locate)
     if files.descriptors and wanted.tail >= 0:
         names = frozenset(name.encode() for name in wanted.streams)
-        end = round(wanted.until * 1e9) if wanted.tail_until else 0
-        files.start(*tail_start(files.descriptors, wanted.tail, names, end))
+        until = round(wanted.until * 1e9) if wanted.tail_until else 0
+        files.start(*tail_start(files.descriptors, wanted.tail, names, until, files.end))
     elif files.descriptors and wanted.since:
         files.start(*_time_start(files.descriptors, wanted.since - _MARGIN))
-    chosen = _LineFilter(wanted, files.written())
-    if wanted.exact:  # a line's time must not depend on where the tail starts
-        chosen.of(files.previous_group())
-    return chosen
 
 
 def _time_start(files: Sequence[int], since: float) -> tuple[int, int]:
@@ -359,8 +399,8 @@ def _time_start(files: Sequence[int], since: float) -> tuple[int, int]:
     return index, last_line[0] + len(last_line[1]) + 1 if last_line else 0
 
 
-async def _existing_lines(files: _Files) -> AsyncGenerator[list[bytes]]:
-    """Yield the lines that exist now, up to the end of the newest file."""
+async def _existing_lines(files: _Files) -> AsyncGenerator[bytes]:
+    """Yield the lines that existed when the files were opened."""
     while files.descriptors:
         lines = await in_thread(files.read)
         if lines is not None:
@@ -371,7 +411,7 @@ async def _existing_lines(files: _Files) -> AsyncGenerator[list[bytes]]:
             return
 
 
-def _next(files: _Files) -> list[bytes] | None:
+def _next(files: _Files) -> bytes | None:
     """Return the next lines of a log that is being written, or None if there are none yet."""
     while True:
         lines = files.read()

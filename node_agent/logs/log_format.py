@@ -94,18 +94,20 @@ def _line(descriptor: int, start: int, end: int) -> bytes:
 
 
 def tail_start(
-    files: Sequence[int], count: int, streams: frozenset[bytes], until: int = 0
+    files: Sequence[int], count: int, streams: frozenset[bytes], until: int = 0, end: int | None = None
 ) -> tuple[int, int]:
     """Find where the last `count` lines of these streams start, and return that position as (index into `files`,
     offset).
 
     Lines newer than `until` (in nanoseconds; 0 for no limit) are ignored. A long line that is stored in several
-    pieces counts as one line, and so does a stream's unfinished last line.
+    pieces counts as one line, and so does a stream's unfinished last line. `end` limits the newest file.
     """
     last = len(files) - 1
     seen: set[bytes] = set()
     for index in range(last, -1, -1):
         size = end_at(files[index], until) if until else os.fstat(files[index]).st_size
+        if index == last and end is not None:
+            size = min(size, end)
         for offset, line in lines_backward(files[index], size):
             fields = line.split(b" ", 3)
             if len(fields) != 4 or fields[1] not in streams:

@@ -15,6 +15,21 @@ class ExactTimes(Message):
 
     since: int = 0
     until: int = 0
+    bounds_only: bool = False
+    """Whether lines that are far from both bounds may keep the timestamps that they share, which is much faster."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class LogSearch(Message):
+    """Selects log lines by their text without color codes. A line in a traceback brings the whole traceback."""
+
+    pattern: str = ""
+    """A regular expression in RE2's syntax."""
+    level: str = ""
+    """The lowest severity to select: `debug`, `info`, `warning` or `error`."""
+    before: int = 0
+    after: int = 0
+    """The numbers of the same task's lines to add before and after each match, up to 1,000."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -47,11 +62,14 @@ class LogsRequest(Message):
     masked: bool = False
     """Mask the stacks' known secrets, as for a viewer, whatever the caller's role. Set it for output that the user has
     not asked for."""
+    search: LogSearch | None = None
+    """Applies to the lines that the other fields select, so also after `tail`."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class LogMessage(Message):
-    """A chunk of a task's log. If `warning` is set, the message instead explains why part of the log is missing."""
+    """A chunk of a task's log. If `warning` is set, the message instead explains why part of the log is missing.
+    A warning has a `node_id` if the cause is that this node does not answer."""
 
     task_id: str = ""
     service_id: str = ""
@@ -68,12 +86,15 @@ class LogMessage(Message):
     `data` are unused, and the field `nanos` is the time of the batch's first line."""
     mark: Literal["", "task", "cut", "live", "end"] = ""
     """Set in a message without output, in answer to `LogsRequest.kept`. `live` follows the last line of the past.
+    After a search, its `nanos` is the time of the last line that is known to have been searched.
 
     Only nodes send the others. Before any line, `task` announces a log. `cut` says that a task's lines, or else a
     service's, are complete only from the time `nanos`. `end` comes last, because gRPC ends the stream of a killed agent
     like any other."""
     line_count: int = 0
     """In the mark `task`, for a request with a `tail`: the number of past lines that will follow."""
+    searched: bool = False
+    """Whether `LogsRequest.search` has selected these lines. If not, the receiver applies it."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -6,12 +6,20 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import heapq
+import time
 from bisect import bisect_right
 from collections.abc import AsyncGenerator, AsyncIterator, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import datetime
+from functools import lru_cache
+from typing import cast
 
 from pyswarm.api import LogMessage
+
+TIME, STREAM, TAG, TEXT = slice(0, 35), slice(36, 42), slice(43, 44), slice(45, None)
+"""The fields of a line, whose widths are fixed."""
+LONGEST_LINE = 1 << 20
+"""Maximum number of bytes buffered while waiting for the end of a line."""
 
 
 @dataclass(slots=True)
@@ -43,6 +51,89 @@ def batch(task_id: str, lines: Sequence[bytes]) -> LogMessage:
     parser = Moments()
     first = next((n for line in lines if (n := parser.nanos(line.partition(b" ")[0])) is not None), 0)
     return LogMessage(task_id=task_id, nanos=first, lines=b"\n".join(lines))
+
+
+def as_batch(message: LogMessage) -> LogMessage:
+    """Return a message with output in the form of a batch."""
+    if message.lines:
+        return message
+    head = b"%s %s" % (format_time(message.nanos), message.stream.encode())
+    *whole, rest = message.data.split(b"\n")
+    lines = [b"%s F %s" % (head, text) for text in whole] + ([b"%s P %s" % (head, rest)] if rest else [])
+    return replace(message, data=b"", lines=b"\n".join(lines))
+
+
+def format_time(nanos: int) -> bytes:
+    seconds, fraction = divmod(nanos, 1_000_000_000)
+    return b"%s.%09d+00:00" % (_date_and_time(seconds), fraction)
+
+
+@lru_cache(maxsize=16)
+def _date_and_time(seconds: int) -> bytes:
+    return time.strftime("%Y-%m-%dT%H:%M:%S", time.gmtime(seconds)).encode()
+
+
+def time_of(line: bytes) -> int:
+    """Return the Unix nanoseconds of a line, or of a batch's first line; 0 if it is malformed."""
+    return Moments().nanos(line[TIME]) or 0
+
+
+class _WholeLines:
+    """Joins the pieces of one task's lines. A line has the time of its first piece, and the place of its last."""
+
+    def __init__(self) -> None:
+        self._unfinished: dict[bytes, bytes] = {}
+        """By stream."""
+
+    def add(self, batch: bytes) -> list[bytes]:
+        """Return the lines that a batch completes. One that exceeds LONGEST_LINE is returned in parts."""
+        lines: list[bytes] = []
+        offset = 0
+        while offset < len(batch):
+            if not self._unfinished:  # most lines are whole, so take all before the next one that may not be
+                tag = batch.find(b" P ", offset)
+                end = len(batch) if tag < 0 else batch.rfind(b"\n", offset, tag)
+                if end >= 0:
+                    lines += batch[offset:end].split(b"\n")
+                    offset = end + 1
+                if tag < 0:
+                    break
+            end = batch.find(b"\n", offset)
+            end = len(batch) if end < 0 else end
+            lines += self._join(batch[offset:end])
+            offset = end + 1
+        return lines
+
+    def finish(self) -> list[bytes]:
+        """Return the lines that were never completed."""
+        lines, self._unfinished = list(self._unfinished.values()), {}
+        return lines
+
+    def _join(self, piece: bytes) -> list[bytes]:
+        if start := self._unfinished.pop(piece[STREAM], None):
+            piece = b"".join((start[: TAG.start], piece[TAG], start[TAG.stop :], piece[TEXT]))
+        if piece[TAG] != b"P" or len(piece) - TEXT.start > LONGEST_LINE:
+            return [piece]
+        self._unfinished[piece[STREAM]] = piece
+        return []
+
+
+async def whole_batches(
+    messages: AsyncIterator[LogMessage],
+) -> AsyncGenerator[tuple[LogMessage, list[bytes]]]:
+    """Yield each message with the whole lines that it completes, and in the end those that were left unfinished."""
+    logs: dict[str, tuple[LogMessage, _WholeLines]] = {}
+    async with contextlib.aclosing(cast("AsyncGenerator[LogMessage]", messages)):
+        async for message in messages:
+            if not (message.lines or message.data):
+                yield message, []
+                continue
+            if message.task_id not in logs:
+                logs[message.task_id] = replace(message, data=b"", lines=b""), _WholeLines()
+            yield message, logs[message.task_id][1].add(as_batch(message).lines)
+    for source, log in logs.values():
+        if lines := log.finish():
+            yield source, lines
 
 
 def texts(lines: bytes) -> Iterator[tuple[bytes, str, bytes]]:

@@ -54,7 +54,7 @@ class Position:
 
     def rest(self) -> LogsRequest:
         """Return the request that resumes the log. Filter its response with `is_new`."""
-        if not self._delivered:
+        if not (self._delivered or self._past_end):
             return self._request
         last: dict[str, int] = {}
         for (task, stream), (nanos, count) in self._delivered.items():
@@ -65,7 +65,7 @@ class Position:
                 self._starts[task] = min(self._starts.get(task, first.nanos), first.nanos)
             if self._lines[task] == self._request.tail and first.nanos == nanos:
                 self._tails[task, stream] = first
-        since = Mark(max(min(last.values()), self._past_end or 0)).since
+        since = Mark(max(min(last.values(), default=0), self._past_end or 0)).since
         return replace(self._request, since=max(self._request.since, since), tail=-1)
 
     def is_new(self, message: LogMessage) -> bool:
@@ -74,7 +74,7 @@ class Position:
             return True
         if message.mark:
             if self._past_end is None:
-                self._past_end = max((mark.nanos for mark in self._delivered.values()), default=0)
+                self._past_end = max([message.nanos, *(mark.nanos for mark in self._delivered.values())])
             return False
         key = (message.task_id, message.stream)
         if message.nanos < self._starts.get(message.task_id, 0) or self._before_the_tail(key, message):

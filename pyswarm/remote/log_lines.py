@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
+from itertools import groupby
+from operator import itemgetter
 from typing import TYPE_CHECKING
 
 from pyswarm.api import LogMessage, LogsRequest
@@ -12,6 +14,7 @@ from pyswarm.docker import human
 from pyswarm.docker.names import did_you_mean
 from pyswarm.errors import Conflict, NoSuchObject, NotFound
 from pyswarm.identity.stack_names import member_key, stack_filter, stack_of
+from pyswarm.logs.batches import STREAM, TEXT, TIME, Moments
 from pyswarm.objects import Service, Task
 from pyswarm.plumbing.clock import rfc3339_nanos
 from pyswarm.remote.failures import past_failure
@@ -66,11 +69,17 @@ class ShortPrefix:
         return f"{service}.{slot or self._nodes.get(node_id) or human.short(node_id)}"
 
 
-def lines(message: LogMessage, prefix: str, timestamps: bool, details: str = "") -> list[bytes]:
-    """Split a message into output lines, each with its timestamp and prefix."""
-    stamp = f"{rfc3339_nanos(message.nanos)} " if timestamps else ""
-    head = f"{stamp}{details}{prefix}".encode()
-    return [head + line + b"\n" for line in message.data.removesuffix(b"\n").split(b"\n")]
+def format_lines(lines: Sequence[bytes], prefix: str, timestamps: bool) -> Iterator[tuple[bytes, bytes]]:
+    """Yield the name of a stream and the text to print, for each run of a batch's lines that went to the same one."""
+    head, parser = prefix.encode(), Moments()
+    for stream, run in groupby(lines, itemgetter(STREAM)):
+        if stream not in (b"stdout", b"stderr"):
+            continue  # a damaged line
+        if timestamps:
+            times = ((rfc3339_nanos(parser.nanos(line[TIME]) or 0).encode(), line) for line in run)
+            yield stream, b"".join(b"%s %s%s\n" % (time, head, line[TEXT]) for time, line in times)
+        else:
+            yield stream, head + (b"\n" + head).join(map(itemgetter(TEXT), run)) + b"\n"
 
 
 @dataclass(frozen=True, slots=True)

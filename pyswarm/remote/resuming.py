@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, TypeVar, cast
 
 from pyswarm.api import EventMessage, LogMessage, LogsRequest
 from pyswarm.errors import Disconnected, Outage, Unavailable, reworded
-from pyswarm.logs.batches import unpacked
+from pyswarm.logs.batches import unpacked, whole_batches
 from pyswarm.logs.position import Position
 from pyswarm.plumbing.clock import SystemClock
 
@@ -146,6 +146,11 @@ async def log_lines(
                 raise
             await retries.wait_for_leader(client, error)
             resumed = True
+
+
+def log_batches(client: Client, request: LogsRequest) -> AsyncGenerator[tuple[LogMessage, list[bytes]]]:
+    """Yield what `log_lines` does, in the form of `whole_batches`. Only a followed log needs a position."""
+    return whole_batches(log_lines(client, request) if request.follow else client.log_batches(request))
 
 
 async def events(

@@ -1195,15 +1195,29 @@ class RedirectResponse(_message.Message):
     def __init__(self, url: _Optional[str] = ..., user: _Optional[str] = ..., has_role: _Optional[bool] = ...) -> None: ...
 
 class ExactTimes(_message.Message):
-    __slots__ = ("since", "until")
+    __slots__ = ("since", "until", "bounds_only")
     SINCE_FIELD_NUMBER: _ClassVar[int]
     UNTIL_FIELD_NUMBER: _ClassVar[int]
+    BOUNDS_ONLY_FIELD_NUMBER: _ClassVar[int]
     since: int
     until: int
-    def __init__(self, since: _Optional[int] = ..., until: _Optional[int] = ...) -> None: ...
+    bounds_only: bool
+    def __init__(self, since: _Optional[int] = ..., until: _Optional[int] = ..., bounds_only: _Optional[bool] = ...) -> None: ...
+
+class LogSearch(_message.Message):
+    __slots__ = ("pattern", "level", "before", "after")
+    PATTERN_FIELD_NUMBER: _ClassVar[int]
+    LEVEL_FIELD_NUMBER: _ClassVar[int]
+    BEFORE_FIELD_NUMBER: _ClassVar[int]
+    AFTER_FIELD_NUMBER: _ClassVar[int]
+    pattern: str
+    level: str
+    before: int
+    after: int
+    def __init__(self, pattern: _Optional[str] = ..., level: _Optional[str] = ..., before: _Optional[int] = ..., after: _Optional[int] = ...) -> None: ...
 
 class LogsRequest(_message.Message):
-    __slots__ = ("services", "tasks", "nodes", "follow", "tail", "since", "until", "stdout", "stderr", "tail_until", "batches", "exact", "stacks", "kept", "masked")
+    __slots__ = ("services", "tasks", "nodes", "follow", "tail", "since", "until", "stdout", "stderr", "tail_until", "batches", "exact", "stacks", "kept", "masked", "search")
     SERVICES_FIELD_NUMBER: _ClassVar[int]
     TASKS_FIELD_NUMBER: _ClassVar[int]
     NODES_FIELD_NUMBER: _ClassVar[int]
@@ -1219,6 +1233,7 @@ class LogsRequest(_message.Message):
     STACKS_FIELD_NUMBER: _ClassVar[int]
     KEPT_FIELD_NUMBER: _ClassVar[int]
     MASKED_FIELD_NUMBER: _ClassVar[int]
+    SEARCH_FIELD_NUMBER: _ClassVar[int]
     services: _containers.RepeatedScalarFieldContainer[str]
     tasks: _containers.RepeatedScalarFieldContainer[str]
     nodes: _containers.RepeatedScalarFieldContainer[str]
@@ -1234,10 +1249,11 @@ class LogsRequest(_message.Message):
     stacks: _containers.RepeatedScalarFieldContainer[str]
     kept: bool
     masked: bool
-    def __init__(self, services: _Optional[_Iterable[str]] = ..., tasks: _Optional[_Iterable[str]] = ..., nodes: _Optional[_Iterable[str]] = ..., follow: _Optional[bool] = ..., tail: _Optional[int] = ..., since: _Optional[float] = ..., until: _Optional[float] = ..., stdout: _Optional[bool] = ..., stderr: _Optional[bool] = ..., tail_until: _Optional[bool] = ..., batches: _Optional[bool] = ..., exact: _Optional[_Union[ExactTimes, _Mapping]] = ..., stacks: _Optional[_Iterable[str]] = ..., kept: _Optional[bool] = ..., masked: _Optional[bool] = ...) -> None: ...
+    search: LogSearch
+    def __init__(self, services: _Optional[_Iterable[str]] = ..., tasks: _Optional[_Iterable[str]] = ..., nodes: _Optional[_Iterable[str]] = ..., follow: _Optional[bool] = ..., tail: _Optional[int] = ..., since: _Optional[float] = ..., until: _Optional[float] = ..., stdout: _Optional[bool] = ..., stderr: _Optional[bool] = ..., tail_until: _Optional[bool] = ..., batches: _Optional[bool] = ..., exact: _Optional[_Union[ExactTimes, _Mapping]] = ..., stacks: _Optional[_Iterable[str]] = ..., kept: _Optional[bool] = ..., masked: _Optional[bool] = ..., search: _Optional[_Union[LogSearch, _Mapping]] = ...) -> None: ...
 
 class LogMessage(_message.Message):
-    __slots__ = ("task_id", "service_id", "service_name", "slot", "node_id", "nanos", "stream", "data", "warning", "lines", "mark", "line_count")
+    __slots__ = ("task_id", "service_id", "service_name", "slot", "node_id", "nanos", "stream", "data", "warning", "lines", "mark", "line_count", "searched")
     TASK_ID_FIELD_NUMBER: _ClassVar[int]
     SERVICE_ID_FIELD_NUMBER: _ClassVar[int]
     SERVICE_NAME_FIELD_NUMBER: _ClassVar[int]
@@ -1250,6 +1266,7 @@ class LogMessage(_message.Message):
     LINES_FIELD_NUMBER: _ClassVar[int]
     MARK_FIELD_NUMBER: _ClassVar[int]
     LINE_COUNT_FIELD_NUMBER: _ClassVar[int]
+    SEARCHED_FIELD_NUMBER: _ClassVar[int]
     task_id: str
     service_id: str
     service_name: str
@@ -1262,7 +1279,8 @@ class LogMessage(_message.Message):
     lines: bytes
     mark: str
     line_count: int
-    def __init__(self, task_id: _Optional[str] = ..., service_id: _Optional[str] = ..., service_name: _Optional[str] = ..., slot: _Optional[int] = ..., node_id: _Optional[str] = ..., nanos: _Optional[int] = ..., stream: _Optional[str] = ..., data: _Optional[bytes] = ..., warning: _Optional[str] = ..., lines: _Optional[bytes] = ..., mark: _Optional[str] = ..., line_count: _Optional[int] = ...) -> None: ...
+    searched: bool
+    def __init__(self, task_id: _Optional[str] = ..., service_id: _Optional[str] = ..., service_name: _Optional[str] = ..., slot: _Optional[int] = ..., node_id: _Optional[str] = ..., nanos: _Optional[int] = ..., stream: _Optional[str] = ..., data: _Optional[bytes] = ..., warning: _Optional[str] = ..., lines: _Optional[bytes] = ..., mark: _Optional[str] = ..., line_count: _Optional[int] = ..., searched: _Optional[bool] = ...) -> None: ...
 
 class ExecStart(_message.Message):
     __slots__ = ("task", "argv", "env", "user", "working_dir", "tty", "stdin", "privileged", "rows", "cols", "attach", "hang_up")

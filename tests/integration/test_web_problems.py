@@ -224,18 +224,13 @@ def test_an_upgrade_shows_its_step(manager, page):
     expect(page.locator(".upgrade elapsed-time")).to_contain_text(" min ")
 
 
-def test_an_invalid_log_search_is_reported(page):
-    page.get_by_role("link", name="Logs").first.click()
-    page.get_by_label("Search the logs").fill("/[unclosed/")
-    expect(page.get_by_role("alert")).to_contain_text("not a valid regular expression")
-
-
 def test_a_log_search_ignores_the_answer_to_the_previous_search(page, tab):
     def answer(route, text, before):
         route.fulfill(
             json={
                 "tasks": [["t", "app", 1, "n"]],
-                "rows": [0, 10**15, 0, text],
+                "rows": [[0, 10**15, 0, text, -1, []]],
+                "since": 0,
                 "before": before,
                 "warnings": [],
             }
@@ -244,22 +239,21 @@ def test_a_log_search_ignores_the_answer_to_the_previous_search(page, tab):
     held = []
 
     def respond(route):
-        if "before=" not in route.request.url:
-            answer(route, "first search", before=1)
-        elif "find=first" in route.request.url:
+        if "find=second" in route.request.url:
+            answer(route, "second search", before=None)
+        elif "before=" in route.request.url:
             held.append(route)
         else:
-            answer(route, "second search", before=None)
+            answer(route, "first search", before=1)
 
     tab.route("**/api/logs?*", respond)
-    # The simulated agents end the live stream immediately, and a disconnected view loads no older lines.
     tab.route_web_socket(re.compile(r"/api/logs/follow\?.*of=db"), lambda socket: None)
     tab.goto(urljoin(page.url, "/logs?of=db&find=first"))
     until(lambda: tab.wait_for_timeout(20) or held, "older lines are requested")
     tab.get_by_label("Search the logs").fill("second")
     expect(tab).to_have_url(re.compile("find=second"))
     answer(held[0], "first search, older", before=None)
-    expect(tab.get_by_role("listbox", name="Lines")).to_contain_text("second search")
+    expect(tab.get_by_role("listbox", name="Lines").locator(".text")).to_have_text(["second search"])
 
 
 def test_the_logs_of_a_service_on_a_dead_node_are_reported_as_unavailable(page):

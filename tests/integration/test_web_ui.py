@@ -10,9 +10,8 @@ import re
 import time
 
 import pytest
-from playwright.sync_api import Page, expect
+from playwright.sync_api import expect
 
-from cli.output.log_levels import level_of
 from pyswarm.api import LogMessage, MachineStats
 from pyswarm.objects import Service
 from tests.e2e.browser import HEIGHT, WIDTH, accessibility_violations, open_web_ui
@@ -107,26 +106,6 @@ def test_a_phone_shows_whole_log_lines_dependencies_and_names(manager, page):
     lines.evaluate("element => element.scrollTo(0, 0)")
     expect(lines.get_by_role("option").filter(has_text="line 0.")).to_be_in_viewport()
     page.set_viewport_size({"width": WIDTH, "height": HEIGHT})
-
-
-def _with_module(page: Page, name: str, code: str, argument):
-    """Evaluate `code` in the browser with the module available as `it`, and return the result."""
-    found = f"new URL('{name}', document.querySelector('script[type=module]').src)"
-    return page.evaluate(f"async (given) => {{ const it = await import({found}); return {code} }}", argument)
-
-
-def test_web_ui_and_command_line_detect_the_same_log_levels(page):
-    lines = {
-        **dict.fromkeys(("no error here", '{"msg": "ERROR"}', "{", "level=odd"), -1),
-        **dict.fromkeys(("a TRACE b", '{"level": 20}'), 0),
-        **dict.fromkeys(('t=1 level=info msg="ERROR"', "I0102 03:04:05.6 a", '{"@l": "Information"}'), 1),
-        **dict.fromkeys(("2026/01/02 [warn] 1#1", "\x1b[33mWARN\x1b[0m a", '{"level": 40}'), 2),
-        **dict.fromkeys(("UTC [7] FATAL:  a", "F0102 03:04:05.6 a", '{"severity": "CRITICAL"}'), 3),
-    }
-    shown = _with_module(
-        page, "logtext.js", "given.map(it.plain).map((t) => it.level(t, it.fields(t)))", list(lines)
-    )
-    assert shown == list(map(level_of, lines)) == list(lines.values())
 
 
 def test_a_service_is_found_by_typing_and_scaled(manager, page):

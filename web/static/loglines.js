@@ -3,9 +3,9 @@
 import { h, render } from "./dom.js";
 import { dialog } from "./dialog.js";
 import { notify } from "./notices.js";
-import { LEVELS, pieces, readable } from "./logtext.js";
-import { matcher } from "./logstream.js";
+import { pieces, readable } from "./logtext.js";
 
+const LEVELS = ["debug", "info", "warning", "error"];
 const ROW = 20; // pixels, as in logs.css
 const WRAPS = matchMedia("(max-width: 820px)"); // as in logs.css
 const CHARACTER = 7.5; // pixels, to estimate the height of a wrapped line before it is drawn
@@ -15,7 +15,6 @@ const REDRAW_INTERVAL = 80; // the minimum milliseconds between redraws for new 
 
 export class LogLines extends HTMLElement {
   #stream = null;
-  #find = null;
   #rows = document.createElement("div");
   #space = document.createElement("div");
   #frame = 0;
@@ -25,7 +24,7 @@ export class LogLines extends HTMLElement {
   #following = true;
   #top = null; // {line, offset}: the line at the top edge, which stays in place when lines are added or dropped
   #chosen = null;
-  #older = null;
+  #wanted = null; // {time, text}: the line to show in the middle, once it is loaded
   #scheduleDraw = () => (this.#frame ||= requestAnimationFrame(() => this.#draw()));
   #timer = 0;
   #onNewLines = () => {
@@ -36,15 +35,15 @@ export class LogLines extends HTMLElement {
   };
   #size = new ResizeObserver(this.#scheduleDraw);
 
-  /** `{stream, find, singleTask}`. With `singleTask`, all lines are from one task, so its name is hidden. */
-  set data({ stream, find, singleTask }) {
-    this.#find = matcher(find);
+  /** `{stream, around, singleTask}`. With `singleTask`, all lines are from one task, so its name is hidden. */
+  set data({ stream, around, singleTask }) {
     this.classList.toggle("single-task", singleTask);
     if (stream !== this.#stream) {
       this.#stream?.removeEventListener("change", this.#onNewLines);
       this.#stream = stream;
       this.#following = true;
-      this.#top = this.#chosen = this.#older = null;
+      this.#top = this.#chosen = null;
+      this.#wanted = around;
       stream.addEventListener("change", this.#onNewLines);
     }
     this.#scheduleDraw();
@@ -61,7 +60,7 @@ export class LogLines extends HTMLElement {
     this.addEventListener("scroll", () => this.#scrolled());
     this.addEventListener("click", (event) => {
       const row = event.target.closest(".line");
-      if (row && getSelection().isCollapsed) this.#open(this.#stream.shown[Number(row.dataset.at)]);
+      if (row && getSelection().isCollapsed) this.#open(this.#stream.lines[Number(row.dataset.at)]);
     });
     this.addEventListener("keydown", (event) => this.#key(event));
     this.#size.observe(this);
@@ -82,14 +81,16 @@ export class LogLines extends HTMLElement {
     this.#scheduleDraw();
   }
 
-  /** Scrolls a line to the middle. */
-  show(line) {
-    const at = this.#stream.shown.indexOf(line);
-    if (at < 0) return;
+  /** Scrolls the wanted line to the middle. Several lines can have its time. */
+  #showWanted(lines) {
+    const { time, text, task } = this.#wanted;
+    const line = lines.find((each) => each.time === time && each.text === text && each.task.id === task?.id) ?? lines.find((each) => each.time >= time);
+    this.#wanted = null;
+    if (!line) return;
     this.#following = false;
+    this.#stream.reading = true;
     this.#chosen = line;
     this.#top = { line, offset: -Math.round(this.clientHeight / 2) };
-    this.#scheduleDraw();
   }
 
   get following() {
@@ -122,7 +123,7 @@ export class LogLines extends HTMLElement {
   }
 
   #scrolled() {
-    const { shown } = this.#stream;
+    const { lines } = this.#stream;
     const following = this.scrollTop + this.clientHeight >= this.#offsetOf(this.#drawn) - ROW / 2;
     if (following !== this.#following) {
       this.#following = following;
@@ -131,34 +132,35 @@ export class LogLines extends HTMLElement {
       this.dispatchEvent(new Event("followed"));
     }
     const at = this.#lineAt(this.scrollTop);
-    this.#top = following || !shown.length ? null : { line: shown[Math.min(at, shown.length - 1)], offset: this.scrollTop - this.#offsetOf(at) };
+    this.#top = following || !lines.length ? null : { line: lines[Math.min(at, lines.length - 1)], offset: this.scrollTop - this.#offsetOf(at) };
     this.#scheduleDraw();
   }
 
   #draw(measured = false) {
     this.#frame = 0;
     if (!this.isConnected || !this.#stream) return;
-    const { shown } = this.#stream;
+    const { lines } = this.#stream;
+    if (this.#wanted && lines.length) this.#showWanted(lines);
     const height = this.clientHeight;
-    this.#drawn = shown.length;
-    this.#offsets = WRAPS.matches ? this.#wrappedOffsets(shown) : null;
-    this.#space.style.height = `${this.#offsetOf(shown.length)}px`;
-    if (this.#following) this.scrollTop = this.#offsetOf(shown.length);
+    this.#drawn = lines.length;
+    this.#offsets = WRAPS.matches ? this.#wrappedOffsets(lines) : null;
+    this.#space.style.height = `${this.#offsetOf(lines.length)}px`;
+    if (this.#following) this.scrollTop = this.#offsetOf(lines.length);
     else if (this.#top) {
-      const at = shown.indexOf(this.#top.line);
+      const at = lines.indexOf(this.#top.line);
       if (at >= 0 && Math.abs(this.scrollTop - this.#offsetOf(at) - this.#top.offset) >= 1) this.scrollTop = this.#offsetOf(at) + this.#top.offset;
     }
     const first = Math.max(0, this.#lineAt(this.scrollTop) - OVERSCAN);
-    const last = Math.min(shown.length, this.#lineAt(this.scrollTop + height) + 1 + OVERSCAN);
+    const last = Math.min(lines.length, this.#lineAt(this.scrollTop + height) + 1 + OVERSCAN);
     this.#rows.style.transform = `translateY(${this.#offsetOf(first)}px)`;
     render(
       this.#rows,
-      shown.slice(first, last).map((line, i) => this.#row(line, first + i)),
+      lines.slice(first, last).map((line, i) => this.#row(line, first + i)),
     );
-    if (this.#offsets && this.#measure(shown, first)) return measured ? this.#scheduleDraw() : this.#draw(true);
+    if (this.#offsets && this.#measure(lines, first)) return measured ? this.#scheduleDraw() : this.#draw(true);
     if (this.#rows.querySelector("#chosen-line")) this.setAttribute("aria-activedescendant", "chosen-line");
     else this.removeAttribute("aria-activedescendant");
-    if (this.scrollTop < height && this.#stream.more && !this.#stream.loading && this.#stream.state !== "broken") this.#stream.older();
+    if (this.scrollTop < height) this.#stream.older();
   }
 
   #row(line, at) {
@@ -170,47 +172,38 @@ export class LogLines extends HTMLElement {
       h("time", {}, clock(line.time)),
       h("span", { class: "from" }, nameOf(line.task)),
       h("span", { class: "level" }, level === "warning" ? "warn" : (level ?? "")),
-      h("span", { class: "text" }, line.json ? this.#object(line.json) : this.#colours(line.text)),
+      h("span", { class: "text" }, line.json ? this.#object(line) : this.#colours(line)),
     );
   }
 
-  #object(json) {
+  /** The fields are rearranged, so each is marked where it has the text of one of the line's matches. */
+  #object({ json, plain, marks }) {
+    const matches = marks.map((span) => plain.slice(...span));
+    const marked = (text) => highlight(text, matches.map((match) => [text.indexOf(match), text.indexOf(match) + match.length]).filter(([start]) => start >= 0).sort((a, b) => a[0] - b[0]));
     const [message, ...rest] = readable(json);
-    return [this.#highlight(message), rest.map(([name, value]) => [" ", h("span", { class: "name" }, `${name}=`), this.#highlight(value)])];
+    return [marked(message), rest.map(([name, value]) => [" ", h("span", { class: "name" }, `${name}=`), marked(value)])];
   }
 
-  #colours(text) {
-    return pieces(text).map((piece) =>
-      piece.class || piece.color || piece.ground
-        ? h("span", { class: piece.class || undefined, style: { ...(piece.color && { color: piece.color }), ...(piece.ground && { "background-color": piece.ground }) } }, this.#highlight(piece.text))
-        : this.#highlight(piece.text),
-    );
-  }
-
-  /** Returns the text with the search's matches highlighted. */
-  #highlight(text) {
-    if (!this.#find) return text;
-    const found = [];
-    let from = 0;
-    for (const match of text.matchAll(new RegExp(this.#find, "gi"))) {
-      if (!match[0] || found.length > 200) break;
-      if (match.index > from) found.push(text.slice(from, match.index));
-      found.push(h("mark", {}, match[0]));
-      from = match.index + match[0].length;
-    }
-    return from ? [...found, text.slice(from)] : text;
+  #colours({ text, marks }) {
+    let offset = 0;
+    return pieces(text).map((piece) => {
+      const content = highlight(piece.text, marks.map((span) => span.map((edge) => edge - offset)));
+      offset += piece.text.length;
+      if (!(piece.class || piece.color || piece.ground)) return content;
+      return h("span", { class: piece.class || undefined, style: { ...(piece.color && { color: piece.color }), ...(piece.ground && { "background-color": piece.ground }) } }, content);
+    });
   }
 
   #key(event) {
-    const { shown } = this.#stream;
+    const { lines } = this.#stream;
     const step = { ArrowDown: 1, ArrowUp: -1 }[event.key];
     if (event.key === "Enter" && this.#chosen) this.#open(this.#chosen);
-    if (!step || !shown.length) return;
+    if (!step || !lines.length) return;
     event.preventDefault();
-    const lastVisible = Math.min(shown.length - 1, this.#lineAt(this.scrollTop + this.clientHeight) - 1);
-    const at = this.#chosen ? shown.indexOf(this.#chosen) + step : lastVisible;
-    this.#chosen = shown[Math.max(0, Math.min(shown.length - 1, at))];
-    const [top, bottom] = [0, 1].map((edge) => this.#offsetOf(shown.indexOf(this.#chosen) + edge));
+    const lastVisible = Math.min(lines.length - 1, this.#lineAt(this.scrollTop + this.clientHeight) - 1);
+    const at = this.#chosen ? lines.indexOf(this.#chosen) + step : lastVisible;
+    this.#chosen = lines[Math.max(0, Math.min(lines.length - 1, at))];
+    const [top, bottom] = [0, 1].map((edge) => this.#offsetOf(lines.indexOf(this.#chosen) + edge));
     if (top < this.scrollTop) this.scrollTop = top;
     else if (bottom > this.scrollTop + this.clientHeight) this.scrollTop = bottom - this.clientHeight;
     this.#scheduleDraw();
@@ -228,7 +221,7 @@ export class LogLines extends HTMLElement {
         "div",
         { class: "row end" },
         h("a", { class: "button quiet", href: `/tasks/${encodeURIComponent(line.task.id)}`, onclick: () => close() }, "Show task"),
-        this.#find && h("button", { class: "button quiet", onclick: () => close(true) }, "Show surrounding lines"),
+        this.#stream.searches && h("button", { class: "button quiet", onclick: () => close(true) }, "Show surrounding lines"),
         h("button", { class: "button", onclick: () => navigator.clipboard.writeText(text).then(() => notify("Copied.")) }, "Copy"),
         h("button", { class: "button primary", onclick: () => close() }, "Close"),
       ),
@@ -238,6 +231,19 @@ export class LogLines extends HTMLElement {
 }
 
 customElements.define("log-lines", LogLines);
+
+/** Returns the text with the parts marked that lie within the spans, which are in order. */
+function highlight(text, spans) {
+  const parts = [];
+  let from = 0;
+  for (const [start, end] of spans) {
+    const [first, last] = [Math.max(start, from), Math.min(end, text.length)];
+    if (first >= last) continue;
+    parts.push(text.slice(from, first), h("mark", {}, text.slice(first, last)));
+    from = last;
+  }
+  return from ? [...parts, text.slice(from)] : text;
+}
 
 export function nameOf({ service, slot, id }) {
   return service ? `${service}${slot ? `.${slot}` : ""}` : id.slice(0, 12);

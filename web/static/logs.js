@@ -2,8 +2,9 @@
 
 import { cluster, nameOf } from "./cluster.js";
 import { h } from "./dom.js";
-import { LogStream, searchError } from "./logstream.js";
+import { LogStream } from "./logstream.js";
 import "./loglines.js";
+import { plural } from "./parts.js";
 import { go } from "./router.js";
 import { View } from "./view.js";
 
@@ -12,11 +13,12 @@ const STACK = "com.docker.stack.namespace";
 customElements.define(
   "view-logs",
   class extends View {
-    watches = ["service"];
     #stream = null;
-    #source = "";
+    #match = null; // the line whose surroundings were asked for
     #timer = 0;
     #changed = () => {
+      const { outdated, reading, paused } = this.#stream;
+      if (outdated && !reading && !paused) this.#openStream();
       this.#timer ||= setTimeout(() => {
         this.#timer = 0;
         this.update();
@@ -29,6 +31,8 @@ customElements.define(
 
     closed() {
       clearTimeout(this.#timer);
+      clearTimeout(this.#searchTimer);
+      this.#stream?.removeEventListener("change", this.#changed);
       this.#stream?.close();
     }
 
@@ -38,23 +42,23 @@ customElements.define(
       this.update();
     }
 
-    /** Opens a stream for the source in the URL. If only the filter has changed, the current stream is kept. */
+    /** Opens a stream for the query in the URL. */
     #openStream() {
       const { query } = this.route;
-      const source = JSON.stringify([this.#sources, query.get("at")]);
-      if (source !== this.#source) {
-        this.#source = source;
-        this.#stream?.removeEventListener("change", this.#changed);
-        this.#stream?.close();
-        this.#stream = new LogStream(this.#sources, { ...this.#filter, at: Date.parse(query.get("at")) / 1000 || 0 });
-        this.#stream.addEventListener("change", this.#changed);
-      } else {
-        this.#stream.filter(this.#filter.find, this.#filter.level);
-      }
+      this.#stream?.removeEventListener("change", this.#changed);
+      this.#stream?.close();
+      this.#stream = new LogStream({ of: this.#sources, ...this.#filter, at: Date.parse(query.get("at")) / 1000 || 0, around: query.get("around") / 1e6 });
+      this.#stream.addEventListener("change", this.#changed);
     }
 
     get #filter() {
-      return { find: this.route.query.get("find") ?? "", level: Number(this.route.query.get("level") ?? 0) };
+      return { find: this.route.query.get("find") ?? "", level: this.route.query.get("level") ?? "" };
+    }
+
+    /** The line to show in the middle, if any. The URL has only its time, in microseconds. */
+    get #around() {
+      const time = Number(this.route.query.get("around"));
+      return time === this.#match?.time ? this.#match : time && { time };
     }
 
     /** The sources: `?of=NAME`, or the equivalent `?service=`, `?task=` and `?stack=`. */
@@ -63,14 +67,14 @@ customElements.define(
     }
 
     /** Changes query parameters of the current URL. */
-    #setQuery(changes) {
+    #setQuery(changes, { replace = true } = {}) {
       const query = new URLSearchParams(this.route.query);
       if ("of" in changes) for (const name of ["service", "task", "stack"]) query.delete(name);
-      for (const [name, value] of Object.entries(changes)) {
+      for (const [name, value] of Object.entries({ around: "", ...changes })) {
         query.delete(name);
         for (const each of [value].flat()) if (each) query.append(name, each);
       }
-      go(`/logs?${query}`, { replace: true });
+      go(`/logs?${query}`, { replace });
     }
 
     get #lines() {
@@ -81,7 +85,9 @@ customElements.define(
       const stream = this.#stream;
       const { find, level } = this.#filter;
       const of = this.#sources;
-      const singleTask = of.length === 1 && new Set(stream.shown.slice(-50).map((line) => line.task.id)).size === 1 && cluster.get("task", of[0]) !== undefined;
+      stream.checkNodes();
+      const warnings = [...stream.warnings.values(), ...(stream.outdated ? ["A node has returned. Jump to the newest lines to include its logs."] : [])];
+      const singleTask = of.length === 1 && new Set(stream.lines.slice(-50).map((line) => line.task.id)).size === 1 && cluster.get("task", of[0]) !== undefined;
       return [
         h(
           "div",
@@ -100,8 +106,8 @@ customElements.define(
             h("span", { class: "visually-hidden" }, "Level"),
             h(
               "select",
-              { value: String(level), onchange: (event) => this.#setQuery({ level: event.target.value === "0" ? "" : event.target.value }) },
-              [["0", "All levels"], ["1", "Info and above"], ["2", "Warnings and errors"], ["3", "Errors"]].map(([value, text]) => h("option", { value }, text)),
+              { value: level, onchange: (event) => this.#setQuery({ level: event.target.value }) },
+              [["", "All levels"], ["info", "Info and above"], ["warning", "Warnings and errors"], ["error", "Errors"]].map(([value, text]) => h("option", { value }, text)),
             ),
           ),
           h(
@@ -113,14 +119,13 @@ customElements.define(
           h("button", { class: "button", "aria-pressed": String(stream.paused), disabled: stream.state !== "live", onclick: () => stream.pause(!stream.paused) }, stream.paused ? "Resume" : "Pause"),
           h("a", { class: "button", href: stream.file, download: "" }, "Download"),
         ),
-        searchError(find) && h("p", { class: "bad-text small", role: "alert", key: "search" }, searchError(find)),
-        stream.warnings.length > 0 && h("ul", { class: "warnings" }, stream.warnings.slice(-3).map((each) => h("li", {}, each))),
+        warnings.length > 0 && h("ul", { class: "warnings" }, warnings.slice(-3).map((each) => h("li", {}, each))),
         h(
           "div",
           { class: "pane" },
-          h("log-lines", { own: true, data: { stream, find, singleTask }, onfollowed: this.#changed, onaround: this.#showSurrounding }),
-          !stream.shown.length && h("p", { class: "none muted" }, this.#emptyText()),
-          this.#lines && (!this.#lines.following || stream.state === "past") && stream.shown.length > 0 && h("button", { class: "button primary newest", onclick: this.#showNewest }, "Jump to the newest lines"),
+          h("log-lines", { own: true, data: { stream, around: this.#around, singleTask }, onfollowed: this.#changed, onaround: this.#showSurrounding }),
+          !stream.lines.length && h("p", { class: "none muted", role: stream.state === "refused" ? "alert" : undefined }, this.#emptyText()),
+          this.#lines && (!this.#lines.following || stream.state === "past" || stream.outdated) && stream.lines.length > 0 && h("button", { class: "button primary newest", onclick: this.#showNewest }, "Jump to the newest lines"),
         ),
         h("p", { class: "row state small muted", role: "status" }, this.#state()),
       ];
@@ -154,36 +159,36 @@ customElements.define(
     };
 
     #showNewest = () => {
-      if (this.#stream.state !== "past") return this.#lines.end();
-      this.#source = "";
-      if (this.route.query.has("at")) this.#setQuery({ at: "" });
+      if (this.#stream.state !== "past" && !this.#stream.outdated) this.#lines.end();
+      else if (this.route.query.has("at") || this.route.query.has("around")) this.#setQuery({ at: "" });
       else this.routeChanged(this.route);
     };
 
-    #showSurrounding = (event) => {
-      this.#setQuery({ find: "", level: "" });
-      requestAnimationFrame(() => this.#lines.show(event.detail));
+    #showSurrounding = ({ detail: line }) => {
+      this.#match = line;
+      this.#setQuery({ find: "", level: "", at: "", around: line.time }, { replace: false });
     };
 
     #emptyText() {
-      const stream = this.#stream;
-      if (stream.state === "broken") return stream.reason;
-      if (stream.loading || stream.state === "loading") return "Loading …";
-      if (stream.lines.length) return "No loaded line matches the filter.";
-      return stream.warnings.length ? "The logs could not be fetched. See the warning above." : "There are no log lines yet.";
+      const { reason, failure, state, warnings, searches } = this.#stream;
+      if (reason || failure) return reason || failure;
+      if (state === "loading") return searches ? "Searching …" : "Loading …";
+      if (warnings.size) return searches ? "No line matches, but some are missing. See the warning above." : "The logs could not be fetched. See the warning above.";
+      return searches ? "No line matches." : "There are no log lines yet.";
     }
 
     #state() {
       const stream = this.#stream;
-      const count = `${stream.shown.length.toLocaleString()} lines`;
+      const state = stream.failure ? "broken" : stream.state;
       const labels = {
         loading: "Loading …",
         live: stream.paused ? "Paused" : stream.held ? "Paused until you scroll to the end" : "Live",
         past: "Showing older lines only",
-        broken: `${stream.reason} Retrying …`,
+        broken: `${stream.failure || stream.reason} Retrying …`,
+        refused: stream.lines.length ? stream.reason : "Stopped",
       };
       const late = stream.state === "live" && !stream.paused && stream.late > 3 && `${Math.round(stream.late)} s behind`;
-      return [h("span", { class: `badge ${{ live: stream.held ? "busy" : "good", broken: "bad" }[stream.state] ?? ""}` }, labels[stream.state]), count, late && ` · ${late}`, stream.loading && " · loading older lines …"];
+      return [h("span", { class: `badge ${{ live: stream.held ? "busy" : "good", broken: "bad", refused: "bad" }[state] ?? ""}` }, labels[state]), plural(stream.lines.length, "line"), late && ` · ${late}`, stream.loading && stream.state !== "loading" && " · loading older lines …"];
     }
   },
 );

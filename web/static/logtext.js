@@ -1,4 +1,4 @@
-// Parses a log line's colours, level and JSON fields. The result is never treated as HTML.
+// Parses a log line's colours and JSON fields. The result is never treated as HTML.
 
 const ESCAPES = /\x1b\[([0-9;:]*)([A-Za-z])|\x1b\][^\x07\x1b]*(?:\x07|\x1b\\)?|\x1b[ -/]*[0-~]|[\x00-\x08\x0b\x0c\x0e-\x1f\x7f]/g;
 
@@ -82,34 +82,7 @@ function hex(parts) {
   return `#${[0, 1, 2].map((i) => Math.min(255, Math.max(0, parts[i] || 0)).toString(16).padStart(2, "0")).join("")}`;
 }
 
-// ------------------------------------------------------------------------------------ levels and JSON
-
-export const LEVELS = ["debug", "info", "warning", "error"];
-
-const LEVEL_BY_NAME = {
-  trace: 0, debug: 0, dbg: 0, verbose: 0, fine: 0,
-  info: 1, information: 1, informational: 1, notice: 1, log: 1,
-  warn: 2, warning: 2, wrn: 2,
-  error: 3, err: 3, fatal: 3, critical: 3, crit: 3, panic: 3, alert: 3, emerg: 3, emergency: 3, severe: 3,
-};
-const KEY_VALUE_LEVEL = /\b(?:level|lvl|severity)=["']?([a-z]+)/i;
-const UPPERCASE_LEVEL = /(?:^|[\s[(|:"])(TRACE|DEBUG|DBG|INFO|INFORMATION|NOTICE|WARN|WARNING|WRN|ERROR|ERR|FATAL|CRITICAL|CRIT|PANIC|ALERT|EMERG|SEVERE)(?=$|[\s\]):|,"])/;
-const BRACKETED = /[[<](trace|debug|info|notice|warn|warning|error|err|crit|critical|alert|emerg|fatal)[\]>]/i;
-const LETTER = /^([IWEF])\d{4} \d\d:\d\d:\d\d/; // the format of glog and Kubernetes
-
-/** Returns the index in LEVELS, or -1 if the line has no level. `json` is the result of `fields`. */
-export function level(text, json) {
-  if (json) {
-    const given = json.level ?? json.severity ?? json.lvl ?? json.levelname ?? json["log.level"] ?? json["@l"];
-    if (typeof given === "number") return given >= 50 ? 3 : given >= 40 ? 2 : given >= 30 ? 1 : 0; // the numeric levels of pino and bunyan
-    return LEVEL_BY_NAME[String(given ?? "").toLowerCase()] ?? -1;
-  }
-  const start = text.length > 200 ? text.slice(0, 200) : text;
-  const found = KEY_VALUE_LEVEL.exec(start) ?? UPPERCASE_LEVEL.exec(start) ?? BRACKETED.exec(start);
-  if (found) return LEVEL_BY_NAME[found[1].toLowerCase()] ?? -1;
-  const letter = LETTER.exec(start);
-  return letter ? { I: 1, W: 2, E: 3, F: 3 }[letter[1]] : -1;
-}
+// ------------------------------------------------------------------------------------ JSON
 
 /** Returns the line parsed as a JSON object; null if it is not one. */
 export function fields(text) {

@@ -77,7 +77,8 @@ API_SHOWS = {
         VALUES | SECRETS,
         OPERATORS,
         """Control.Logs, GET /services/shop_web/logs?stdout=1, GET /tasks/$task/logs?stdout=1, GET /api/logs,
-        GET /containers/$task/logs?stdout=1, GET /api/logs/file, WS /api/logs/follow?of=shop_web""",
+        GET /containers/$task/logs?stdout=1, GET /api/logs/file, WS /api/logs/follow?of=shop_web,
+        GET /api/logs?find=/./""",
     ),
     # `stack export --secrets`.
     *allow(SECRETS, ["admin"], "Control.GetRevision"),
@@ -130,7 +131,8 @@ WITHOUT_VALUES = """
 UNMARKED = {
     "pyswarm writes it": "Argument.value Part.text Reason.text Release.build_log Release.git_notes "
     "Release.git_warnings ServiceSpec.asked Mount.bundle",
-    "it only passes through to or from a node": "BundleChunk.data ExecInputMessage.data NodeCommand.data",
+    "it only passes through to or from a node": "BundleChunk.data ExecInputMessage.data NodeCommand.data "
+    "LogSearch.level LogSearch.pattern",
     "the leader takes only the labels that say where kept data is from": "RefillRequest.labels",
     "`mill` has one, which its git job sends": "ServiceSpec.pre_deploy",
     "viewers read labels that no variable went into": "NodeSpec.labels ClusterSpec.labels",

@@ -916,6 +916,10 @@ def test_logs_of_several_services_and_with_grep(swarm: CliManager) -> None:
     assert swarm("logs", "--raw", "--all").stdout == "GET /one\nPOST /two\n"
     swarm.played.logs = [LogMessage(data=each) for each in (b"INFO a\n", b"b\n", b'{"level":"error"}\n')]
     assert swarm("logs", "--raw", "--level", "WARNING", "web").stdout == '{"level":"error"}\n'
+    for flags, shown in (("-A1", "b\n{"), ("-B1", "INFO a\nb\n"), ("-C 1 -B 0", "b\n{")):
+        assert swarm("logs", "--raw", "--grep", "^b", *flags.split(), "web").stdout.startswith(shown)
+    assert "need --grep or --level" in swarm("logs", "-C", "1", "web", code=2).stderr
+    assert "0<=x<=1000" in swarm("logs", "--grep", "b", "-A", "1001", "web", code=2).stderr
     assert "specify services" in swarm("logs", code=2).stderr
     assert "--grep: missing )" in swarm("logs", "--grep", "(", "web", code=1).stderr
     assert "no lookarounds" in swarm("logs", "--grep", "GET(?! /)", "web", code=1).stderr

@@ -22,8 +22,9 @@ from pyswarm.docker.gotemplate import Struct
 from pyswarm.docker.time_parsing import duration, moment
 from pyswarm.errors import Invalid
 from pyswarm.images.dockerignore import excluded, ignored_by
+from pyswarm.logs.batches import as_batch
 from pyswarm.objects import TaskState
-from pyswarm.remote.log_lines import Prefix, lines
+from pyswarm.remote.log_lines import Prefix, format_lines
 from pyswarm.specs import GenericResource, NetworkAttachmentSpec, PortConfig, Ulimit
 
 
@@ -245,9 +246,8 @@ def test_log_lines() -> None:
     )
     prefix = Prefix({"n" * 25: "alpha"}, resolve=True, task_ids=True, full=False, slots=10)
     assert prefix.of(message) == f"web.3.{'t' * 12}@alpha     | "
-    assert lines(message, "p| ", timestamps=True) == [
-        b"1970-01-01T00:00:01.500000000Z p| a\n",
-        b"1970-01-01T00:00:01.500000000Z p| b\n",
+    assert list(format_lines(as_batch(message).lines.split(b"\n"), "p| ", timestamps=True)) == [
+        (b"stdout", b"1970-01-01T00:00:01.500000000Z p| a\n1970-01-01T00:00:01.500000000Z p| b\n")
     ]
 
 

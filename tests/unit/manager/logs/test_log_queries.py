@@ -11,7 +11,7 @@ from node_agent.logs import log_format
 from node_agent.logs.answers import LogAnswers
 from node_agent.logs.exact_times import with_time
 from node_agent.logs.rotation import Limits, rotate
-from pyswarm.api import LogsRequest, SaveUserRequest
+from pyswarm.api import LogSearch, LogsRequest, SaveUserRequest
 from pyswarm.errors import NotFound, Unavailable
 from pyswarm.logs.batches import batch
 from pyswarm.logs.position import Position
@@ -96,6 +96,8 @@ async def test_queries_agree_with_a_sorted_list(seed, tmp_path, monkeypatch):
             names = ("services", "stacks", "tail", "tail_until", "since", "until", "exact", "stderr")
             fields = {name: getattr(request, name) for name in names}
             assert await cluster.query(**fields) == (expected(cluster, written, request), []), request
+            matches = [line for line in expected(cluster, written, request) if line.text.endswith("7")]
+            assert await cluster.query(**fields, search=LogSearch(pattern=r"^line \d*7$")) == (matches, [])
             if not request.until:
                 assert await past_of(cluster.stream(**fields, follow=True)) == [
                     line.text for line in expected(cluster, written, request)
@@ -123,6 +125,59 @@ async def test_a_tail_does_not_begin_inside_a_long_line(tmp_path):
         cluster.write("t1", START + 3, "last")
         assert await cluster.texts(tail=2) == (["error", "last"], [])
         assert await cluster.texts(tail=3) == (["error", "a long line", "last"], [])
+
+
+@pytest.mark.parametrize("is_old", [False, True])
+async def test_a_node_sends_only_matches_and_the_leader_searches_for_one_that_cannot(
+    tmp_path, monkeypatch, is_old
+):
+    answer, sent = LogAnswers.answer, []
+
+    async def recorded(self, request):
+        async for message in answer(self, replace(request, search=None) if is_old else request):
+            sent.append(message.lines)
+            yield message
+
+    monkeypatch.setattr(LogAnswers, "answer", recorded)
+    async with log_cluster(tmp_path, WEB) as cluster:
+        await cluster.ran("t1", WEB, "n1", {0: "other", 1: "before", 2: "match"})
+        assert await cluster.texts(search=LogSearch(pattern="match", before=1)) == (["before", "match"], [])
+        assert (b"other" in b"".join(sent)) == is_old
+
+
+async def test_a_tail_has_its_length_while_the_log_grows(tmp_path, monkeypatch):
+    count = LogAnswers._count
+
+    async def count_and_write(*arguments):
+        counted = await count(*arguments)
+        cluster.write("t1", START + 9, "later")
+        return counted
+
+    monkeypatch.setattr(LogAnswers, "_count", count_and_write)
+    async with log_cluster(tmp_path, WEB) as cluster:
+        await cluster.start("t1", WEB, "n1")
+        for number in range(3):
+            cluster.write("t1", START + number, str(number))
+        assert await cluster.texts(tail=2) == (["1", "2"], [])
+
+
+async def test_following_begins_when_a_node_that_did_not_answer_does(tmp_path, monkeypatch):
+    ignored = []
+
+    async def hang(answers, demand):
+        ignored.append(demand)
+        if len(ignored) == 2:
+            del cluster.nodes["n1"]._answer
+
+    monkeypatch.setattr("manager.core.broker.ANSWER_TIMEOUT", 0.1)
+    monkeypatch.setattr("manager.logs.query._RETRY_PAUSE", 0.01)
+    async with log_cluster(tmp_path, WEB) as cluster:
+        await cluster.start("t1", WEB, "n1")
+        cluster.write("t1", START, "one")
+        cluster.nodes["n1"]._answer = hang
+        stream = cluster.stream(follow=True)
+        assert "did not answer" in (await past_of(stream))[0]
+        assert await next_texts(stream, 1) == ["one"]
 
 
 async def test_a_followed_stack_gains_whole_logs_of_new_tasks_and_services(tmp_path):

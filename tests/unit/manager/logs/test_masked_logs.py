@@ -13,6 +13,7 @@ from manager.secrets import known_values
 from pyswarm.api import (
     AnswerMessage,
     ChangeVariablesRequest,
+    LogSearch,
     LogsRequest,
     NodeCommand,
     NodeReply,
@@ -67,6 +68,26 @@ async def test_the_role_for_each_stack_decides_unless_masking_is_requested(shop)
     assert await shop.texts() == ([f"shop {KEY} key-of-the-blog", "blog key-of-the-blog"], [])
     assert await shop.texts(peer=shop.viewer) == (["shop *** key-of-the-blog", "blog key-of-the-blog"], [])
     assert await shop.texts(masked=True) == (["shop *** key-of-the-blog", "blog ***"], [])
+
+
+async def test_a_viewers_search_sees_only_the_masked_text(shop):
+    shop.write("t1", START, f"shop {KEY}")
+    assert await shop.texts(search=LogSearch(pattern="shop key-o")) == ([f"shop {KEY}"], [])
+    assert await shop.texts(search=LogSearch(pattern="shop key-o"), peer=shop.viewer) == ([], [])
+    assert await shop.texts(search=LogSearch(pattern="shop key-o"), masked=True) == ([], [])
+    assert await shop.texts(search=LogSearch(pattern=r"\*$"), peer=shop.viewer) == (["shop ***"], [])
+
+
+async def test_a_search_stops_matching_values_when_its_reader_becomes_a_viewer(shop):
+    bob = await user(shop, "bob", shop="operator")
+    shop.write("t1", START, KEY)
+    async with aclosing(shop.stream(bob, follow=True, search=LogSearch(pattern="key-o|last"))) as log:
+        assert [(await anext(log)).data for _ in range(2)] == [f"{KEY}\n".encode(), b""]
+        lowered = SaveUserRequest(name="bob", grants=(Grant(role="viewer", stack="shop"),))
+        await shop.leader.control.save_user(lowered, Peer("admin"))
+        shop.write("t1", START + 1, KEY)
+        shop.write("t1", START + 2, "last")
+        assert (await anext(log)).data == b"last\n"
 
 
 async def test_stored_lent_and_earlier_values_are_masked_but_not_what_the_file_spells_out(shop):

@@ -9,7 +9,7 @@ import pytest
 
 from node_agent.interfaces import LogLine, LogSelection, Paths
 from node_agent.logs import log_format
-from node_agent.logs.log_files import Logs, Point
+from node_agent.logs.log_files import Logs, Point, opened
 from node_agent.logs.log_format import Parser
 from node_agent.logs.rotation import Limits, complete_from, hold_new, limits, rotate
 from pyswarm.api.streams import ExactTimes
@@ -283,10 +283,11 @@ def test_a_file_that_conmon_replaced_counts_as_a_cut_only_in_a_flood(
 
 async def test_a_follower_that_rotation_has_overtaken_learns_of_the_gap(paths: Paths) -> None:
     write(paths, "log", *numbered(0, 10))
-    parts = Logs(paths).stream("t", LogSelection(follow=True), lambda: paths.log("t"))
-    assert await anext(parts) == [line.encode() for line in numbered(0, 10)]
-    for start in (10, 20, 30):
-        rotated(paths, Limits(100, 2))
-        write(paths, "log", *numbered(start, start + 10))
-    rest = [part if isinstance(part, Point) else int(part[0].split()[-1]) async for part in parts]
+    async with opened(LogSelection(follow=True), lambda: paths.log("t")) as reading:
+        parts = Logs(paths).stream("t", reading)
+        assert await anext(parts) == "\n".join(numbered(0, 10)).encode()
+        for start in (10, 20, 30):
+            rotated(paths, Limits(100, 2))
+            write(paths, "log", *numbered(start, start + 10))
+        rest = [part if isinstance(part, Point) else int(part.split()[3]) async for part in parts]
     assert rest == [Point.LIVE, Point.GAP, 20, 30]

@@ -14,6 +14,7 @@ from pyswarm.specs import NodeSpec, ServiceSpec
 from tests.unit.timing import DEADLINE
 from tests.unit.web_client import WebClient, web_client_over
 from web.routes import logs
+from web.views import log_pages
 
 SECOND = 1_790_000_000
 OBJECTS = (
@@ -47,7 +48,7 @@ def line(task: int, nanos: int, text: str, **more: object) -> LogMessage:
 
 
 def texts(answer: dict) -> list[str]:
-    return answer["rows"][3::4]
+    return [row[3] for row in answer["rows"]]
 
 
 async def all_of(ui: WebClient, query: str) -> list[str]:
@@ -69,7 +70,7 @@ async def test_paged_history_has_every_line_exactly_once(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """One task writes bursts with the same timestamp, one writes occasionally, and one hardly ever."""
-    monkeypatch.setattr(logs, "PAGE_SIZE", 60)
+    monkeypatch.setattr(log_pages, "PAGE_SIZE", 60)
     rng = random.Random(5)
     lines, nanos = [], 0
     for number in range(1_200):
@@ -85,6 +86,24 @@ async def test_paged_history_has_every_line_exactly_once(
         assert [each for each in found if each.startswith("busy")] == [f"busy {n}" for n in range(1_200)]
         matching = [f"calm {n}" for n in range(0, 1_200, 8) if str(n).startswith("40")]
         assert await all_of(ui, "of=web&find=CALM%2040") == matching
+        assert await all_of(ui, "of=web&find=/^busy/") == [f"busy {n}" for n in range(1_200)]
+
+
+async def test_a_search_keeps_a_traceback_whole_across_its_steps(tmp_path: Path) -> None:
+    trace = ["ERROR failed", "Traceback (most recent call last):", '  File "a.py", line 1', "KeyError: 4711"]
+    async with web_client_over(tmp_path, *OBJECTS) as ui:
+        ui.manager.played.logs = [line(1, (number - 1) * 10**6, text) for number, text in enumerate(trace)]
+        for find in ("failed", "4711"):
+            assert texts(await ui("GET", f"/api/logs?of=web&find={find}&before={SECOND + 60}")) == trace
+
+
+async def test_a_row_has_its_level_and_the_spans_of_its_matches(tmp_path: Path) -> None:
+    async with web_client_over(tmp_path, *OBJECTS) as ui:
+        ui.manager.played.logs = [line(1, 0, "50%\r😀 \x1b[33mWARN\x1b[0m (a\x00) \x1b]0;title\x07warn (")]
+        (row,) = (await ui("GET", "/api/logs?of=web&find=warn%20("))["rows"]
+        assert row[4:] == [2, [[3, 9], [12, 18]]]
+        assert "missing ): (" in (await ui("GET", "/api/logs/file?find=/(/", status=400))["error"]
+        assert "not a log level" in (await ui("GET", "/api/logs?level=2", status=400))["error"]
 
 
 async def test_rows_name_their_tasks_once_and_long_lines_are_cut(tmp_path: Path) -> None:
@@ -93,8 +112,11 @@ async def test_rows_name_their_tasks_once_and_long_lines_are_cut(tmp_path: Path)
         ui.manager.played.logs = lines
         answer = await ui("GET", "/api/logs?of=web")
         assert answer["tasks"] == [["t1", "web", 1, "n1"], ["t2", "web", 2, "n1"]]
-        assert answer["rows"][:8] == [0, SECOND * 10**6 + 2, 0, "a", 1, SECOND * 10**6 + 3, 1, "b"]
-        assert answer["rows"][11].startswith("é" * 8192 + " … (808 more")
+        assert answer["rows"][:2] == [
+            [0, SECOND * 10**6 + 2, 0, "a", -1, []],
+            [1, SECOND * 10**6 + 3, 1, "b", -1, []],
+        ]
+        assert texts(answer)[2].startswith("é" * 8192 + " … (808 more")
         assert answer["before"] is None
 
 

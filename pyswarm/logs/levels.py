@@ -1,10 +1,9 @@
-"""Detects the severity of a log line. The web UI does the same in JavaScript, and a test keeps the two in agreement."""
+"""Detects the severity of a log line, in its text without color codes. Does no I/O."""
 
 from __future__ import annotations
 
 import json
 import re
-from collections.abc import Hashable
 from contextlib import suppress
 
 LEVELS = ("debug", "info", "warning", "error")
@@ -16,7 +15,6 @@ _SPELLINGS = (
 )
 _WORDS = {word: rank for rank, words in enumerate(_SPELLINGS) for word in words.split()}
 _KEYS = ("level", "severity", "lvl", "levelname", "log.level", "@l")
-_COLOUR = re.compile(r"\x1b\[[0-9;:]*m")
 _LEVEL_PATTERNS = (
     re.compile(r"""\b(?:level|lvl|severity)=["']?([a-z]+)""", re.IGNORECASE),
     re.compile(
@@ -29,15 +27,15 @@ _LEVEL_PATTERNS = (
     ),
 )
 _GLOG = re.compile(r"([IWEF])\d{4} \d\d:\d\d:\d\d")
-_TRACE = re.compile(
-    r"\s|$|Traceback \(|Caused by:|During handling of|The above exception|[\w.$]*(?:Error|Exception)(?::|\s*$)"
+CONTINUATION = re.compile(
+    rb"\s|$|Traceback \(|Caused by:|During handling of|The above exception|[\w.$]*(?:Error|Exception)(?::|\s*$)"
 )
 """Matches the start of a line that continues the previous one, such as a stack trace."""
 
 
-def level_of(line: str) -> int:
+def level_of(line: bytes) -> int:
     """Return the line's level as an index into LEVELS, or -1 if it has none."""
-    text = _COLOUR.sub("", line).rstrip("\r\n")
+    text = line.decode(errors="replace")
     if text.startswith("{"):
         with suppress(ValueError, RecursionError):
             fields = json.loads(text)
@@ -52,19 +50,10 @@ def level_of(line: str) -> int:
     return {"I": 1, "W": 2, "E": 3, "F": 3}[letter[1]] if letter else -1
 
 
-class Threshold:
-    """A filter that passes lines at or above a level, together with the stack traces that follow them."""
-
-    def __init__(self, level: str) -> None:
-        self._minimum = _WORDS[level]
-        self._passing: set[Hashable] = set()
-        """The log sources whose most recent line passed the filter."""
-
-    def passes(self, source: Hashable, line: str) -> bool:
-        """Return whether to show the line. Call it for every line, in the order in which `source` wrote them."""
-        level = level_of(line)
-        if level >= self._minimum:
-            self._passing.add(source)
-        elif level >= 0 or not _TRACE.match(_COLOUR.sub("", line)):
-            self._passing.discard(source)
-        return source in self._passing
+def hint_of(level: int) -> str:
+    """Return an expression that matches every line of at least this level, and few others."""
+    words = "|".join(word for word, rank in _WORDS.items() if rank >= level)
+    keys = "|".join(map(re.escape, _KEYS))
+    number = (r"[-\d]", r"[3-9]\d|\d{3}", r"[4-9]\d|\d{3}", r"[5-9]\d|\d{3}")[level]
+    letters = ("IWEF", "IWEF", "WEF", "EF")[level]
+    return rf'(?i:\b(?:{words})\b|=["\']?(?:{words}))|"(?:{keys})"\s*:\s*(?:{number})|^[{letters}]\d{{4}} '
