@@ -9,7 +9,7 @@ import pytest
 
 from tests.databases import images
 from tests.e2e.cluster import until
-from tests.e2e.database_upgrades import Shop
+from tests.e2e.database_upgrades import DATA, Shop
 
 pytestmark = [pytest.mark.root, pytest.mark.e2e, pytest.mark.timeout(600)]
 
@@ -21,7 +21,7 @@ def test_a_checkpoint_has_the_data_from_before_the_migration(own, tmp_path):
     shop = Shop(own, project, "saved", major=15)
     app = shop.file["services"]["app"]
     (project / "Dockerfile").write_text("FROM postgres:15\nRUN touch /built\n")
-    shop.file["volumes"]["data"] = {"x-pyswarm": {"before": "sleep 3"}}
+    shop.file["volumes"]["data"] = {"x-pyswarm": {"before": f"until test -e {DATA}/go; do sleep 0.1; done"}}
     app["build"] = "."
     del app["image"]
     shop.succeed("deploy")
@@ -34,8 +34,10 @@ def test_a_checkpoint_has_the_data_from_before_the_migration(own, tmp_path):
     # The leader dies during the checkpoint, and the next one takes it before the migration.
     volumes = own.state / "agent/volumes"
     assert "starts with a checkpoint" in shop.succeed("deploy", "--detach")
-    until(lambda: list(volumes.glob(".*.backup/saved_data")), "the copy has begun")
+    (copy,) = until(lambda: list(volumes.glob(".*.backup/saved_data")), "the copy has begun")
     os.kill(own.pid("manager"), signal.SIGKILL)
+    until(lambda: not copy.exists(), "the node has given up the copy")
+    (volumes / "saved_data/_data/go").touch()
     until(
         lambda: "deploy failed" in shop.run("status", "saved").stdout,
         "the deploy has failed",
