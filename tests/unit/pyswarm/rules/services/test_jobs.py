@@ -152,7 +152,9 @@ def test_runs_that_fall_into_a_pause_are_not_caught_up(halt, go_on):
 def test_a_paused_job_runs_only_by_hand():
     job = Job(f"{HOURLY} mode=global-job", "pause dump", "force dump")
     assert job.running == 1
-    job.after("complete dump.n1", "rollback dump", "rollback dump", "node n2", "tick 2h")
+    job.after(
+        "complete dump.n1", "update dump image=once:2", "rollback dump", "rollback dump", "node n2", "tick 2h"
+    )
     assert (job.runs, job.summary.state) == (1, "paused")
 
 
