@@ -91,7 +91,10 @@ def check(page: Page, name: str) -> None:
 
 def _is_error(message: ConsoleMessage, strict: bool = False) -> bool:
     """Return whether a console message is a real error. Browsers also log refused requests as errors."""
-    is_refusal = re.search("the server responded with a status of|HTTP Authentication failed", message.text)
+    is_refusal = re.search(
+        "the server responded with a status of|HTTP Authentication failed|Unexpected response code",
+        message.text,
+    )
     return message.type == "error" and (strict or not is_refusal)
 
 

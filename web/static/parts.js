@@ -100,6 +100,7 @@ const COUNTED = new Set(["healthy", "starting", "degraded", "down"]);
 
 /** Returns the `{tone, label}` of a stack's or service's summary. */
 export function conditionOfSummary({ level, state, running, desired }) {
+  if (!cluster.live) return UNKNOWN;
   const count = `${running} of ${desired} running`;
   if (desired === 0) return { tone: level === "healthy" && state !== "running" ? "idle" : TONES[level], label: state };
   return { tone: TONES[level], label: COUNTED.has(state) ? count : `${count}, ${state}` };
