@@ -93,6 +93,14 @@ RECENT = 3600.0
 _HEALTHY = Health("healthy")
 
 
+@dataclass(frozen=True, slots=True)
+class CrashLoop:
+    crashes: int
+    """The number of crashes in a row."""
+    last: Task
+    """The task that crashed last."""
+
+
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Answer:
     """The diagnosis of one object."""
@@ -109,8 +117,10 @@ class Answer:
     of_data: tuple[str, ...] = ()
     """The sentences of the diagnosis (the field `said`) that describe a volume failover."""
     health: Health = _HEALTHY
-    restarting: bool = False
-    """Whether a service that is `well` runs only since its latest of several crashes."""
+    crash_loop: CrashLoop | None = None
+    """Set if a service runs or starts only since its latest of several crashes."""
+    is_cut_off: bool = False
+    """Whether some of a service's tasks lack a path to other nodes."""
     explained: tuple[Reason, ...] = ()
     """The reasons that a service's diagnosis states, and that further output need not repeat."""
     lapse: Lapse | None = None
@@ -167,11 +177,10 @@ def _sentence(text: object) -> str:
 
 def service(found: Service, cluster: Snapshot) -> Answer:
     tasks = [task for task in cluster.tasks if task.service_id == found.id]
-    answer = judged(found, tasks, health.progress_of(found, tasks, cluster.now, cluster.known), cluster)
-    return _with_crash_loop(with_cut_off_tasks(answer, tasks, cluster), found, tasks, cluster.now)
+    return judged(found, tasks, health.progress_of(found, tasks, cluster.now, cluster.known), cluster)
 
 
-def recent_crashes(tasks: Sequence[Task], now: float) -> int:
+def _recent_crashes(tasks: Sequence[Task], now: float) -> int:
     """Return the crashes in a row before a task that has not yet run for long enough to end the loop; 0 for no loop."""
     for task in filter(wanted, tasks):
         if task.backoff < 2 or not alive(task.status.state):
@@ -192,19 +201,23 @@ def last_failed(tasks: Sequence[Task]) -> Task | None:
 
 
 def _with_crash_loop(answer: Answer, found: Service, tasks: Sequence[Task], now: float) -> Answer:
-    crashes, last = recent_crashes(tasks, now), last_failed(tasks)
-    if not answer.well or is_job(found) or not crashes or last is None:
+    """Keep a crash loop in the diagnosis while the latest task starts or runs, until it has been stable."""
+    is_idle = is_job(found) or found.spec.stopped or found.pending_delete
+    crashes, last = _recent_crashes(tasks, now), last_failed(tasks)
+    if is_idle or not crashes or last is None or not (answer.well or answer.health.level == "converging"):
+        return answer
+    answer = replace(answer, crash_loop=CrashLoop(crashes, last))
+    if not answer.well or answer.lapse:
         return answer
     return replace(
         answer,
-        restarting=True,
         said=(f"Restarting: it runs now, after {crashes} failures in a row.", *answer.said[1:]),
         todo=tuple(filter(None, (advice(end_reason(last), name=answer.about),))),
         log_of=last.id if last.status.container_id else "",
     )
 
 
-def with_cut_off_tasks(answer: Answer, tasks: Sequence[Task], cluster: Snapshot) -> Answer:
+def _with_cut_off_tasks(answer: Answer, tasks: Sequence[Task], cluster: Snapshot) -> Answer:
     """Add to a service's diagnosis that some of its tasks have no path to most other nodes, or to a node that has
     traffic for them, if so."""
     node_ids = {task.node_id for task in tasks if not terminal(task.status.state)}
@@ -219,6 +232,7 @@ def with_cut_off_tasks(answer: Answer, tasks: Sequence[Task], cluster: Snapshot)
     return replace(
         answer,
         well=False,
+        is_cut_off=True,
         said=(text, *answer.said[1:]) if answer.well else (*answer.said, text),
         todo=(*answer.todo, remedy),
     )
@@ -227,7 +241,8 @@ def with_cut_off_tasks(answer: Answer, tasks: Sequence[Task], cluster: Snapshot)
 def judged(found: Service, tasks: Sequence[Task], progress: Progress, cluster: Snapshot) -> Answer:
     """Return the diagnosis of a service, given its tasks and its progress (from `health.progress_of`). A caller that
     does not have those yet uses this module's function `service` instead."""
-    return _with_full_disks(_judge_tasks(found, tasks, progress, cluster), cluster)
+    answer = _with_full_disks(_judge_tasks(found, tasks, progress, cluster), cluster)
+    return _with_crash_loop(_with_cut_off_tasks(answer, tasks, cluster), found, tasks, cluster.now)
 
 
 def _with_full_disks(answer: Answer, cluster: Snapshot) -> Answer:
@@ -785,7 +800,7 @@ def _noteworthy(answers: Sequence[Answer], all_healthy: Answer) -> list[Answer]:
     notices = [
         each
         for each in answers
-        if each.well and (each.restarting or each.lapse or each.health.notice is not None)
+        if each.well and (each.crash_loop or each.lapse or each.health.notice is not None)
     ]
     return [*(each for each in answers if not each.well), *notices] or [all_healthy]
 

@@ -12,7 +12,7 @@ from typing import Literal
 
 from pyswarm.api import Domain
 from pyswarm.diagnosis import explanations, health
-from pyswarm.diagnosis.explanations import Answer, Snapshot
+from pyswarm.diagnosis.explanations import Answer, CrashLoop, Snapshot
 from pyswarm.diagnosis.health import Level
 from pyswarm.docker import human
 from pyswarm.identity.stack_names import member_key, stack_of
@@ -132,6 +132,17 @@ class ServiceVerdict:
     running: int
     desired: int
     problem: Problem | None
+
+    @property
+    def is_well(self) -> bool:
+        """Whether the service works. It does not between the crashes of a loop."""
+        return self.answer.well and self.state != State.RESTARTING
+
+    @property
+    def is_only_converging(self) -> bool:
+        """Whether the service starts or updates, and nothing has failed."""
+        answer = self.answer
+        return answer.health.level == "converging" and not answer.is_cut_off and not answer.crash_loop
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -390,16 +401,14 @@ def judge_service(service: Service, tasks: Sequence[Task], cluster: Snapshot) ->
     """Return the verdict on a service, given its own tasks."""
     spec = service.spec
     progress = health.progress_of(service, tasks, cluster.now, cluster.known)
-    answer = explanations.with_cut_off_tasks(
-        explanations.judged(service, tasks, progress, cluster), tasks, cluster
-    )
+    answer = explanations.judged(service, tasks, progress, cluster)
     idle = is_job(service) or spec.stopped or service.pending_delete
     desired = 0 if idle else max(0, progress.desired - count_tasks(service, tasks).completed)
     up = min(desired, len({task.slot or task.node_id for task in _serving(tasks, cluster)}))
     level, state = _service_state(service, progress, answer, up, desired)
     problem = _service_problem(answer, level, tasks) if level in ("warning", "unhealthy") else None
-    if problem is None and desired and (problem := _crash_loop(spec.name, tasks, cluster.now)):
-        level, state = problem.level, State.RESTARTING
+    if answer.crash_loop and desired and (problem is None or (answer.well and not answer.lapse)):
+        level, state, problem = "warning", State.RESTARTING, _crash_loop(spec.name, answer.crash_loop)
     if problem is None and desired:
         problem = _obstacle(spec.name, tasks, cluster.now) or _overdue_start(service, tasks, cluster.now)
         if problem:
@@ -428,9 +437,13 @@ def _serving(tasks: Sequence[Task], cluster: Snapshot) -> list[Task]:
 def summarize_service(
     service: Service, cluster: Snapshot, entrance: Entrance = _NO_ENTRANCE
 ) -> ServiceSummary:
-    spec, nodes = service.spec, cluster.known.nodes
     tasks = [task for task in cluster.tasks if task.service_id == service.id]
-    verdict, serving = judge_service(service, tasks, cluster), _serving(tasks, cluster)
+    return summarize_verdict(judge_service(service, tasks, cluster), cluster, entrance)
+
+
+def summarize_verdict(verdict: ServiceVerdict, cluster: Snapshot, entrance: Entrance) -> ServiceSummary:
+    service, tasks = verdict.service, verdict.tasks
+    spec, nodes, serving = service.spec, cluster.known.nodes, _serving(tasks, cluster)
     return ServiceSummary(
         id=service.id,
         name=spec.name,
@@ -509,10 +522,8 @@ def _service_problem(answer: Answer, level: Level, tasks: Sequence[Task]) -> Pro
     )
 
 
-def _crash_loop(name: str, tasks: Sequence[Task], now: float) -> Problem | None:
-    crashes, last = explanations.recent_crashes(tasks, now), explanations.last_failed(tasks)
-    if not crashes or last is None:
-        return None
+def _crash_loop(name: str, loop: CrashLoop) -> Problem:
+    crashes, last = loop.crashes, loop.last
     return Problem(
         about=name,
         level="warning",

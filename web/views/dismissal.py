@@ -12,6 +12,7 @@ from dataclasses import dataclass
 
 from pyswarm.api import Domain
 from pyswarm.diagnosis.health import Health
+from pyswarm.diagnosis.stacks import ServiceVerdict, State
 from pyswarm.objects import Node, NodeState, Reason, Service, Task, TaskState
 from pyswarm.rules.services.convergence.progress import Progress, Verb
 from pyswarm.rules.tasks.states import live, lost, running
@@ -31,6 +32,14 @@ class Fingerprint:
 
 def serialize(fingerprint: Fingerprint | None) -> Mapping[str, object] | None:
     return None if fingerprint is None else {"causes": dict(fingerprint.causes), "since": fingerprint.since}
+
+
+def for_verdict(verdict: ServiceVerdict, known: Known) -> Fingerprint | None:
+    if verdict.answer.is_cut_off:
+        return None
+    if verdict.state == State.RESTARTING:
+        return for_crash_loop(verdict.tasks)
+    return for_service(verdict.service, verdict.tasks, verdict.progress, verdict.answer.health, known)
 
 
 def for_service(

@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from dataclasses import asdict
+from dataclasses import asdict, replace
 from typing import Any
 
 from pyswarm.diagnosis.explanations import Answer
-from pyswarm.diagnosis.stacks import ServiceSummary, StackSummary, State
+from pyswarm.diagnosis.stacks import ServiceSummary, ServiceVerdict, StackSummary, State
 from pyswarm.docker import human
 
 # `Any`: JSON.
@@ -47,13 +47,13 @@ def of_service(service: ServiceSummary) -> dict[str, Any]:
     }
 
 
-def problem_lines(service: ServiceSummary, answer: Answer) -> tuple[str, ...]:
-    """Return the effect of a service's problem, then its cause, then what happens to its data, each said once."""
-    if service.problem is None:
-        return answer.said
-    cause = f"{human.capitalize_word(service.problem.cause.rstrip('.'))}."
-    if answer.well:
-        return (cause,)
-    still_serves = service.state == State.UPDATE_FAILED
+def answer_of(verdict: ServiceVerdict) -> Answer:
+    """Return the diagnosis with only the problem's effect, its cause and what happens to its data, each said once."""
+    answer, problem = verdict.answer, verdict.problem
+    if problem is None:
+        return answer
+    cause = f"{human.capitalize_word(problem.cause.rstrip('.'))}."
+    still_serves = verdict.state == State.UPDATE_FAILED
     effect = "The update failed, and the earlier version still runs." if still_serves else answer.said[0]
-    return tuple(dict.fromkeys((effect, cause, *answer.of_data)))
+    lines = (cause,) if answer.well else tuple(dict.fromkeys((effect, cause, *answer.of_data)))
+    return replace(answer, said=lines, todo=(problem.remedy,) if problem.remedy else ())

@@ -18,7 +18,7 @@ from typing import Any, cast
 from pyswarm.api import EventMessage
 from pyswarm.api.control import unbox
 from pyswarm.client import Client
-from pyswarm.diagnosis import explanations, health, stacks
+from pyswarm.diagnosis import explanations, stacks
 from pyswarm.errors import PyswarmError
 from pyswarm.objects import (
     KINDS,
@@ -484,26 +484,17 @@ class Watch:
     def _service_status(self, service: Service) -> Status:
         tasks = tuple(self._tasks.get(service.id, {}).values())
         cluster = self._cluster(tasks)
-        progress = health.progress_of(service, tasks, cluster.now, cluster.known)
-        judged = explanations.judged(service, tasks, progress, cluster)
-        answer = explanations.with_cut_off_tasks(judged, tasks, cluster)
-        is_cut_off = answer != judged
-        summary = stacks.summarize_service(service, cluster, self._entrance)
-        lines = summaries.problem_lines(summary, answer)
-        if problem := summary.problem:
-            answer = replace(answer, said=lines, todo=(problem.remedy,) if problem.remedy else ())
-        fingerprint = dismissal.for_service(service, tasks, progress, answer.health, cluster.known)
-        is_between_crashes = summary.state == stacks.State.RESTARTING
-        if is_between_crashes:
-            answer, fingerprint = replace(answer, well=False), dismissal.for_crash_loop(tasks)
+        verdict = stacks.judge_service(service, tasks, cluster)
+        summary = stacks.summarize_verdict(verdict, cluster, self._entrance)
+        answer = summaries.answer_of(verdict)
         return Status(
-            {"running": progress.running, "desired": progress.desired},
-            None if answer.well else answer,
+            {"running": verdict.progress.running, "desired": verdict.progress.desired},
+            None if verdict.is_well else answer,
             fixes.for_service(service, answer.health),
             summary,
-            (*lines, *answer.todo) if answer.well and problem else (),
-            minor=answer.health.level == "converging" and not is_cut_off and not is_between_crashes,
-            fingerprint=None if is_cut_off else fingerprint,
+            (*answer.said, *answer.todo) if verdict.is_well and verdict.problem else (),
+            minor=verdict.is_only_converging,
+            fingerprint=dismissal.for_verdict(verdict, cluster.known),
             database=describe_database(service),
         )
 

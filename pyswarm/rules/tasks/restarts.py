@@ -263,8 +263,13 @@ def is_overcome(failed: Task, tasks: Iterable[Task]) -> bool:
     later = [
         task for task in tasks if slot_key(task) == slot_key(failed) and age_order(task) > age_order(failed)
     ]
-    has_run = any(running_since(task) and task.status.state not in SELF_ENDED for task in later)
-    return has_run and not max(later, key=age_order).backoff
+    survivors = [task for task in later if running_since(task) and task.status.state not in SELF_ENDED]
+    if not survivors:
+        return False
+    newest = max(later, key=age_order)
+    # After a long loop, a moved task's backoff outlasts the minute after which the service counts as healthy.
+    was_stable = any(newest.meta.created_at - running_since(task) >= STABLE for task in survivors)
+    return was_stable or not newest.backoff
 
 
 def ran_well(task: Task, policy: RestartPolicy) -> bool:
