@@ -24,6 +24,7 @@ from pyswarm.specs import NodeSpec
 
 def update_node(tx: Transaction, node: Node, spec: NodeSpec) -> Node:
     validate.node(spec)
+    validate.new_node_labels(spec.labels.keys() - node.spec.labels.keys())
     if spec.name and any(n.id != node.id and n.spec.name == spec.name for n in tx.view.nodes()):
         raise Conflict(f"node {spec.name} already exists")
     if node.spec.role == "manager" and spec.role != "manager":

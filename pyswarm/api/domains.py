@@ -53,6 +53,8 @@ class Domain(Message):
     dns_addresses: tuple[str, ...] = ()
     """The addresses that the cluster has published for the host."""
     sign_in: tuple[str, ...] = ()
+    redirect: str = ""
+    """The URL that requests are redirected to, if they are."""
 
     @property
     def address(self) -> str:

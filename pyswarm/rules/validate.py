@@ -232,6 +232,18 @@ def node(spec: NodeSpec) -> None:
         dns_settings.labelled_addresses(addresses)
 
 
+def new_node_labels(names: Iterable[str]) -> None:
+    """Refuse the names that no placement constraint could refer to. A node keeps such a label that it has."""
+    for name in sorted(names):
+        if re.search(r"[\s=]", name):
+            raise Invalid(f"invalid label name {name[:80]!r}: write NAME=value, without spaces in the name")
+
+
+def new_network_name(name: str) -> None:
+    """Refuse the spaces that `network` allows for the sake of existing Compose files."""
+    _refuse(f"network {name!r}", _named(name))
+
+
 def cluster(spec: ClusterSpec) -> None:
     _refuse("cluster", _cluster(spec))
 

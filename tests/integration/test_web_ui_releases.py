@@ -10,6 +10,7 @@ from playwright.sync_api import Page, expect
 
 from pyswarm.errors import Invalid
 from pyswarm.objects import Channel
+from pyswarm.objects import GitSource
 from tests.e2e.browser import check, open_web_ui, visit
 from tests.integration.web_pages import MARKUP, check_on_phone, press
 from tests.unit.leader_parts import part
@@ -190,11 +191,15 @@ def test_a_private_repository_is_connected_changed_and_disconnected(swarm, page,
 
 def test_a_channel_is_added_tested_and_removed(swarm, page, repository):
     dialog, card = page.get_by_role("dialog"), page.get_by_role("region", name="Notification channels")
+    swarm._call(lambda tx: [tx.put(GitSource(id=name)) for name in ("shop", "blog")])
     visit(page, "/stacks")
     press(card, "New channel")
     dialog.get_by_label("Name").fill(MARKUP)
     dialog.get_by_label("URL").fill(repository.url)  # a server that refuses webhooks
     dialog.get_by_label("Failed deploys").check()
+    dialog.get_by_label("Stacks").fill("shpo")
+    press(dialog, "Add")
+    expect(dialog.get_by_role("alert")).to_contain_text("did you mean shop")
     dialog.get_by_label("Stacks").fill("shop, blog,")
     press(dialog, "Add")
     expect(dialog.get_by_role("alert")).to_contain_text(MARKUP)

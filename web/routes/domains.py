@@ -44,6 +44,7 @@ def _domain(domain: Domain, node_addresses: Sequence[str], now: float) -> Mappin
         "errors",
         "latency",
         "sign_in",
+        "redirect",
     )
     return {name: getattr(domain, name) for name in copied_fields} | {
         "web_ui": domain.service_id == UI_SERVICE_ID,
@@ -113,6 +114,14 @@ def _find_route(service: Service, address: str) -> specs.Route:
     raise NotFound(f"service {service.spec.name} has no domain {address}")
 
 
+def _follow_rename(route: specs.Route, old: specs.Route, new: specs.Route) -> specs.Route:
+    """Return the route, with the new address as its target if it redirects to the old one."""
+    scheme, _, target = route.redirect.partition("://")
+    if not f"{target}/".startswith(f"{old.address}/"):
+        return route
+    return replace(route, redirect=f"{scheme}://{new.address}{target.removeprefix(old.address)}")
+
+
 async def edit(call: Call) -> web.StreamResponse:
     form, service = Form(await call.body()), await call.get_object(Service)
     old = _find_route(service, call.text("address"))
@@ -121,7 +130,7 @@ async def edit(call: Call) -> web.StreamResponse:
     def change(routes: Sequence[specs.Route]) -> list[specs.Route]:
         if old not in routes:  # writing `new` would undo that change, which may have added a guard
             raise Conflict(f"domain {old.address} was changed in the meantime: edit it again")
-        return [new if route == old else route for route in routes]
+        return [new if route == old else _follow_rename(route, old, new) for route in routes]
 
     await _change(call, service, change)
     return json_response({"url": new.url})

@@ -8,7 +8,8 @@ from aiohttp import web
 
 from pyswarm.api import AddChannelRequest
 from pyswarm.diagnosis.channels import describe_failure, remedy_for
-from pyswarm.errors import Invalid
+from pyswarm.docker.names import did_you_mean
+from pyswarm.errors import Invalid, NoSuchObject
 from pyswarm.objects import Topic
 from web.forms import Form
 from web.request import Call, Route, json_response
@@ -37,6 +38,10 @@ async def add(call: Call) -> web.StreamResponse:
     topics = set(form.texts("topics"))
     if unknown := topics.difference(_TOPICS):
         raise Invalid(f"{min(unknown)!r} is not a topic: use {', '.join(_TOPICS)}")
+    known = {*await call.client.stacks(), *(source.id for source in await call.client.git_sources())}
+    for stack in form.texts("stacks"):
+        if stack not in known:
+            raise NoSuchObject("stack", stack, did_you_mean(stack, known))
     request = AddChannelRequest(
         name=form.text("name").strip(),
         url=form.text("url").strip(),

@@ -6,7 +6,7 @@ changed by comparing the object with the last version that it saw.
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 from typing import Any, Literal
 
@@ -29,8 +29,10 @@ from pyswarm.objects import (
 )
 from pyswarm.objects.abridged import abridged
 from pyswarm.plumbing.message import own_fields
+from pyswarm.rules.services import spec_diff
 from pyswarm.rules.tasks.states import WENT_WRONG
 from pyswarm.rules.volumes.volume_state import failing, move_outcome, on_its_way
+from pyswarm.specs import IMAGE_LABEL
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import update_state
 
@@ -67,7 +69,8 @@ _PARTS_OF_A_DEPLOY = (
     "definition",
     "definitionfile",
 )
-_PARTS = {"task": "task template", "mode": "mode", "endpoint": "ports"}
+_SETTINGS = {"endpoint": "ports", "env": "environment", "args": "command", "force_update": "restart count"}
+_SAID_OTHERWISE = (("task", "container", "image"), ("labels", IMAGE_LABEL), ("mode", "replicas"))
 
 
 @dataclass(slots=True)
@@ -228,18 +231,21 @@ def _update(status: UpdateStatus) -> Description:
 
 def _differences(service: Service, before: Service) -> Iterator[str]:
     old, new = before.spec, service.spec
-    covered: set[str] = set()
     if old.task.container.image != new.task.container.image:
         yield f"image {_image(before)} → {_image(service)}"
-        covered = {"task", "labels"}  # a stack's service has its image in a label, too
     if before.replicas != service.replicas:
         yield f"replicas {before.replicas} → {service.replicas}"
-        covered |= {"mode"}
     if new.cron and before.schedule_paused != service.schedule_paused:
         yield "schedule paused" if service.schedule_paused else "schedule resumed"
-    for part in own_fields(new):
-        if part.name not in covered and getattr(old, part.name) != getattr(new, part.name):
-            yield f"{_PARTS.get(part.name, part.name.replace('_', ' '))} changed"
+    paths = (change.parts for change in spec_diff.diff(old, new) if change.parts not in _SAID_OTHERWISE)
+    if settings := dict.fromkeys(map(_name_setting, paths)):
+        yield f"{', '.join(settings)} changed"
+
+
+def _name_setting(path: Sequence[str]) -> str:
+    """Return the name of the setting that a field of a service's spec belongs to."""
+    name = next((part for part in path if part not in ("task", "container")), "task")
+    return _SETTINGS.get(name, name.replace("_", " "))
 
 
 def _image(service: Service) -> str:

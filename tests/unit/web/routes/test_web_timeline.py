@@ -118,3 +118,12 @@ def test_a_new_user_and_changed_settings_are_named() -> None:
     formatter.format(event("create", cluster))
     changed = replace(cluster, spec=ClusterSpec(task_history_limit=1))
     assert formatter.format(event("update", changed))["said"] == "settings changed: task history limit"
+
+
+def test_a_change_of_several_settings_names_them_all() -> None:
+    formatter, changed = EventFormatter(), image(WEB, "web:2")
+    container = replace(changed.spec.task.container, env=("A=secret",), user="ann")
+    spec = replace(changed.spec, task=replace(changed.spec.task, container=container))
+    formatter.format(event("create", WEB))
+    said = formatter.format(event("update", replace(changed, spec=spec)))["said"]
+    assert said == "image web:1 → web:2, environment, user changed"
