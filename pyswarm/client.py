@@ -685,9 +685,11 @@ class Client:
         keep_secrets: bool = False,
         skipped_steps: Sequence[str] = (),
         reveal: bool = False,
+        replaces: int = 0,
     ) -> api.DeployResponse:
         """Roll a stack back to a revision, by default the last successful one. The rollback is recorded as a new
-        revision. The `skipped_steps`, such as a migration, count as completed without running."""
+        revision. The `skipped_steps`, such as a migration, count as completed without running. Raises Conflict if
+        `replaces` is set, and is not the current revision."""
         request = api.RollbackStackRequest(
             stack=stack,
             number=number,
@@ -695,6 +697,7 @@ class Client:
             keep_secrets=keep_secrets,
             skipped_steps=tuple(skipped_steps),
             reveal=reveal,
+            replaces=replaces,
         )
         return await self._send_write(methods.ROLLBACK_STACK, request, timeout=300)
 
@@ -771,14 +774,17 @@ class Client:
         """Have the managers plan a deploy from a repository. Raises Invalid if they cannot load its project."""
         return await self._stub.unary(methods.PLAN_GIT, request, timeout=300)
 
-    async def expect_commit(self, connection: api.ConnectGitRequest) -> None:
-        """Ask the user about the risks of a repository's current commit, since the leader cannot."""
+    async def expect_commit(self, connection: api.ConnectGitRequest) -> str:
+        """Ask the user about the risks of a repository's current commit, since the leader cannot.
+
+        Returns the commit's id, or "" if it cannot be planned."""
         try:
             report = await self.plan_git(api.PlanGitRequest(connection=connection))
         except PyswarmError:
-            return  # the deploy reports it
+            return ""  # the deploy reports it
         if self.consent is not None:
             self.consent.announce(report.risks)
+        return report.commit
 
     async def change_git(self, request: api.ChangeGitRequest) -> None:
         request = replace(request, accepted_risks=(*request.accepted_risks, *self._acceptances))

@@ -29,7 +29,7 @@ if TYPE_CHECKING:
 
 LAYOUT = Layout(columns=("Name", "Value"), quiet="Name")
 deploy_option = click.option(
-    "--deploy", is_flag=True, help="Then deploy the latest commit of a stack from git."
+    "--deploy", is_flag=True, help="Then deploy the running commit of a stack from git again."
 )
 
 
@@ -153,7 +153,7 @@ async def unset(
 async def _change(
     client: Client, stack: str, values: Mapping[str, str], removed: Sequence[str], *, deploy: bool
 ) -> None:
-    from_git = any(source.id == stack for source in await client.git_sources())
+    from_git = next((source for source in await client.git_sources() if source.id == stack), None)
     owner = owner_of(stack)
     if deploy and owner != stack:
         raise Invalid(
@@ -172,10 +172,10 @@ async def _change(
     warn(f"Changed the variables of {subject} on {current_app().cluster_description}")
     if owner != stack:
         warn("This takes effect with each preview's next deploy")
-    elif deploy:
-        from cli.releases.git import deploy_latest
+    elif deploy and from_git:
+        from cli.releases.git import deploy_running
 
-        await deploy_latest(client, stack, {"detach": False, "quiet": False}, keep_changes=True)
+        await deploy_running(client, from_git)
     elif from_git:
         warn(f"This takes effect with the next commit, or with `pyswarm stack git deploy {stack}`")
     else:

@@ -40,6 +40,7 @@ from pyswarm.docker import human
 from pyswarm.docker.gotemplate import Row
 from pyswarm.errors import Conflict, Invalid, NotFound, PyswarmError
 from pyswarm.objects import GitSettings, GitSource, Reason, StackRevision
+from pyswarm.operations.redeploying import redeploy_commit
 from pyswarm.operations.volumes.warnings import anonymous_volume_warnings, reporting_left_data
 from pyswarm.plumbing.concurrency import run_concurrently
 from pyswarm.remote import releases
@@ -52,6 +53,7 @@ from pyswarm.rules.stacks.repositories import (
     describe_retry,
     list_warnings,
     state_of,
+    with_last_outcome,
 )
 from pyswarm.rules.stacks.revisions import describe_image_changes
 from pyswarm.status.notes import select_new
@@ -233,7 +235,7 @@ async def _wait_for_build(client: Client, name: str, quiet: bool, timeout: float
             asyncio.timeout(timeout),
             run_concurrently(*([] if quiet else [_show_builds(client, name)])),
         ):
-            source = await _wait_for_revision(client, name, quiet)
+            source = with_last_outcome(await _wait_for_revision(client, name, quiet))
     except TimeoutError:
         raise PyswarmError(f"timed out before the commit was built\n{continues(name)}") from None
     if source.trouble:
@@ -371,18 +373,20 @@ async def resume(client: Client, name: str) -> None:
 @connected
 async def deploy(client: Client, name: str, **options: Any) -> None:
     """Deploy the latest commit now, even if it failed or was rolled back before."""
-    await deploy_latest(client, name, options)
-
-
-async def deploy_latest(
-    client: Client, name: str, options: Mapping[str, Any], *, keep_changes: bool = False
-) -> None:
     before = await _source(client, name)
     if before is not None and will_ask():
         await client.expect_commit(ConnectGitRequest(stack=name, settings=before.settings))
     notes = await client.stack_notes(name)
-    await client.change_git(ChangeGitRequest(stack=name, action="deploy", keep_changes=keep_changes))
+    await client.change_git(ChangeGitRequest(stack=name, action="deploy"))
     await _show_deploy(client, name, {**options, "paused": before is not None and before.paused}, notes.known)
+
+
+async def deploy_running(client: Client, source: GitSource) -> None:
+    notes = await client.stack_notes(source.id)
+    await redeploy_commit(client, source, asks=will_ask())
+    await _show_deploy(
+        client, source.id, {"detach": False, "quiet": False, "paused": source.paused}, notes.known
+    )
 
 
 @git.command()

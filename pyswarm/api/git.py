@@ -55,6 +55,8 @@ class ConnectGitRequest(Message):
     inputs: GitInputs = field(default_factory=GitInputs)
     accepted_risks: tuple[str, ...] = ()
     """As in CreateRequest. It also holds for the deploy of the latest commit, and for no later one."""
+    keeps_commit: bool = False
+    """Deploy the commit that the stack runs instead, and keep its pause, unless the settings select another branch."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -84,6 +86,9 @@ class PlanReport(Message):
     """The warnings about data that would stay behind, which 0.9.0's `stack git connect` asks about."""
     risks: tuple[Reason, ...] = ()
     """For a commit: `DeployResponse.all_risks`."""
+    commit: str = ""
+    subject: str = ""
+    """For a commit: the first line of its message."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -96,6 +101,10 @@ class ChangeGitRequest(Message):
     """For `deploy`: see `Release.keep_changes`."""
     accepted_risks: tuple[str, ...] = ()
     """For `deploy`: as in CreateRequest."""
+    commit: str = ""
+    """For `deploy`: the full id of the commit to deploy, so that a later push cannot take its place."""
+    keeps_commit: bool = False
+    """For `deploy`: deploy the commit that the stack runs. A stack that runs nothing gets the latest commit."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

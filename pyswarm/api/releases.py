@@ -217,6 +217,8 @@ class RollbackStackRequest(Message):
     """The steps that count as completed without running, with or without the stack's prefix."""
     reveal: bool = False
     """As in GetRevisionRequest, for the stack that a dry run returns."""
+    replaces: int = 0
+    """If set, the rollback is refused unless this is still the stack's current revision."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

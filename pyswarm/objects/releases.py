@@ -317,6 +317,16 @@ class InputAuthor(Message):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class GitRedeploy(Message):
+    """The outcome of deploying the running commit again, while a newer one is held back. See `GitSource`."""
+
+    commit: str = ""
+    revision: int = 0
+    failure: str = ""
+    refused_risks: tuple[str, ...] = ()
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class GitSource(Message):
     """A stack's connection to a git repository. Its id is the stack's name. See `manager.releases.git`."""
 
@@ -376,6 +386,12 @@ class GitSource(Message):
     """The names of the risks that hold `commit` back, if that is its `failure`."""
     phrases: tuple[StoredPhrase, ...] = ()
     """The references in its messages. See `pyswarm.status.stored_phrases`."""
+    requested_commit: str = ""
+    """The commit that the requested deploy is for, if the user has named one."""
+    keeps_commit: bool = False
+    """Whether the requested deploy is for the commit that the stack runs."""
+    redeploy: GitRedeploy | None = None
+    """Set if the last deploy was for the running commit, and that is not `commit`, whose outcome stays on record."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -53,6 +53,7 @@ def _map_messages(record: Record, change: Callable[[str], str]) -> Record:
     return replace(
         record,
         failure=change(record.failure),
+        redeploy=record.redeploy and replace(record.redeploy, failure=change(record.redeploy.failure)),
         trouble=change(record.trouble),
         warnings=change_all(record.warnings),
         broken=tuple(replace(commit, error=change(commit.error)) for commit in record.broken),

@@ -646,7 +646,7 @@ class GetRevisionResponse(_message.Message):
     def __init__(self, revision: _Optional[_Union[_objects_pb2.StackRevision, _Mapping]] = ..., content: _Optional[_Union[RevisionContent, _Mapping]] = ...) -> None: ...
 
 class RollbackStackRequest(_message.Message):
-    __slots__ = ("stack", "number", "dry_run", "keep_secrets", "accepted_risks", "skipped_steps", "reveal")
+    __slots__ = ("stack", "number", "dry_run", "keep_secrets", "accepted_risks", "skipped_steps", "reveal", "replaces")
     STACK_FIELD_NUMBER: _ClassVar[int]
     NUMBER_FIELD_NUMBER: _ClassVar[int]
     DRY_RUN_FIELD_NUMBER: _ClassVar[int]
@@ -654,6 +654,7 @@ class RollbackStackRequest(_message.Message):
     ACCEPTED_RISKS_FIELD_NUMBER: _ClassVar[int]
     SKIPPED_STEPS_FIELD_NUMBER: _ClassVar[int]
     REVEAL_FIELD_NUMBER: _ClassVar[int]
+    REPLACES_FIELD_NUMBER: _ClassVar[int]
     stack: str
     number: int
     dry_run: bool
@@ -661,7 +662,8 @@ class RollbackStackRequest(_message.Message):
     accepted_risks: _objects_pb2.StringList
     skipped_steps: _containers.RepeatedScalarFieldContainer[str]
     reveal: bool
-    def __init__(self, stack: _Optional[str] = ..., number: _Optional[int] = ..., dry_run: _Optional[bool] = ..., keep_secrets: _Optional[bool] = ..., accepted_risks: _Optional[_Union[_objects_pb2.StringList, _Mapping]] = ..., skipped_steps: _Optional[_Iterable[str]] = ..., reveal: _Optional[bool] = ...) -> None: ...
+    replaces: int
+    def __init__(self, stack: _Optional[str] = ..., number: _Optional[int] = ..., dry_run: _Optional[bool] = ..., keep_secrets: _Optional[bool] = ..., accepted_risks: _Optional[_Union[_objects_pb2.StringList, _Mapping]] = ..., skipped_steps: _Optional[_Iterable[str]] = ..., reveal: _Optional[bool] = ..., replaces: _Optional[int] = ...) -> None: ...
 
 class CancelReleaseRequest(_message.Message):
     __slots__ = ("stack",)
@@ -758,16 +760,18 @@ class GitInputs(_message.Message):
     def __init__(self, variables: _Optional[_Mapping[str, str]] = ..., logins: _Optional[_Mapping[str, str]] = ..., env_files: _Optional[_Iterable[_Union[SourceFile, _Mapping]]] = ..., variable_files: _Optional[_Iterable[str]] = ..., edited: _Optional[_Iterable[str]] = ..., generated: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class ConnectGitRequest(_message.Message):
-    __slots__ = ("stack", "settings", "inputs", "accepted_risks")
+    __slots__ = ("stack", "settings", "inputs", "accepted_risks", "keeps_commit")
     STACK_FIELD_NUMBER: _ClassVar[int]
     SETTINGS_FIELD_NUMBER: _ClassVar[int]
     INPUTS_FIELD_NUMBER: _ClassVar[int]
     ACCEPTED_RISKS_FIELD_NUMBER: _ClassVar[int]
+    KEEPS_COMMIT_FIELD_NUMBER: _ClassVar[int]
     stack: str
     settings: _objects_pb2.GitSettings
     inputs: GitInputs
     accepted_risks: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, stack: _Optional[str] = ..., settings: _Optional[_Union[_objects_pb2.GitSettings, _Mapping]] = ..., inputs: _Optional[_Union[GitInputs, _Mapping]] = ..., accepted_risks: _Optional[_Iterable[str]] = ...) -> None: ...
+    keeps_commit: bool
+    def __init__(self, stack: _Optional[str] = ..., settings: _Optional[_Union[_objects_pb2.GitSettings, _Mapping]] = ..., inputs: _Optional[_Union[GitInputs, _Mapping]] = ..., accepted_risks: _Optional[_Iterable[str]] = ..., keeps_commit: _Optional[bool] = ...) -> None: ...
 
 class PlanGitRequest(_message.Message):
     __slots__ = ("connection", "name_only", "format", "unchanged", "reveal")
@@ -784,7 +788,7 @@ class PlanGitRequest(_message.Message):
     def __init__(self, connection: _Optional[_Union[ConnectGitRequest, _Mapping]] = ..., name_only: _Optional[bool] = ..., format: _Optional[str] = ..., unchanged: _Optional[bool] = ..., reveal: _Optional[bool] = ...) -> None: ...
 
 class PlanReport(_message.Message):
-    __slots__ = ("stack", "notes", "text", "has_changes", "refused", "left_data", "risks")
+    __slots__ = ("stack", "notes", "text", "has_changes", "refused", "left_data", "risks", "commit", "subject")
     STACK_FIELD_NUMBER: _ClassVar[int]
     NOTES_FIELD_NUMBER: _ClassVar[int]
     TEXT_FIELD_NUMBER: _ClassVar[int]
@@ -792,6 +796,8 @@ class PlanReport(_message.Message):
     REFUSED_FIELD_NUMBER: _ClassVar[int]
     LEFT_DATA_FIELD_NUMBER: _ClassVar[int]
     RISKS_FIELD_NUMBER: _ClassVar[int]
+    COMMIT_FIELD_NUMBER: _ClassVar[int]
+    SUBJECT_FIELD_NUMBER: _ClassVar[int]
     stack: str
     notes: _containers.RepeatedScalarFieldContainer[str]
     text: str
@@ -799,19 +805,25 @@ class PlanReport(_message.Message):
     refused: bool
     left_data: _containers.RepeatedScalarFieldContainer[str]
     risks: _containers.RepeatedCompositeFieldContainer[_objects_pb2.Reason]
-    def __init__(self, stack: _Optional[str] = ..., notes: _Optional[_Iterable[str]] = ..., text: _Optional[str] = ..., has_changes: _Optional[bool] = ..., refused: _Optional[bool] = ..., left_data: _Optional[_Iterable[str]] = ..., risks: _Optional[_Iterable[_Union[_objects_pb2.Reason, _Mapping]]] = ...) -> None: ...
+    commit: str
+    subject: str
+    def __init__(self, stack: _Optional[str] = ..., notes: _Optional[_Iterable[str]] = ..., text: _Optional[str] = ..., has_changes: _Optional[bool] = ..., refused: _Optional[bool] = ..., left_data: _Optional[_Iterable[str]] = ..., risks: _Optional[_Iterable[_Union[_objects_pb2.Reason, _Mapping]]] = ..., commit: _Optional[str] = ..., subject: _Optional[str] = ...) -> None: ...
 
 class ChangeGitRequest(_message.Message):
-    __slots__ = ("stack", "action", "keep_changes", "accepted_risks")
+    __slots__ = ("stack", "action", "keep_changes", "accepted_risks", "commit", "keeps_commit")
     STACK_FIELD_NUMBER: _ClassVar[int]
     ACTION_FIELD_NUMBER: _ClassVar[int]
     KEEP_CHANGES_FIELD_NUMBER: _ClassVar[int]
     ACCEPTED_RISKS_FIELD_NUMBER: _ClassVar[int]
+    COMMIT_FIELD_NUMBER: _ClassVar[int]
+    KEEPS_COMMIT_FIELD_NUMBER: _ClassVar[int]
     stack: str
     action: str
     keep_changes: bool
     accepted_risks: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, stack: _Optional[str] = ..., action: _Optional[str] = ..., keep_changes: _Optional[bool] = ..., accepted_risks: _Optional[_Iterable[str]] = ...) -> None: ...
+    commit: str
+    keeps_commit: bool
+    def __init__(self, stack: _Optional[str] = ..., action: _Optional[str] = ..., keep_changes: _Optional[bool] = ..., accepted_risks: _Optional[_Iterable[str]] = ..., commit: _Optional[str] = ..., keeps_commit: _Optional[bool] = ...) -> None: ...
 
 class GitSourcesResponse(_message.Message):
     __slots__ = ("sources",)
@@ -1483,7 +1495,7 @@ class StoredFailure(_message.Message):
     def __init__(self, task: _Optional[_Union[_objects_pb2.Task, _Mapping]] = ..., lines: _Optional[_Iterable[_Union[LogMessage, _Mapping]]] = ...) -> None: ...
 
 class Domain(_message.Message):
-    __slots__ = ("host", "path", "service_id", "service", "stack", "tls", "state", "reasons", "tasks", "issuer", "not_before", "not_after", "renew_at", "attempt_failed", "requests", "errors", "latency", "traffic", "probing", "chosen_port", "dns_zone", "dns_addresses", "sign_in")
+    __slots__ = ("host", "path", "service_id", "service", "stack", "tls", "state", "reasons", "tasks", "issuer", "not_before", "not_after", "renew_at", "attempt_failed", "requests", "errors", "latency", "traffic", "probing", "chosen_port", "dns_zone", "dns_addresses", "sign_in", "redirect")
     HOST_FIELD_NUMBER: _ClassVar[int]
     PATH_FIELD_NUMBER: _ClassVar[int]
     SERVICE_ID_FIELD_NUMBER: _ClassVar[int]
@@ -1507,6 +1519,7 @@ class Domain(_message.Message):
     DNS_ZONE_FIELD_NUMBER: _ClassVar[int]
     DNS_ADDRESSES_FIELD_NUMBER: _ClassVar[int]
     SIGN_IN_FIELD_NUMBER: _ClassVar[int]
+    REDIRECT_FIELD_NUMBER: _ClassVar[int]
     host: str
     path: str
     service_id: str
@@ -1530,7 +1543,8 @@ class Domain(_message.Message):
     dns_zone: str
     dns_addresses: _containers.RepeatedScalarFieldContainer[str]
     sign_in: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, host: _Optional[str] = ..., path: _Optional[str] = ..., service_id: _Optional[str] = ..., service: _Optional[str] = ..., stack: _Optional[str] = ..., tls: _Optional[str] = ..., state: _Optional[str] = ..., reasons: _Optional[_Iterable[_Union[_objects_pb2.Reason, _Mapping]]] = ..., tasks: _Optional[int] = ..., issuer: _Optional[str] = ..., not_before: _Optional[float] = ..., not_after: _Optional[float] = ..., renew_at: _Optional[float] = ..., attempt_failed: _Optional[bool] = ..., requests: _Optional[int] = ..., errors: _Optional[int] = ..., latency: _Optional[float] = ..., traffic: _Optional[_Iterable[_Union[_objects_pb2.RouteTraffic, _Mapping]]] = ..., probing: _Optional[bool] = ..., chosen_port: _Optional[int] = ..., dns_zone: _Optional[str] = ..., dns_addresses: _Optional[_Iterable[str]] = ..., sign_in: _Optional[_Iterable[str]] = ...) -> None: ...
+    redirect: str
+    def __init__(self, host: _Optional[str] = ..., path: _Optional[str] = ..., service_id: _Optional[str] = ..., service: _Optional[str] = ..., stack: _Optional[str] = ..., tls: _Optional[str] = ..., state: _Optional[str] = ..., reasons: _Optional[_Iterable[_Union[_objects_pb2.Reason, _Mapping]]] = ..., tasks: _Optional[int] = ..., issuer: _Optional[str] = ..., not_before: _Optional[float] = ..., not_after: _Optional[float] = ..., renew_at: _Optional[float] = ..., attempt_failed: _Optional[bool] = ..., requests: _Optional[int] = ..., errors: _Optional[int] = ..., latency: _Optional[float] = ..., traffic: _Optional[_Iterable[_Union[_objects_pb2.RouteTraffic, _Mapping]]] = ..., probing: _Optional[bool] = ..., chosen_port: _Optional[int] = ..., dns_zone: _Optional[str] = ..., dns_addresses: _Optional[_Iterable[str]] = ..., sign_in: _Optional[_Iterable[str]] = ..., redirect: _Optional[str] = ...) -> None: ...
 
 class DomainsResponse(_message.Message):
     __slots__ = ("domains",)

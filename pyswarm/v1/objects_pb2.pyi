@@ -2943,8 +2943,20 @@ class InputAuthor(_message.Message):
     inputs: _containers.RepeatedScalarFieldContainer[str]
     def __init__(self, name: _Optional[str] = ..., user_id: _Optional[str] = ..., grant: _Optional[_Union[Grant, _Mapping]] = ..., inputs: _Optional[_Iterable[str]] = ...) -> None: ...
 
+class GitRedeploy(_message.Message):
+    __slots__ = ("commit", "revision", "failure", "refused_risks")
+    COMMIT_FIELD_NUMBER: _ClassVar[int]
+    REVISION_FIELD_NUMBER: _ClassVar[int]
+    FAILURE_FIELD_NUMBER: _ClassVar[int]
+    REFUSED_RISKS_FIELD_NUMBER: _ClassVar[int]
+    commit: str
+    revision: int
+    failure: str
+    refused_risks: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, commit: _Optional[str] = ..., revision: _Optional[int] = ..., failure: _Optional[str] = ..., refused_risks: _Optional[_Iterable[str]] = ...) -> None: ...
+
 class GitSource(_message.Message):
-    __slots__ = ("id", "meta", "settings", "author", "author_id", "inputs", "webhook_key", "host_keys", "paused", "requested", "attempt", "preparing", "commit", "revision", "failure", "warnings", "trouble", "broken", "notes", "cancellations", "authors", "requested_by", "preview_of", "keep_changes", "missed_lookups", "missed_lookup_at", "has_new_variables", "accepted_risks", "refused_risks", "phrases")
+    __slots__ = ("id", "meta", "settings", "author", "author_id", "inputs", "webhook_key", "host_keys", "paused", "requested", "attempt", "preparing", "commit", "revision", "failure", "warnings", "trouble", "broken", "notes", "cancellations", "authors", "requested_by", "preview_of", "keep_changes", "missed_lookups", "missed_lookup_at", "has_new_variables", "accepted_risks", "refused_risks", "phrases", "requested_commit", "keeps_commit", "redeploy")
     ID_FIELD_NUMBER: _ClassVar[int]
     META_FIELD_NUMBER: _ClassVar[int]
     SETTINGS_FIELD_NUMBER: _ClassVar[int]
@@ -2975,6 +2987,9 @@ class GitSource(_message.Message):
     ACCEPTED_RISKS_FIELD_NUMBER: _ClassVar[int]
     REFUSED_RISKS_FIELD_NUMBER: _ClassVar[int]
     PHRASES_FIELD_NUMBER: _ClassVar[int]
+    REQUESTED_COMMIT_FIELD_NUMBER: _ClassVar[int]
+    KEEPS_COMMIT_FIELD_NUMBER: _ClassVar[int]
+    REDEPLOY_FIELD_NUMBER: _ClassVar[int]
     id: str
     meta: Meta
     settings: GitSettings
@@ -3005,7 +3020,10 @@ class GitSource(_message.Message):
     accepted_risks: _containers.RepeatedScalarFieldContainer[str]
     refused_risks: _containers.RepeatedScalarFieldContainer[str]
     phrases: _containers.RepeatedCompositeFieldContainer[StoredPhrase]
-    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., settings: _Optional[_Union[GitSettings, _Mapping]] = ..., author: _Optional[str] = ..., author_id: _Optional[str] = ..., inputs: _Optional[bytes] = ..., webhook_key: _Optional[bytes] = ..., host_keys: _Optional[str] = ..., paused: _Optional[bool] = ..., requested: _Optional[bool] = ..., attempt: _Optional[str] = ..., preparing: _Optional[str] = ..., commit: _Optional[str] = ..., revision: _Optional[int] = ..., failure: _Optional[str] = ..., warnings: _Optional[_Iterable[str]] = ..., trouble: _Optional[str] = ..., broken: _Optional[_Iterable[_Union[BrokenCommit, _Mapping]]] = ..., notes: _Optional[_Iterable[str]] = ..., cancellations: _Optional[int] = ..., authors: _Optional[_Iterable[_Union[InputAuthor, _Mapping]]] = ..., requested_by: _Optional[str] = ..., preview_of: _Optional[str] = ..., keep_changes: _Optional[bool] = ..., missed_lookups: _Optional[int] = ..., missed_lookup_at: _Optional[float] = ..., has_new_variables: _Optional[bool] = ..., accepted_risks: _Optional[_Iterable[str]] = ..., refused_risks: _Optional[_Iterable[str]] = ..., phrases: _Optional[_Iterable[_Union[StoredPhrase, _Mapping]]] = ...) -> None: ...
+    requested_commit: str
+    keeps_commit: bool
+    redeploy: GitRedeploy
+    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., settings: _Optional[_Union[GitSettings, _Mapping]] = ..., author: _Optional[str] = ..., author_id: _Optional[str] = ..., inputs: _Optional[bytes] = ..., webhook_key: _Optional[bytes] = ..., host_keys: _Optional[str] = ..., paused: _Optional[bool] = ..., requested: _Optional[bool] = ..., attempt: _Optional[str] = ..., preparing: _Optional[str] = ..., commit: _Optional[str] = ..., revision: _Optional[int] = ..., failure: _Optional[str] = ..., warnings: _Optional[_Iterable[str]] = ..., trouble: _Optional[str] = ..., broken: _Optional[_Iterable[_Union[BrokenCommit, _Mapping]]] = ..., notes: _Optional[_Iterable[str]] = ..., cancellations: _Optional[int] = ..., authors: _Optional[_Iterable[_Union[InputAuthor, _Mapping]]] = ..., requested_by: _Optional[str] = ..., preview_of: _Optional[str] = ..., keep_changes: _Optional[bool] = ..., missed_lookups: _Optional[int] = ..., missed_lookup_at: _Optional[float] = ..., has_new_variables: _Optional[bool] = ..., accepted_risks: _Optional[_Iterable[str]] = ..., refused_risks: _Optional[_Iterable[str]] = ..., phrases: _Optional[_Iterable[_Union[StoredPhrase, _Mapping]]] = ..., requested_commit: _Optional[str] = ..., keeps_commit: _Optional[bool] = ..., redeploy: _Optional[_Union[GitRedeploy, _Mapping]] = ...) -> None: ...
 
 class StackVariables(_message.Message):
     __slots__ = ("id", "meta", "values", "authors", "age_key", "left")

@@ -29,7 +29,7 @@ from manager.notifications import outbox
 from manager.notifications.deploys import broken_commit
 from manager.releases import deploys, logs, retries, unattended
 from manager.releases.git import branches, remote, sources
-from manager.releases.git.remote import GitFailed, Remote
+from manager.releases.git.remote import GitFailed, Head, Remote
 from manager.releases.git.replies import Refusal
 from pyswarm.api import GitInputs, GitJob, GitJobResult, PlanGitRequest, PlanReport
 from pyswarm.errors import Conflict, Invalid, PyswarmError, Unavailable
@@ -185,7 +185,9 @@ class GitFollower:
         """Fetch the source's commit and plan it, apart from any running deploy. Raises GitFailed or Invalid."""
         async with self._plans, self._directory(f"{source.id}/plan-{next(self._plan_numbers)}") as directory:
             async with self.opened(source) as repository:
-                commit, subject = await repository.fetch(await repository.head(), directory / "git")
+                commit, subject = await repository.fetch(
+                    await self._head(source, repository), directory / "git"
+                )
                 await repository.check_out(commit, directory / "git", directory / "files")
             result = await self._run_job(
                 replace(source, preparing=commit), Preparation(commit, subject), directory / "files", request
@@ -195,7 +197,12 @@ class GitFollower:
             raise kind(
                 f"commit {commit[:7]} cannot be deployed: {_shorten(result.error)}\nNothing was changed"
             )
-        return result.plan
+        return replace(result.plan, commit=commit, subject=deploys.one_line(subject))
+
+    async def _head(self, source: GitSource, repository: Remote) -> Head:
+        """Return the commit that a user has chosen, or else ask the server for the latest."""
+        commit = await self._controller.read(partial(sources.chosen_commit, source))
+        return Head(commit, commit) if commit else await repository.head()
 
     async def _check(self, stack: str) -> None:
         """Poll the stack's repository, and deploy its commit if it is new. Errors are recorded instead of raised, so
@@ -221,6 +228,8 @@ class GitFollower:
                 self._schedule(stack, min(source.settings.poll or math.inf, until_retry))
                 if source.preview_of:  # a push during the deploy has requested nothing
                     self.check_soon(shared_name(source.preview_of))
+                if source.keeps_commit or source.requested_commit:  # this check has not looked for a push
+                    self.check_soon(stack)
 
     async def _check_branches(self, source: GitSource) -> None:
         """Compare the stack's previews with the repository's branches. If these cannot be read, nothing changes."""
@@ -287,7 +296,7 @@ class GitFollower:
     async def _deploy_if_new(self, source: GitSource) -> None:
         async with self.opened(source) as repository:
             async with self._checks:
-                head = await repository.head()
+                head = await self._head(source, repository)
             if await self._needs_deploy(source, head.commit):
                 async with self._preparing(source, head.commit) as (pending, directory):
                     pending.commit, pending.subject = await repository.fetch(head, directory / "git")
@@ -457,9 +466,10 @@ def _with_error(error: str, source: GitSource, tx: Transaction) -> GitSource:
     """Return the stack's `GitSource` record, updated with the `error` from a failed poll of its repository.
 
     A user may have requested a deploy. That request stays pending for the next poll if the stack has automatic deploys,
-    and is dropped otherwise.
+    and is dropped otherwise. So is one for a certain commit, which the repository may have lost.
     """
-    requested = source.requested and sources.following(source)
+    is_for_latest = not (source.keeps_commit or source.requested_commit)
+    requested = source.requested and is_for_latest and sources.following(source)
     return with_phrases(replace(sources.idle(source), trouble=error, requested=requested), error)
 
 
@@ -488,6 +498,9 @@ def _with_failure(
     failure = _shorten(result.error)
     if refusal is not None:
         failure = refusal.put_back(failure)
+    ended = sources.with_outcome(source, failure=failure, refused_risks=result.refused_risks)
+    if sources.is_redeploy(source):
+        return with_phrases(ended, failure)
     log.warning(
         "commit %s of stack %s failed to deploy and is marked as broken: %s",
         source.preparing[:7],
@@ -504,16 +517,7 @@ def _with_failure(
         missed_attempts=_count_missed_attempts(source) if result.lacks_image else 0,
     )
     earlier = (each for each in source.broken if each.commit != entry.commit)
-    broken = replace(
-        sources.idle(source),
-        commit=entry.commit,
-        revision=0,
-        failure=failure,
-        refused_risks=result.refused_risks,
-        trouble="",
-        broken=(*earlier, entry)[-MAX_BROKEN:],
-    )
-    broken = with_phrases(broken, failure)
+    broken = with_phrases(replace(ended, broken=(*earlier, entry)[-MAX_BROKEN:]), failure)
     if entry.missed_attempts <= 1:  # the first attempt's notification covers the later ones
         retry_seconds = sum(retries.MISSING_IMAGE_DELAYS) if entry.missed_attempts else 0.0
         for reader, channels in outbox.group_by_reader(tx.view):

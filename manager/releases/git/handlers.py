@@ -40,7 +40,8 @@ from pyswarm.identity.stack_names import previewed_name
 from pyswarm.objects import GitSource, StackPreviews
 from pyswarm.plumbing.clock import Clock
 from pyswarm.rules.backups import rehearsal
-from pyswarm.rules.stacks.git import check_settings
+from pyswarm.rules.stacks import repositories
+from pyswarm.rules.stacks.git import COMMIT, check_settings
 from pyswarm.status.risks import require_accepted
 from pyswarm.transport.rpc import Peer
 from pyswarm.transport.wire import to_bytes
@@ -148,6 +149,8 @@ class GitService:
             accepted_risks=request.accepted_risks,
             authors=authors.credited(recorded, access, request.stack, given),
         )
+        if previous and request.keeps_commit:
+            source = _with_running_commit(source, previous, view)
         if previous is None or previous.settings.url != request.settings.url:
             return source
         return replace(
@@ -187,6 +190,7 @@ class GitService:
             tx.delete(source)
             previews.forget_branches(tx, request.stack)
         elif request.action == "deploy":
+            _check_commit(tx.view, request)
             user = access_of(tx.view, peer, tx.now).name
             # A running fetch or build may have an older commit, so it ends and the request gets its own.
             tx.put(
@@ -195,6 +199,8 @@ class GitService:
                     cancellations=source.cancellations + 1,
                     requested=True,
                     requested_by=user,
+                    requested_commit=request.commit,
+                    keeps_commit=request.keeps_commit and _runs_commit(tx.view, request.stack),
                     keep_changes=request.keep_changes,
                     accepted_risks=request.accepted_risks,
                     trouble="",
@@ -242,6 +248,44 @@ class GitService:
 def _check(request: ConnectGitRequest) -> None:
     variables.check_stack_name(request.stack)
     check_settings(request.settings)
+
+
+def _check_commit(view: View, request: ChangeGitRequest) -> None:
+    if request.commit and not COMMIT.fullmatch(request.commit):
+        raise Invalid(f"{request.commit[:80]!r} is not the full id of a commit")
+    if request.keeps_commit and repositories.runs_other_files(view.revisions(request.stack)):
+        raise Invalid(
+            f"stack {request.stack} runs files that are not from its repository: deploy them again, or replace them "
+            f"with `pyswarm stack git deploy {request.stack}`"
+        )
+
+
+def _runs_commit(view: View, stack: str) -> bool:
+    return bool(repositories.running_commit(view.revisions(stack)))
+
+
+def _with_running_commit(source: GitSource, previous: GitSource, view: View) -> GitSource:
+    """Return a connection with new settings that holds back the same commits as the `previous` one."""
+    history, old, new = view.revisions(source.id), previous.settings, source.settings
+    # A new URL may be that of the same repository, after a move.
+    is_same_branch = new.ref == old.ref and (
+        new.url == old.url or repositories.holds_back_commit(previous, history)
+    )
+    runs_other_files = repositories.runs_other_files(history)
+    if not is_same_branch or not (runs_other_files or _runs_commit(view, source.id)):
+        return source
+    return replace(
+        source,
+        requested=not runs_other_files,
+        keeps_commit=not runs_other_files,
+        keep_changes=not runs_other_files,
+        paused=previous.paused and new.follow,
+        commit=previous.commit,
+        revision=previous.revision,
+        failure=previous.failure,
+        refused_risks=previous.refused_risks,
+        broken=previous.broken,
+    )
 
 
 def _chooses_files(request: ConnectGitRequest, previous: GitSource) -> bool:

@@ -17,9 +17,10 @@ from manager.releases import deploys, retries
 from manager.releases.rejected_images import record_settings
 from pyswarm.api import PLAN_ATTEMPT, PRIVILEGED_PLAN_ATTEMPT, DeployRequest, DeployResponse
 from pyswarm.errors import Conflict, NotFound, PermissionDenied
-from pyswarm.objects import GitSource, Reason, Secret, StackRevision
+from pyswarm.objects import GitRedeploy, GitSource, Reason, Secret, StackRevision
 from pyswarm.rules.backups.rehearsal import is_rehearsal
 from pyswarm.rules.stacks.git import describe_connection
+from pyswarm.rules.stacks.repositories import running_commit
 from pyswarm.rules.stacks.revisions import in_progress
 from pyswarm.status.phrases import phrase
 from pyswarm.transport.rpc import author_peer
@@ -85,6 +86,30 @@ def needs_deploy(source: GitSource, commit: str, now: float, view: View) -> bool
     return source.requested or commit != source.commit or (retry_at is not None and retry_at <= now)
 
 
+def chosen_commit(source: GitSource, view: View) -> str:
+    """Return the commit that the requested deploy is for, or "" for the repository's latest."""
+    return running_commit(view.revisions(source.id)) if source.keeps_commit else source.requested_commit
+
+
+def with_outcome(
+    source: GitSource, revision: int = 0, failure: str = "", refused_risks: tuple[str, ...] = ()
+) -> GitSource:
+    """End the deploy that is being prepared, and record its outcome."""
+    commit, ended = source.preparing, replace(idle(source), trouble="")
+    if is_redeploy(source):
+        # The newer commit stays on record as tried. Otherwise the next poll would deploy it.
+        outcome = GitRedeploy(commit=commit, revision=revision, failure=failure, refused_risks=refused_risks)
+        return replace(ended, redeploy=outcome)
+    return replace(
+        ended, commit=commit, revision=revision, failure=failure, refused_risks=refused_risks, redeploy=None
+    )
+
+
+def is_redeploy(source: GitSource) -> bool:
+    """Return whether the running commit is being prepared again, although a newer one has been tried."""
+    return source.keeps_commit and source.commit not in ("", source.preparing)
+
+
 def idle(source: GitSource) -> GitSource:
     """Cancel any requested or running deploy from git, and return the updated `GitSource` record.
 
@@ -95,6 +120,8 @@ def idle(source: GitSource) -> GitSource:
         source,
         requested=False,
         requested_by="",
+        requested_commit="",
+        keeps_commit=False,
         keep_changes=False,
         accepted_risks=(),
         attempt="",
@@ -152,18 +179,7 @@ def deploy(tx: Transaction, factory: ObjectFactory, request: DeployRequest, acce
     notes = tuple(line[:MAX_NOTE_LENGTH] for line in request.release.git_notes[:MAX_NOTES])
     number = response.stack_revision.number if response.stack_revision is not None else 0
     record_settings(tx, request, number)
-    tx.put(
-        replace(
-            idle(source),
-            commit=source.preparing,
-            revision=number,
-            failure="",
-            refused_risks=(),
-            notes=notes,
-            has_new_variables=False,
-            trouble="",
-        )
-    )
+    tx.put(replace(with_outcome(source, number), notes=notes, has_new_variables=False))
     return response
 
 

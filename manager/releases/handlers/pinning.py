@@ -229,6 +229,8 @@ def _asks_for_no_image(request: DeployRequest, view: View) -> bool:
     source = _find_source(request, view)
     if source is None:
         return False
-    only_sets_variables = source.has_new_variables and source.keep_changes  # `stack env set --deploy`
+    only_sets_variables = source.keeps_commit or (
+        source.has_new_variables and source.keep_changes
+    )  # `stack env set --deploy`
     # Each push requests a preview's deploy.
     return not source.requested or bool(source.preview_of) or only_sets_variables

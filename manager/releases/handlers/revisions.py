@@ -31,9 +31,10 @@ from pyswarm.api import (
     RollbackStackRequest,
     StackSources,
 )
+from pyswarm.errors import Conflict
 from pyswarm.objects import StackRevision
 from pyswarm.plumbing.clock import Clock
-from pyswarm.rules.stacks.revisions import files_revision, in_progress
+from pyswarm.rules.stacks.revisions import current, files_revision, in_progress
 from pyswarm.transport.rpc import Peer
 
 
@@ -88,7 +89,13 @@ class RevisionService:
     def stage_rollback(self, tx: Transaction, request: RollbackStackRequest, peer: Peer) -> DeployResponse:
         access = self.permissions.access(tx.view, peer)
         access.authorize_stack(tx.view, DeployRequest(stack=request.stack))
-        before = files_revision(tx.view.revisions(request.stack))
+        history = tx.view.revisions(request.stack)
+        if request.replaces and (now := current(history)) and now.number != request.replaces:
+            raise Conflict(
+                f"stack {request.stack} now runs revision {now.number} instead of {request.replaces}, so it was not "
+                "rolled back"
+            )
+        before = files_revision(history)
         response = rollbacks.rollback(
             tx,
             self.factory,

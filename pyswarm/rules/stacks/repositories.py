@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Literal
 
 from pyswarm.errors import accept_flags
 from pyswarm.objects import GitSource, StackRevision
 from pyswarm.rules.stacks.failed_releases import failure_text
-from pyswarm.rules.stacks.revisions import in_progress, live_commit
+from pyswarm.rules.stacks.revisions import files_revision, in_progress, live_commit
 
 State = Literal["preparing", "following", "retrying", "paused", "not following"]
 
@@ -37,7 +37,38 @@ def list_warnings(source: GitSource) -> list[str]:
         warnings.insert(
             0, f"deploys from git are paused: `pyswarm stack git resume {source.id}` resumes them"
         )
+    if source.redeploy and source.redeploy.failure:
+        warnings.append(f"the running commit could not be deployed again: {source.redeploy.failure}")
     return warnings
+
+
+def running_commit(history: Sequence[StackRevision]) -> str:
+    """Return the commit that a stack runs or is rolling out, or ""."""
+    return live_commit([revision for revision in history if not revision.rolled_back_by])
+
+
+def runs_other_files(history: Sequence[StackRevision]) -> bool:
+    """Return whether a stack runs files that are not from its repository."""
+    revision = files_revision(history)
+    return revision is not None and revision.trigger != "git" and not running_commit(history)
+
+
+def holds_back_commit(source: GitSource, history: Sequence[StackRevision]) -> bool:
+    """Return whether the stack may run an older commit than the latest on purpose, or because that one failed."""
+    return source.paused or not source.settings.follow or running_commit(history) != source.commit
+
+
+def with_last_outcome(source: GitSource) -> GitSource:
+    """Return the record with the outcome of its last deploy in place of that of its newest commit."""
+    if (last := source.redeploy) is None:
+        return source
+    return replace(
+        source,
+        commit=last.commit,
+        revision=last.revision,
+        failure=last.failure,
+        refused_risks=last.refused_risks,
+    )
 
 
 @dataclass(frozen=True, slots=True)
@@ -59,7 +90,7 @@ def commit_status(source: GitSource, history: Sequence[StackRevision]) -> Commit
     settled = [r for r in history if r.applied_at and not in_progress(r) and not r.rolled_back_by]
     live = live_commit(settled)
     live_failed = bool(live) and settled[-1].state == "failed"
-    if source.preparing:
+    if source.preparing and not source.keeps_commit:
         return CommitStatus(live, live_failed, source.preparing, "building")
     if source.preview_of and state_of(source) == "preparing":  # other previews may hold all build slots
         return CommitStatus(live, live_failed, "", "waiting")

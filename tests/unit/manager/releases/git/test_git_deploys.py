@@ -698,6 +698,36 @@ def test_changing_one_setting_or_variable_keeps_the_other_inputs(swarm, reposito
     assert swarm("stack", "env", "ls", "-q", "shop").stdout == "EARLY\n"
 
 
+@pytest.mark.parametrize("newer", ["paused", "broken", "rolled back"])
+def test_a_variable_or_a_setting_is_deployed_with_the_running_commit(swarm, repository, newer):
+    first = repository.push("First", compose(1, environment=["A=${A:-}"]))
+    connect(swarm, repository)
+    if newer == "paused":
+        swarm("stack", "git", "pause", "shop")
+        repository.push("Held back", compose(2))
+    else:
+        files = compose(2, environment=["B=${A:?}" if newer == "broken" else "CRASH=1"])
+        deploy_commit(swarm, repository, "Bad", files)
+    before, count = source(swarm), len(history(swarm))
+
+    assert f"Commit {first[:7]} is live" in swarm("stack", "env", "set", "--deploy", "shop", "A=b").stdout
+    settings = replace(before.settings, poll=99)
+    call(
+        swarm,
+        swarm.control.connect_git(
+            ConnectGitRequest(stack="shop", settings=settings, keeps_commit=True), ROOT
+        ),
+    )
+    eventually(lambda: not source(swarm).requested)
+    if newer != "paused":
+        checked_again(swarm, repository)
+
+    after, container = source(swarm), specs(swarm)["shop_web"].task.container
+    assert (container.image, container.env) == (pinned(1), ("A=b",))
+    assert {revision.commit for revision in history(swarm)[count:]} == {first}
+    assert (after.commit, after.failure, after.paused) == (before.commit, before.failure, before.paused)
+
+
 def test_stored_variables_stand_in_for_a_dotenv_that_is_not_committed(swarm, repository):
     repository.push("First", compose(1, env_file=".env"))
     swarm("stack", "env", "set", "shop", "EARLY=1")
