@@ -9,13 +9,12 @@ import pytest
 from playwright.sync_api import Page, expect
 
 from pyswarm.errors import Invalid
-from pyswarm.objects import Channel
-from pyswarm.objects import GitSource
+from pyswarm.objects import Channel, GitSource
 from tests.e2e.browser import check, open_web_ui, visit
 from tests.integration.web_pages import MARKUP, check_on_phone, press
 from tests.unit.leader_parts import part
 from tests.unit.manager.releases.git.git_stacks import compose, source
-from tests.unit.stack_releases import history, service, specs, write
+from tests.unit.stack_releases import history, pinned, service, specs, write
 
 pytestmark = pytest.mark.needs("git")
 
@@ -101,6 +100,46 @@ def test_a_dropped_folder_is_deployed_and_edited_beside_other_releases(swarm, pa
     check_on_phone(page, "cancelled")
 
 
+def test_a_held_back_commit_goes_live_only_after_it_was_shown(swarm, page, repository):
+    def container():
+        return specs(swarm)["shop_web"].task.container
+
+    dialog, card = page.get_by_role("dialog"), page.get_by_role("region", name="Git repository")
+    repository.push("First", compose(1, env_file=".env"))
+    visit(page, "/stacks")
+    press(page, "Connect repository")
+    dialog.get_by_label("Stack", exact=True).fill("shop")
+    dialog.get_by_label("URL").fill(repository.url)
+    dialog.get_by_label("Variables").fill("HASH=$2b$10$abc/def\nPW=pa$$word")
+    press(dialog, "Connect and deploy")
+    expect(card).to_contain_text("revision 1 succeeded")
+    assert container().env == ("HASH=$2b$10$abc/def", "PW=pa$$word")
+
+    press(card, "Pause")
+    expect(card).to_contain_text("paused")
+    repository.push("Held back", compose(2, env_file=".env"))
+    press(page, "Change PW")
+    dialog.get_by_label("Value").fill(" two\nlines ")
+    run(swarm, "stack", "env", "set", "shop", "PW=theirs")
+    press(dialog, "Save and deploy")
+    expect(dialog.get_by_role("alert")).to_contain_text("changed in the meantime")
+    expect(dialog.get_by_role("region", name="Changed in the meantime")).to_contain_text("theirs")
+    press(dialog, "Save and deploy")
+    expect(card).to_contain_text("revision 2 succeeded")
+    assert (container().image, container().env[1]) == (pinned(1), "PW= two\nlines ")
+
+    press(page, "Deploy latest commit")
+    expect(dialog).to_contain_text("Held back")
+    check_on_phone(page, "latest-commit")
+    repository.push("Unseen", compose(3, env_file=".env"))
+    press(dialog, "Deploy")
+    expect(dialog).to_contain_text(re.compile("Unseen.*changed in the meantime", re.DOTALL))
+    assert container().image == pinned(1)
+    press(dialog, "Deploy")
+    expect(card).to_contain_text("revision 3 succeeded")
+    assert container().image == pinned(3)
+
+
 @pytest.mark.extended
 def test_a_private_repository_is_connected_changed_and_disconnected(swarm, page, repository):
     def tokens() -> list[bytes]:
@@ -146,7 +185,8 @@ def test_a_private_repository_is_connected_changed_and_disconnected(swarm, page,
     dialog.get_by_label("Token or SSH key").fill("ann:rotated")
     check(page, "settings")
     press(dialog, "Save and deploy")
-    expect(card).to_contain_text(re.compile(f"{second} became revision 2 succeeded"))
+    expect(dialog).to_have_count(0)
+    expect(card).to_contain_text(re.compile(rf"{second} became revision \d succeeded"))
     assert tokens() == [b"ann:rotated"]
     assert specs(swarm)["shop_web"].task.container.env == (f"MOTD=$1 {MARKUP}",)
 
@@ -154,6 +194,7 @@ def test_a_private_repository_is_connected_changed_and_disconnected(swarm, page,
     files = {"compose.yml": "services: {web: {build: .}}", "Dockerfile": "FROM scratch"}
     broken = repository.push("Broken", files)[:7]
     press(page, "Deploy latest commit")
+    press(dialog, "Deploy")
     expect(card).to_contain_text(f"Live commit{second} Newest commit{broken} failed")
     check(page, "stack")
     check_on_phone(page, "stack")

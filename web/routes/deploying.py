@@ -27,6 +27,7 @@ from pyswarm.rules.stacks.names import action_line, check_name
 from pyswarm.rules.stacks.revisions import author_of, description, in_progress
 from web.forms import Form
 from web.request import Call, Route, json_response
+from web.views.form_terms import with_form_terms
 
 if TYPE_CHECKING:
     from compose.convert import StackSpecs
@@ -281,6 +282,10 @@ def _strip_upload_dir(text: str) -> str:
     return _PREFIX.sub("", text)
 
 
+def _for_browser(text: str) -> str:
+    return with_form_terms(_strip_upload_dir(text))
+
+
 def _file_name(path: str, root: str) -> str:
     """Convert a path that the Compose loader reported to the name of the uploaded file, which is relative to the
     directory `root`."""
@@ -326,7 +331,7 @@ async def import_(call: Call) -> web.StreamResponse:
     return json_response({"text": imported.text, "notes": [asdict(note) for note in imported.notes]})
 
 
-async def _prepare(call: Call) -> tuple[Loaded, Deployment]:
+async def _prepare(client: Client, given: Submission) -> tuple[Loaded, Deployment]:
     """Load the uploaded files for a deploy. Raises Invalid with all errors.
 
     If the upload edits the files of an earlier deploy and does not ask to resolve images, a service stays pinned to its
@@ -334,9 +339,8 @@ async def _prepare(call: Call) -> tuple[Loaded, Deployment]:
     """
     from deployer.deployment import Deployment, Options
 
-    given = read(await call.body())
     check_name(given.stack)
-    found = await load(call.client, given)
+    found = await load(client, given)
     if found.problems or found.stack is None:
         raise Invalid("\n".join(_strip_upload_dir(str(problem)) for problem in found.problems))
     options = Options(
@@ -348,7 +352,7 @@ async def _prepare(call: Call) -> tuple[Loaded, Deployment]:
         ),
         repeat_notes=True,  # only the plan shows them
     )
-    return found, await Deployment.prepare(call.client, found.stack, options, found.note)
+    return found, await Deployment.prepare(client, found.stack, options, found.note)
 
 
 async def plan(call: Call) -> web.StreamResponse:
@@ -356,17 +360,17 @@ async def plan(call: Call) -> web.StreamResponse:
     from compose.plan import render_json
     from compose.short_digests import with_short_digests
 
-    found, deployment = await _prepare(call)
+    found, deployment = await _prepare(call.client, read(await call.body()))
     changes = await deployment.plan(skips_builds=True, reveal=call.text("reveal") == "true")
     history = await call.client.revisions(deployment.stack.name)
     start = deployment.request.release.start
     return json_response(
         {
             **found.serialized,
-            **json.loads(render_json(with_short_digests(changes.plan, history))),
+            **json.loads(_for_browser(render_json(with_short_digests(changes.plan, history)))),
             "edges": changes.plan.edges,
-            "notes": (*found.notes, *changes.warnings),
-            "refused": changes.refused,
+            "notes": [_for_browser(note) for note in (*found.notes, *changes.warnings)],
+            "refused": _for_browser(changes.refused),
             "start": start and {"changes": start.changes, "time": start.time},
             "replaces": _latest_change(history),
         }
@@ -388,30 +392,32 @@ def _latest_change(history: Sequence[StackRevision]) -> dict[str, object] | None
 
 
 async def deploy(call: Call) -> web.StreamResponse:
+    return json_response(await deploy_upload(call.client, read(await call.body())))
+
+
+async def deploy_upload(client: Client, given: Submission) -> dict[str, object]:
     """Deploy the uploaded files in one request to the managers, after storing the entered variables.
 
     The response tells the browser how to follow the rollout. Normally the browser passes the response's `revision` to
     the `progress` endpoint. If `supervised` is true, it follows the stack's history instead. A deploy is supervised if
     the managers must first run a `pre_deploy` command, or must roll it back on failure (an atomic deploy).
     """
-    found, deployment = await _prepare(call)
+    found, deployment = await _prepare(client, given)
 
     async def store_variables() -> None:
         if found.entered:
-            await call.client.change_variables(deployment.stack.name, found.entered)
+            await client.change_variables(deployment.stack.name, found.entered)
 
     await deployment.make_ready(on_checked=store_variables, skips_builds=True)
     done = await deployment.submit()
     revision = done.stack_revision
-    return json_response(
-        {
-            "actions": [line for line in map(action_line, done.actions) if line],
-            "warnings": done.warnings,
-            "revision": revision and revision.number,
-            "supervised": revision is not None and (revision.atomic or revision.state == "pre_deploy"),
-            "services": [spec.name for spec in deployment.request.services],
-        }
-    )
+    return {
+        "actions": [line for line in map(action_line, done.actions) if line],
+        "warnings": [_for_browser(warning) for warning in done.warnings],
+        "revision": revision and revision.number,
+        "supervised": revision is not None and (revision.atomic or revision.state == "pre_deploy"),
+        "services": [spec.name for spec in deployment.request.services],
+    }
 
 
 ROUTES = (

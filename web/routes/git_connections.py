@@ -8,6 +8,7 @@ from dataclasses import replace
 
 from aiohttp import web
 
+from pyswarm import previous_release
 from pyswarm.api import ChangeGitRequest, ConnectGitRequest, GitInputs, RemoveRequest, SourceFile
 from pyswarm.client import Client
 from pyswarm.errors import AlreadyExists, Invalid, NotFound, PermissionDenied, Unconfirmed
@@ -15,11 +16,14 @@ from pyswarm.identity.stack_names import stack_labels
 from pyswarm.objects import GitSettings, GitSource
 from pyswarm.rules.stacks.git import uses_ssh
 from pyswarm.rules.stacks.names import check_name
+from pyswarm.rules.stacks.repositories import holds_back_commit
 from pyswarm.specs import SecretSpec
 from web.consent import asks_for_plan, describe_plan
 from web.forms import Form
 from web.request import Call, Route, json_response
+from web.routes.repositories import version_of
 from web.routes.variables import parse_variables
+from web.views.form_terms import with_form_terms
 
 CREDENTIALS_LABEL = "pyswarm.git-credentials"
 """Marks a secret that was created from the form's token or key. It is removed with its last connection."""
@@ -40,6 +44,9 @@ async def change_settings(call: Call) -> web.StreamResponse:
     source = await _source_of(call)
     if source is None:
         raise NotFound(f"stack {call.part('name')} has no repository: connect one")
+    call.require_seen(version_of(source.settings), f"the repository of {source.id}")
+    if holds_back_commit(source, await call.client.revisions(source.id)):
+        previous_release.require_upgraded_managers(await call.client.nodes(), "keeping the running commit")
     await _save(call, source.settings)
     await _remove_unused_credentials(call.client, source.settings.secret)
     return json_response({})
@@ -74,22 +81,27 @@ async def _save(call: Call, previous: GitSettings) -> None:
         await call.client.create(SecretSpec(name=settings.secret, labels=labels, data=credentials.encode()))
     elif "@" in settings.url and uses_ssh(settings.url) and not settings.secret:
         raise Invalid(f"{settings.url} needs an SSH key: paste the private half of a deploy key")
-    connection = ConnectGitRequest(stack=stack, settings=settings, inputs=inputs)
+    connection = ConnectGitRequest(stack=stack, settings=settings, inputs=inputs, keeps_commit=True)
     try:
         await call.client.expect_commit(connection)
         await call.client.connect_git(connection)
-    except (Invalid, NotFound, PermissionDenied, Unconfirmed):
+    except (Invalid, NotFound, PermissionDenied, Unconfirmed) as error:
         if credentials:
             await _remove_unused_credentials(call.client, settings.secret)
+        if type(error) is Invalid:
+            raise Invalid(with_form_terms(str(error))) from None
         raise
 
 
 async def _read_inputs(text: str, settings: GitSettings) -> GitInputs:
     """Treat the pasted variables like `--env-file .env`, so that they also stand in for an uncommitted `.env`."""
+    from compose import dotenv
+
     variables = await parse_variables(text)
     if not variables:
         return GitInputs()
-    file = SourceFile(name=posixpath.normpath(posixpath.join(settings.path, ".env")), data=text.encode())
+    data = dotenv.render(variables).encode()  # Compose would expand each `$` of the pasted text
+    file = SourceFile(name=posixpath.normpath(posixpath.join(settings.path, ".env")), data=data)
     return GitInputs(variables=variables, env_files=(file,), variable_files=(file.name,))
 
 

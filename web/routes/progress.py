@@ -43,6 +43,7 @@ def _serialize_progress(progress: Progress) -> dict[str, Any]:
         "name": progress.name,
         "running": progress.running,
         "desired": progress.desired,
+        "outdated": progress.outdated,
         "verb": progress.verb,
         "verdict": progress.verdict,
         "reasons": [reason_of(each) for each in progress.lagging[:MOST_REASONS]],

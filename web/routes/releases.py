@@ -12,6 +12,7 @@ from typing import Any
 from aiohttp import web
 
 from pyswarm.api import RevisionContent, SourceFile
+from pyswarm.client import Client
 from pyswarm.errors import Conflict, Invalid, NoSuchObject, NotFound
 from pyswarm.objects import StackRevision
 from pyswarm.rules.stacks.checkpoints import is_at_checkpoint
@@ -30,6 +31,8 @@ from web.forms import Form
 from web.request import Call, Route, json_response
 
 # `Any`: JSON.
+
+_DOTENV_AS_ENV_FILE = re.compile(rb"""env_file\b.{0,500}?[\s"'\[/]\.env(?![\w.-])""", re.DOTALL)
 
 
 async def history(call: Call) -> web.StreamResponse:
@@ -131,6 +134,7 @@ async def rollback_plan(call: Call) -> web.StreamResponse:
     """Return what a rollback to a revision would change. Raises the error with which it would be refused."""
     name, number = call.part("name"), revision_number(call.part("number"))
     keep_secrets = call.text("keep_secrets") == "true"
+    replaced = await _current_number(call)  # before the plan, which must not be older than this revision
     dry_run = await call.client.rollback_stack(
         name,
         number,
@@ -144,16 +148,35 @@ async def rollback_plan(call: Call) -> web.StreamResponse:
     changes = await _changes(call, running, dry_run.restored, ("running", f"revision {number}"))
     steps = dry_run.stack_revision.steps if dry_run.stack_revision else ()
     return json_response(
-        {**changes, "warnings": dry_run.warnings, "can_keep_secrets": bool(running.secrets), "steps": steps}
+        {
+            **changes,
+            "current": replaced,
+            "warnings": dry_run.warnings,
+            "can_keep_secrets": bool(running.secrets),
+            "steps": steps,
+        }
     )
+
+
+async def _current_number(call: Call) -> int:
+    revision = current(await call.client.revisions(call.part("name")))
+    return revision.number if revision else 0
 
 
 async def rollback(call: Call) -> web.StreamResponse:
     name, number = call.part("name"), revision_number(call.part("number"))
     form = Form(await call.body())
-    done = await call.client.rollback_stack(
-        name, number, keep_secrets=form.flag("keep_secrets"), skipped_steps=form.texts("skipped_steps")
-    )
+    try:
+        done = await call.client.rollback_stack(
+            name,
+            number,
+            keep_secrets=form.flag("keep_secrets"),
+            skipped_steps=form.texts("skipped_steps"),
+            replaces=revision_number(call.text("seen")) if call.text("seen") else 0,
+        )
+    except Conflict:
+        call.require_seen(str(await _current_number(call)), f"stack {name}")
+        raise
     return json_response(
         {"revision": done.stack_revision and done.stack_revision.number, "warnings": done.warnings}
     )
@@ -187,21 +210,23 @@ async def release_log(call: Call) -> web.StreamResponse:
 
 
 async def files(call: Call) -> web.StreamResponse:
-    """Return the files of the `revision`, in the format that the editor uploads. By default, return those that the
+    number = revision_number(call.text("revision")) if call.text("revision") else None
+    return json_response(await fetch_files(call.client, call.part("name"), number))
+
+
+async def fetch_files(
+    client: Client, name: str, number: int | None = None, *, unedited: bool = False
+) -> dict[str, Any]:
+    """Return the files of a revision, in the format that the editor uploads. By default, return those that the
     stack runs, with the changes that were made outside them unless `unedited` is set."""
     from deployer.outside_changes import StackFiles, stack_files
 
-    name = call.part("name")
-    now, found = current(await call.client.revisions(name)), StackFiles()
-    if call.text("revision"):
-        number = revision_number(call.text("revision"))
-        sources = (await call.client.revision(name, number)).content.sources
+    now, found = current(await client.revisions(name)), StackFiles()
+    if number is not None:
+        sources = (await client.revision(name, number)).content.sources
     elif now is not None:
-        found = await stack_files(call.client, name)
-        number, sources = (
-            found.revision or now.number,
-            found.deployed if call.text("unedited") else found.edited,
-        )
+        found = await stack_files(client, name)
+        number, sources = found.revision or now.number, found.deployed if unedited else found.edited
     else:
         raise NoSuchObject("stack", name)
     if sources is None or not sources.compose_files:
@@ -222,17 +247,15 @@ async def files(call: Call) -> web.StreamResponse:
             name: value for name, value in variables.items() if name not in sources.stored_variables
         },
     }
-    return json_response(
-        {
-            "revision": number,
-            "current": now.number if now else 0,
-            "main": sources.compose_files[0],
-            "files": {each.name: _content(each) for each in sources.files},
-            "secrets": [each.name for each in sources.files if each.kind == "secret"],
-            "origin": origin,
-            "edited": sources != found.deployed and bool(found.changes),
-        }
-    )
+    return {
+        "revision": number,
+        "current": now.number if now else 0,
+        "main": sources.compose_files[0],
+        "files": {each.name: _content(each) for each in sources.files},
+        "secrets": [each.name for each in sources.files if each.kind == "secret"],
+        "origin": origin,
+        "edited": sources != found.deployed and bool(found.changes),
+    }
 
 
 async def outside_files(call: Call) -> web.StreamResponse:
@@ -247,7 +270,9 @@ async def outside_files(call: Call) -> web.StreamResponse:
     diffs = await asyncio.to_thread(file_diffs, old, new, ("", ""), reveal=_reveals(call))
     texts = [file.data for file in found.deployed.files] if found.deployed else []
     named = {word.decode() for text in texts for word in re.findall(rb"\w+", text.replace(b"\0", b""))}
-    stored = await call.client.variables(name) if texts else ()
+    # A service with `env_file: .env` gets all stored variables.
+    reads_all = any(_DOTENV_AS_ENV_FILE.search(text.replace(b"\0", b"")) for text in texts)
+    stored = await call.client.variables(name) if texts and not reads_all else ()
     return json_response(
         {
             "changes": [asdict(change) for change in found.changes],

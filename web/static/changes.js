@@ -1,7 +1,7 @@
 // Shows a plan and the differences between files, for the Deploy and History views.
 
-import { h } from "./dom.js";
-import { may } from "./session.js";
+import { h, withCode } from "./dom.js";
+import { mayOperate } from "./session.js";
 
 const SIGNS = { create: ["+", "good"], update: ["~", "busy"], replace: ["±", "bad"], remove: ["−", "bad"], keep: ["!", "idle"] };
 const LINES = { "+": "added", "-": "removed", "@": "muted" };
@@ -25,15 +25,15 @@ function change({ action, kind, name, reason, sentences, addresses = [] }) {
     { class: `change ${state}`, key: `${kind}/${name}` },
     h("p", {}, h("span", { class: "sign", "aria-hidden": "true" }, sign), h("span", { class: "muted" }, `${action} ${kind} `), h("strong", { class: "break" }, name)),
     addresses.length > 0 && h("p", { class: "small break" }, addresses.join(", ")),
-    reason && h("p", { class: "muted small" }, reason),
+    reason && h("p", { class: "muted small" }, withCode(reason)),
     sentences.map((text) => h("p", { class: "sentence break" }, text)),
   );
 }
 
 /** Lets an operator ask for the values, which the server otherwise leaves out of plans and diffs. */
-export function revealButton(plan, isRevealed, choose) {
+export function revealButton(stack, plan, isRevealed, choose) {
   const hasDetails = plan.files?.length > 0 || plan.waves.flat().some((each) => each.sentences.length > 0);
-  return hasDetails && may("operator") && h("p", { key: "reveal" }, h("button", { class: "link", onclick: () => choose(!isRevealed) }, isRevealed ? "Hide values" : "Show values"));
+  return hasDetails && mayOperate(stack) && h("p", { key: "reveal" }, h("button", { class: "link", onclick: () => choose(!isRevealed) }, isRevealed ? "Hide values" : "Show values"));
 }
 
 /** One unified diff for each of the `{name, lines}`. */

@@ -1,15 +1,17 @@
 // The History view: a stack's revisions and moments, what each revision changed, and rolling back to one after seeing the plan.
 
-import { act, fetchJson } from "./api.js";
+import { act } from "./api.js";
 import { fileDiffs, revealButton, summary, waves } from "./changes.js";
 import { h, withCode } from "./dom.js";
 import { icon } from "./icons.js";
-import { fetchMoments, momentItem, warningLine } from "./moments.js";
+import { momentItem, readMoments, warningLine } from "./moments.js";
 import { notify } from "./notices.js";
 import { badge, empty, linkTo, since } from "./parts.js";
-import { cancelButton, logButton } from "./release.js";
+import { cancelButton, logButton, readHistory } from "./release.js";
 import { go, title } from "./router.js";
-import { may } from "./session.js";
+import { mayOperate } from "./session.js";
+import { read } from "./store.js";
+import { withQuery, withSeen } from "./transport.js";
 import { View } from "./view.js";
 
 const STATES = {
@@ -21,8 +23,6 @@ const STATES = {
 };
 const AT_CHECKPOINT = { tone: "busy", label: "taking a checkpoint" };
 const NOT_DEPLOYED = { tone: "bad", label: "not deployed" };
-const POLL_DURING_ROLLOUT = 1000; // milliseconds between reloads of the list
-const POLL_WHEN_IDLE = 5000;
 
 /** Identifies an entry in the address. A git commit that failed before it could become a revision has no number. */
 const idOf = (entry) => String(entry.number || entry.commit);
@@ -48,13 +48,7 @@ function interleave(revisions, moments) {
 customElements.define(
   "view-history",
   class extends View {
-    ticks = true;
-    #history = null; // {stack, revisions, current, target}
-    #listing = {}; // the `stack` and `version` of the latest request for moments, and the latest that were `found`
-    #error = "";
-    #timer = 0;
-    #changes = { path: "" }; // the latest request for a diff or plan: its `path`, and its `found` or `error`
-    #busy = false;
+    #isBusy = false;
     #keepSecrets = false;
     #isRevealed = false;
     #skippedSteps = new Set();
@@ -67,109 +61,58 @@ customElements.define(
       return `/api/stacks/${encodeURIComponent(this.#stack)}/revisions`;
     }
 
-    get #chosen() {
-      const { revisions, target } = this.#history;
-      const id = this.route.parts[1] || (this.#rollingBack && target && String(target));
-      return id ? revisions.find((each) => idOf(each) === id) : revisions[0];
-    }
-
     get #rollingBack() {
-      return this.route.query.has("rollback") && may("operator");
+      return this.route.query.has("rollback") && mayOperate(this.#stack);
     }
 
     opened() {
+      this.#isRevealed = false;
       this.#skippedSteps = new Set(this.route.query.getAll("skip"));
-      this.#load();
-    }
-
-    closed() {
-      clearTimeout(this.#timer);
     }
 
     routeChanged(route) {
       super.routeChanged(route);
-      this.#isRevealed = false;
-      this.#skippedSteps = new Set(route.query.getAll("skip"));
-      this.#load();
+      this.opened();
     }
 
-    async #load() {
-      const stack = this.#stack;
-      try {
-        const found = stack ? await fetchJson("GET", this.#api) : { revisions: [] };
-        if (stack !== this.#stack) return;
-        this.#history = { stack, ...found };
-        this.#error = "";
-        this.#loadChanges();
-        this.#loadMoments();
-      } catch (error) {
-        this.#error = error.message;
-      }
-      this.update();
-      clearTimeout(this.#timer);
-      if (this.isConnected) this.#timer = setTimeout(() => this.#load(), this.#history?.revisions.some((each) => each.going) ? POLL_DURING_ROLLOUT : POLL_WHEN_IDLE);
+    #chosen({ revisions, target }) {
+      const id = this.route.parts[1] || (this.#rollingBack && target && String(target));
+      return id ? revisions.find((each) => idOf(each) === id) : revisions[0];
     }
 
-    /** Fetches the moments again whenever a release advances, since it may have taken a checkpoint or replaced data. */
-    async #loadMoments() {
-      const { stack, revisions } = this.#history;
-      const version = revisions[0] && `${idOf(revisions[0])} ${conditionOf(revisions[0]).label}`;
-      const isSameStack = stack === this.#listing.stack;
-      if (!stack || (isSameStack && version === this.#listing.version)) return;
-      const listing = (this.#listing = { stack, version, found: isSameStack ? this.#listing.found : undefined });
-      listing.found = await fetchMoments(stack);
-      this.update();
+    /** Reads a revision's changes, or the plan of a rollback to it. */
+    #readChanges(number) {
+      const options = this.#rollingBack ? [["keep_secrets", this.#keepSecrets], ...[...this.#skippedSteps].map((step) => ["skipped_steps", step])] : [["from", this.route.query.get("from") ?? ""]];
+      return read(withQuery(`${this.#api}/${number}/${this.#rollingBack ? "rollback" : "diff"}`, [...options, ["reveal", this.#isRevealed]]));
     }
 
-    #restoreEnded = () => {
-      this.#listing.version = null;
-      if (this.isConnected) this.#load();
-    };
-
-    /** Fetches the chosen revision's changes. A rollback's plan is fetched again once another revision is current. */
-    async #loadChanges() {
-      const chosen = this.#chosen;
-      if (!chosen?.number) return;
-      const skipped = [...this.#skippedSteps].map((step) => `&skipped_steps=${encodeURIComponent(step)}`).join("");
-      const endpoint = this.#rollingBack ? `rollback?current=${this.#history.current}&keep_secrets=${this.#keepSecrets}${skipped}` : `diff?${new URLSearchParams({ from: this.route.query.get("from") ?? "" })}`;
-      const path = `${this.#api}/${chosen.number}/${endpoint}&reveal=${this.#isRevealed}`;
-      if (path === this.#changes.path && !this.#changes.error) return;
-      const changes = (this.#changes = path === this.#changes.path ? this.#changes : { path });
-      try {
-        changes.found = await fetchJson("GET", path);
-        changes.error = "";
-      } catch (error) {
-        changes.error = error.message;
-      }
+    async #rollBack(number, plan) {
+      if (this.#isBusy) return;
+      this.#isBusy = true;
       this.update();
-    }
-
-    async #rollBack(number) {
-      this.#busy = true;
-      this.update();
-      const done = await act("POST", `${this.#api}/${number}/rollback`, { keep_secrets: this.#keepSecrets, skipped_steps: [...this.#skippedSteps] }, `Rolling ${this.#stack} back to revision ${number}.`);
-      this.#busy = false;
+      const done = await act("POST", withSeen(`${this.#api}/${number}/rollback`, plan.current), { keep_secrets: this.#keepSecrets, skipped_steps: [...this.#skippedSteps] }, `Rolling ${this.#stack} back to revision ${number}.`);
       for (const warning of done?.warnings ?? []) notify(warning);
-      if (done) go(this.#link());
+      if (done) {
+        await go(this.#link(), { replace: true });
+        this.draw(); // the plan's button must be gone before it works again
+      }
+      this.#isBusy = false;
       this.update();
     }
 
     #chooseSecrets = (event) => {
       this.#keepSecrets = event.target.checked;
-      this.#loadChanges();
       this.update();
     };
 
     #reveal = (isRevealed) => {
       this.#isRevealed = isRevealed;
-      this.#loadChanges();
       this.update();
     };
 
     #chooseStep(step, isSkipped) {
       if (isSkipped) this.#skippedSteps.add(step);
       else this.#skippedSteps.delete(step);
-      this.#loadChanges();
       this.update();
     }
 
@@ -181,8 +124,10 @@ customElements.define(
 
     render() {
       const name = this.#stack;
-      const history = this.#history?.stack === name ? this.#history : null;
-      const { moments = [], warnings = [] } = (history && this.#listing.found) ?? {};
+      if (!name) return empty("Choose a stack to see its history.", h("p", {}, h("a", { href: "/stacks" }, "All stacks")));
+      const { value: history, error } = readHistory(name);
+      const listing = readMoments(name);
+      const { moments = [], warnings = [] } = listing ?? {};
       title(`History of ${name}`);
       return [
         h(
@@ -190,42 +135,43 @@ customElements.define(
           { class: "row title" },
           h("h1", { class: "grow" }, `History of ${name}`),
           h("a", { class: "button", href: linkTo.stack(name) }, icon("stacks"), "Show stack"),
-          may("operator") && history?.target && h("a", { class: this.#rollingBack ? "button" : "button primary", href: this.#link(history.target, "?rollback") }, icon("back"), "Roll back"),
+          mayOperate(this.#stack) && history?.target && h("a", { class: this.#rollingBack ? "button" : "button primary", href: this.#link(history.target, "?rollback") }, icon("back"), "Roll back"),
         ),
-        this.#error && h("p", { class: "refused", role: "alert" }, this.#error),
+        error && h("p", { class: "refused", role: "alert" }, withCode(error)),
         warnings.map(warningLine),
-        history && (history.revisions.length || moments.length ? h("div", { class: "columns" }, this.#list(history, moments), history.revisions.length > 0 && this.#details(history)) : (!name || this.#listing.found) && empty(`The stack ${name} has no history.`, h("p", {}, h("a", { href: "/stacks" }, "All stacks")))),
+        history && (history.revisions.length || moments.length ? h("div", { class: "columns" }, this.#list(history, listing), history.revisions.length > 0 && this.#details(history)) : listing && empty(`The stack ${name} has no history.`, h("p", {}, h("a", { href: "/stacks" }, "All stacks")))),
       ];
     }
 
-    #list({ stack, revisions, current }, moments) {
+    #list(history, listing) {
+      const { revisions, current } = history;
+      const chosen = this.#chosen(history);
       const item = (each) =>
         h(
           "li",
           { key: idOf(each) },
           h(
             "a",
-            { href: this.#link(idOf(each)), "aria-current": each === this.#chosen ? "true" : undefined },
+            { href: this.#link(idOf(each)), "aria-current": each === chosen ? "true" : undefined },
             h("span", { class: "row" }, h("strong", {}, nameOf(each)), each.number === current && h("span", { class: "muted small" }, "current"), h("span", { class: "grow" }), badge(conditionOf(each))),
             h("span", { class: "break" }, each.description),
             h("span", { class: "muted small break" }, since(each.started_at), " ago", each.author && ` by ${each.author}`, each.number > 0 && each.commit && [" · ", h("code", {}, each.commit)]),
           ),
         );
-      const items = interleave(revisions, moments).map((each) => (each.kind ? momentItem(stack, each, this.#restoreEnded) : item(each)));
-      return h("section", { class: "card", "aria-label": "Revisions and backups" }, h("ol", { class: "revisions" }, items), !this.#listing.found && h("p", { class: "moment muted small" }, "Reading the backups …"));
+      const items = interleave(revisions, listing?.moments ?? []).map((each) => (each.kind ? momentItem(this.#stack, each) : item(each)));
+      return h("section", { class: "card", "aria-label": "Revisions and backups" }, h("ol", { class: "revisions" }, items), !listing && h("p", { class: "moment muted small" }, "Reading the backups …"));
     }
 
     #details(history) {
-      const chosen = this.#chosen;
+      const chosen = this.#chosen(history);
       if (!chosen) return h("section", { class: "card" }, h("p", {}, `Revision ${this.route.parts[1]} is not in the history.`));
-      if (!chosen.number) return h("section", { class: "card stack", "aria-label": "Changes" }, h("div", { class: "row" }, h("h2", { class: "grow" }, nameOf(chosen)), logButton(this.#stack, chosen)), h("p", {}, "This commit could not be deployed. The stack was not changed."), h("pre", { class: "error-text" }, chosen.error));
-      const { found, error } = this.#changes;
-      const changes = error ? h("p", { class: "refused" }, withCode(error)) : found ? [revealButton(found, this.#isRevealed, this.#reveal), fileDiffs(found.files), summary(found) ? waves(found) : h("p", { class: "muted" }, "No service, config or secret differs.")] : h("p", { class: "muted" }, "Comparing …");
-      return h("section", { class: "card stack", "aria-label": "Changes" }, this.#rollingBack ? this.#plan(chosen, changes) : this.#revision(chosen, history, changes));
+      if (!chosen.number) return h("section", { class: "card stack", "aria-label": "Changes" }, h("div", { class: "row" }, h("h2", { class: "grow" }, nameOf(chosen)), logButton(this.#stack, chosen)), h("p", {}, "This commit could not be deployed. The stack was not changed."), h("pre", { class: "error-text" }, withCode(chosen.error)));
+      const { value: found, error } = this.#readChanges(chosen.number);
+      const changes = error ? h("p", { class: "refused" }, withCode(error)) : found ? [revealButton(this.#stack, found, this.#isRevealed, this.#reveal), fileDiffs(found.files), summary(found) ? waves(found) : h("p", { class: "muted" }, "No service, config or secret differs.")] : h("p", { class: "muted" }, "Comparing …");
+      return h("section", { class: "card stack", "aria-label": "Changes" }, this.#rollingBack ? this.#plan(chosen, error ? undefined : found, changes) : this.#revision(chosen, history, found?.from, changes));
     }
 
-    #plan({ number }, changes) {
-      const { found, error } = this.#changes;
+    #plan({ number }, found, changes) {
       return [
         h("h2", {}, `Roll back to revision ${number}${found && summary(found) ? `: ${summary(found)}` : ""}`),
         h("p", { class: "muted" }, "These changes are made in one step. Volumes and their data are not touched."),
@@ -236,15 +182,14 @@ customElements.define(
         h(
           "div",
           { class: "row", key: "confirm" },
-          h("button", { class: "button primary", disabled: this.#busy || !found || Boolean(error), onclick: () => this.#rollBack(number) }, this.#busy ? "Rolling back …" : `Roll back ${this.#stack}`),
+          h("button", { class: "button primary", disabled: this.#isBusy || !found, onclick: () => this.#rollBack(number, found) }, this.#isBusy ? "Rolling back …" : `Roll back ${this.#stack}`),
           h("a", { class: "button", href: this.#link(number) }, "Cancel"),
         ),
       ];
     }
 
-    #revision(chosen, { revisions, current }, changes) {
+    #revision(chosen, { revisions, current }, from, changes) {
       const { number } = chosen;
-      const from = this.#changes.found?.from;
       const others = revisions.filter((each) => each !== chosen && each.number);
       return [
         h(
@@ -253,10 +198,10 @@ customElements.define(
           h("h2", {}, `Revision ${number}`),
           h("span", { class: "grow" }),
           logButton(this.#stack, chosen),
-          chosen.has_failed_step && number === current && may("operator") && h("a", { class: "button", href: this.#link(chosen.restores, `?rollback&skip=${encodeURIComponent(chosen.failed_service)}`) }, "Roll back without this step"),
+          chosen.has_failed_step && number === current && mayOperate(this.#stack) && h("a", { class: "button", href: this.#link(chosen.restores, `?rollback&skip=${encodeURIComponent(chosen.failed_service)}`) }, "Roll back without this step"),
           chosen.going && cancelButton(this.#stack, chosen),
-          may("operator") && chosen.has_files && h("a", { class: "button", href: `/deploy?${new URLSearchParams({ stack: this.#stack, revision: number })}` }, icon("deploy"), "Edit files"),
-          may("operator") && chosen.applied && number !== current && h("a", { class: "button", href: this.#link(number, "?rollback") }, icon("back"), "Roll back to this"),
+          mayOperate(this.#stack) && chosen.has_files && h("a", { class: "button", href: `/deploy?${new URLSearchParams({ stack: this.#stack, revision: number })}` }, icon("deploy"), "Edit files"),
+          mayOperate(this.#stack) && chosen.applied && number !== current && h("a", { class: "button", href: this.#link(number, "?rollback") }, icon("back"), "Roll back to this"),
         ),
         chosen.error && h("p", { class: "refused" }, withCode(chosen.error), !chosen.applied && ". No service was changed."),
         chosen.rolled_back_by > 0 && h("p", {}, `It was rolled back automatically by revision ${chosen.rolled_back_by}.`),

@@ -1,11 +1,13 @@
 // The times to which a stack can return, and the dialog that restores one. The server words both, as for the command line.
 
-import { fetchJson, socket } from "./api.js";
+import { socket } from "./api.js";
 import { dialog } from "./dialog.js";
 import { h, withCode } from "./dom.js";
 import { notify, notifyError } from "./notices.js";
 import { facts, since } from "./parts.js";
+import { riskField } from "./plan.js";
 import { mayOperate } from "./session.js";
+import { read } from "./store.js";
 
 const KINDS = { backup: "Backup", checkpoint: "Checkpoint", replaced: "Replaced data", log: "PostgreSQL's log" };
 const CONNECTION_LOST = "The connection was lost. A restore that has begun goes on, and the history shows it once it has switched.";
@@ -15,12 +17,15 @@ const pathOf = (stack, resource, query = {}) => `/api/stacks/${encodeURIComponen
 const line = (style) => (text) => Boolean(text) && h("p", { class: `break ${style}` }, withCode(text));
 export const warningLine = line("plan-warning");
 
-/** Returns `{moments, warnings}`. This reads the backup destination, so it is too costly to poll. */
-export const fetchMoments = (stack) => fetchJson("GET", pathOf(stack, "moments")).catch((error) => ({ moments: [], warnings: [`The backups cannot be listed: ${error.message}`] }));
+/** Returns `{moments, warnings}`, or undefined while the backup destination is being read. */
+export function readMoments(stack) {
+  const { value, error } = read(pathOf(stack, "moments"));
+  return error ? { moments: [], warnings: [`The backups cannot be listed: ${error}`] } : value;
+}
 
-/** A moment or a log's range, as an item of the history. `changed` is called when a restore has ended. */
-export function momentItem(stack, { id, kind, at, time, revision, volume, notes }, changed) {
-  const restoreButton = () => h("button", { class: "button", "aria-label": `Restore ${KINDS[kind]} of ${time}`, onclick: () => restore(stack, id ? { moment: id } : { at: time }, changed) }, "Restore …");
+/** A moment or a log's range, as an item of the history. */
+export function momentItem(stack, { id, kind, at, time, revision, volume, notes }) {
+  const restoreButton = () => h("button", { class: "button", "aria-label": `Restore ${KINDS[kind]} of ${time}`, onclick: () => restore(stack, id ? { moment: id } : { at: time }) }, "Restore …");
   return h(
     "li",
     { class: "moment", key: id ?? `${volume} ${at}` },
@@ -78,13 +83,12 @@ class Attempt {
 }
 
 /** `goal` is `{moment}`, `{undo}`, or `{at}` with a time that the user may edit. */
-async function restore(stack, goal, changed) {
+async function restore(stack, goal) {
   /** @type {Attempt | null} */
   let attempt = null;
   let isOpen = true;
   let redraw = () => {};
   const ended = ({ outcome, error }) => {
-    changed();
     if (isOpen) return;
     if (outcome) notify(`${outcome.text}.`);
     else notifyError(error);
@@ -122,7 +126,7 @@ async function restore(stack, goal, changed) {
   );
   isOpen = false;
   plan(null);
-  if (answer === "undo") await restore(stack, { undo: "true" }, changed);
+  if (answer === "undo") await restore(stack, { undo: "true" });
 }
 
 /** Calls `plan({at})` with the submitted time, and `plan(null)` whenever that is edited. */
@@ -140,15 +144,7 @@ function timeForm(value, plan) {
 }
 
 function planSection(stack, { plan, accepted, progress }, redraw) {
-  const riskField = ([name, texts]) => {
-    const onchange = (event) => {
-      if (event.target.checked) accepted.add(name);
-      else accepted.delete(name);
-      redraw();
-    };
-    return h("div", { key: name }, texts.map(line("bad-text")), h("label", { class: "checkbox" }, h("input", { type: "checkbox", checked: accepted.has(name), disabled: Boolean(progress), onchange }), h("span", {}, "Accept ", h("code", {}, name))));
-  };
-  return plan && h("section", { class: "stack", key: "plan", "aria-label": "Plan" }, line("strong")(`Restoring ${stack} to ${plan.goal}`), warningLine(plan.deviation), facts(plan.rows), line("muted")(plan.pause), plan.warnings.map(warningLine), Object.entries(plan.risks).map(riskField));
+  return plan && h("section", { class: "stack", key: "plan", "aria-label": "Plan" }, line("strong")(`Restoring ${stack} to ${plan.goal}`), warningLine(plan.deviation), facts(plan.rows), line("muted")(plan.pause), plan.warnings.map(warningLine), Object.entries(plan.risks).map(([name, texts]) => riskField(name, texts, accepted, redraw, Boolean(progress))));
 }
 
 function progressSection({ plan, progress, outcome, error, isOver, isRunning }) {

@@ -2,7 +2,7 @@
 
 import { fileDiffs } from "./changes.js";
 import { h } from "./dom.js";
-import { may } from "./session.js";
+import { mayOperate } from "./session.js";
 import { changed, read } from "./store.js";
 
 let revealed = ""; // the stack whose lines are open
@@ -15,8 +15,8 @@ export function outsideFilesCard(stack, service = "") {
   const fromGit = read("/api/repositories").value?.some((each) => each.stack === stack);
   if (!changes.some((each) => !service || each.service === service)) return null;
   const line = ({ service: name, text, is_written: isWritten }) =>
-    h("li", { class: "break" }, h("strong", {}, name.replace(`${stack}_`, "")), `: ${text}`, !isWritten && may("operator") && h("span", { class: "muted" }, " (not written into the files)"));
-  const lines = fromGit ? ["To keep them, commit these lines:"] : [h("a", { href: `/deploy?stack=${encodeURIComponent(stack)}` }, "Edit"), " opens the files with these lines. Add them to any other copy that you deploy:"];
+    h("li", { class: "break" }, h("strong", {}, name.replace(`${stack}_`, "")), `: ${text}`, !isWritten && mayOperate(stack) && h("span", { class: "muted" }, " (not written into the files)"));
+  const lines = fromGit || !mayOperate(stack) ? [`To keep them, ${fromGit ? "commit" : "add"} these lines:`] : [h("a", { href: `/deploy?stack=${encodeURIComponent(stack)}` }, "Edit"), " opens the files with these lines. Add them to any other copy that you deploy:"];
   // The lines around a change may hold values, so they are fetched only while the user has them open.
   const toggle = ({ target }) => {
     revealed = target.open ? stack : "";

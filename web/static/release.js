@@ -1,17 +1,16 @@
 // One release of a stack: its warnings, its build and migration logs, and cancelling it.
 
-import { act, fetchJson } from "./api.js";
+import { act } from "./api.js";
 import { cluster } from "./cluster.js";
-import { confirm, dialog } from "./dialog.js";
+import { confirm, inform } from "./dialog.js";
 import { h, withCode } from "./dom.js";
 import { icon } from "./icons.js";
 import { plain } from "./logtext.js";
 import { linkTo } from "./parts.js";
-import { may } from "./session.js";
+import { mayOperate } from "./session.js";
 import { read } from "./store.js";
 
 const PHASES = { build: "Build", pre_deploy: "Migration (pre_deploy)", task: "Failed task" };
-const POLL_WHILE_RUNNING = 1000; // milliseconds
 
 const pathOf = (stack, resource) => `/api/stacks/${encodeURIComponent(stack)}/${resource}`;
 /** A release is a revision, or a commit that has not become one. */
@@ -56,40 +55,21 @@ export function cancelButton(stack, release) {
     if (!(await confirm(`Cancel ${nameOf(release)} of ${stack}?`, { text, yes: "Cancel release", no: "Let it continue", danger: true }))) return;
     await act("POST", pathOf(stack, "cancel"), release.number ? { number: release.number } : { commit: release.commit }, `Cancelled ${nameOf(release)}.`);
   };
-  return may("operator") && h("button", { class: "button", key: "cancel", onclick }, icon("stop"), "Cancel release");
+  return mayOperate(stack) && h("button", { class: "button", key: "cancel", onclick }, icon("stop"), "Cancel release");
 }
 
 export function logButton(stack, release) {
-  return may("operator") && h("button", { class: "button", key: "log", onclick: () => showLog(stack, release) }, icon("logs"), "Release log");
+  return mayOperate(stack) && h("button", { class: "button", key: "log", onclick: () => showLog(stack, release) }, icon("logs"), "Release log");
 }
 
-/** Shows the log in a dialog, and follows it until the release ends or the dialog is closed. */
-async function showLog(stack, release) {
+function showLog(stack, release) {
   const query = release.number ? `number=${release.number}` : `commit=${encodeURIComponent(release.commit)}`;
-  const log = { running: true, sections: [] };
-  let status = "Loading …";
-  let open = true;
-  let redraw = () => {};
-  const content = (close, draw) => {
-    redraw = draw;
-    return [
-      h("div", { class: "stack" }, log.sections.map(logSection)),
-      h("div", { class: "row end" }, h("p", { class: "muted grow", role: "status" }, status), h("button", { class: "button", onclick: () => close() }, "Close")),
-    ];
+  const content = () => {
+    const { value: log, error } = read(pathOf(stack, `release-log?${query}`));
+    const status = log?.running ? "The release is in progress." : log?.sections.length === 0 && "No build or migration output was recorded.";
+    return [h("div", { class: "stack" }, log?.sections.map(logSection)), h("p", { class: "muted", role: "status" }, error ? withCode(error) : log ? status : "Loading …")];
   };
-  dialog(`Log of ${nameOf(release)}`, content, { wide: true }).then(() => {
-    open = false;
-  });
-  while (open && log.running) {
-    try {
-      Object.assign(log, await fetchJson("GET", pathOf(stack, `release-log?${query}`)));
-      status = log.running ? "The release is in progress." : log.sections.length ? "" : "No build or migration output was recorded.";
-    } catch (error) {
-      status = /** @type {Error} */ (error).message;
-    }
-    redraw();
-    await new Promise((resolve) => setTimeout(resolve, POLL_WHILE_RUNNING));
-  }
+  return inform(`Log of ${nameOf(release)}`, content, { wide: true });
 }
 
 function logSection({ phase, service, text }) {

@@ -5,6 +5,8 @@ import { cluster } from "./cluster.js";
 import { commaSeparated, form } from "./form.js";
 import { notify } from "./notices.js";
 import { may } from "./session.js";
+import { read } from "./store.js";
+import { withSeen } from "./transport.js";
 import { VARIABLES_FIELD } from "./variables.js";
 
 const DEFAULTS = { url: "", ref: "", path: "", files: [], profiles: [], secret: "", follow: true, poll: 60, prune: false, privileged: false, previews: [] };
@@ -29,10 +31,10 @@ function fieldsOf(settings) {
   ];
 }
 
-async function save(method, stack, values) {
+async function save(method, stack, values, seen) {
   const settings = { ...values, files: commaSeparated(values.files), profiles: commaSeparated(values.profiles), previews: commaSeparated(values.previews) };
-  await fetchJson(method, `/api/stacks/${encodeURIComponent(stack)}/repository`, settings);
-  notify(`Deploying the latest commit to ${stack}.`);
+  await fetchJson(method, withSeen(`/api/stacks/${encodeURIComponent(stack)}/repository`, seen), settings);
+  notify(`Deploying ${stack}.`);
 }
 
 /** Without a `stack`, the form asks for its name. Returns the stack's name, or undefined if the user cancels. */
@@ -48,8 +50,11 @@ export async function connectRepository(stack = "") {
   return values && nameIn(values);
 }
 
-export function changeRepository(repository) {
-  const text = `Saving deploys the latest commit with your permissions${repository.paused ? ", and ends the pause" : ""}. Stored variables are kept.`;
-  const options = { text, yes: "Save and deploy", submit: (values) => save("PUT", repository.stack, values) };
-  return form(`Repository of ${repository.stack}`, fieldsOf(repository), options);
+export function changeRepository(stack) {
+  const describe = () => {
+    const repository = read("/api/repositories").value?.find((each) => each.stack === stack);
+    return repository && { version: repository.version, fields: fieldsOf(repository) };
+  };
+  const text = "Saving deploys the running commit again with your permissions, or the latest commit of another branch. Stored variables are kept.";
+  return form(`Repository of ${stack}`, describe, { text, yes: "Save and deploy", submit: (values, { seen }) => save("PUT", stack, values, seen) });
 }

@@ -1,7 +1,8 @@
 // The Shell view: a terminal in a container on any node.
 
 import { byName, cluster, hostOf, nameOf } from "./cluster.js";
-import { h } from "./dom.js";
+import { h, withCode } from "./dom.js";
+import { mayChange } from "./parts.js";
 import { go } from "./router.js";
 import { View } from "./view.js";
 
@@ -9,6 +10,7 @@ customElements.define(
   "view-shell",
   class extends View {
     #count = 0; // counts the opened shells, so that each gets a new iframe
+    #command = ""; // what the next terminal runs
     #status = "";
     #ended = false;
     #connected = false;
@@ -38,7 +40,15 @@ customElements.define(
       super.routeChanged(route);
     }
 
-    #restart() {
+    /** Gives the terminal its command, once. No address holds it, so Back, a reload or a link runs nothing. */
+    takeCommand() {
+      const command = this.#command;
+      this.#command = "";
+      return command;
+    }
+
+    #restart(command = "") {
+      this.#command = command;
       this.#count++;
       this.#status = "";
       this.#ended = this.#connected = false;
@@ -49,17 +59,16 @@ customElements.define(
     #tasks(open) {
       return cluster
         .all("task")
-        .filter((task) => task.status?.state === "running" || task.id === open)
+        .filter((task) => (task.status?.state === "running" && mayChange(cluster.get("service", task.service_id) ?? {})) || task.id === open)
         .sort((a, b) => byName(nameOf(a), nameOf(b)));
     }
 
     render() {
       const open = this.route.parts[0] ?? "";
-      const command = this.route.query.get("command") ?? "";
       const tasks = this.#tasks(open);
       const connecting = Boolean(open) && !this.#connected && !this.#ended;
       this.classList.toggle("connecting", connecting); // turns the keyboard shortcuts off
-      const frame = `/terminal?${new URLSearchParams({ task: open, command })}`;
+      const frame = `/terminal?${new URLSearchParams({ task: open })}`;
       return [
         h(
           "form",
@@ -76,23 +85,20 @@ customElements.define(
               tasks.map((task) => h("option", { value: task.id, key: task.id }, `${nameOf(task)} on ${hostOf(task.node_id)}`)),
             ),
           ),
-          h("label", { class: "grow" }, h("span", { class: "visually-hidden" }, "Command"), h("input", { name: "command", value: command, class: "mono", placeholder: "bash or sh", spellcheck: "false", autocomplete: "off" })),
+          h("label", { class: "grow" }, h("span", { class: "visually-hidden" }, "Command"), h("input", { name: "command", class: "mono", placeholder: "bash or sh", spellcheck: "false", autocomplete: "off" })),
           h("button", { class: "button", disabled: !open }, this.#ended ? "Reconnect" : "Run"),
         ),
         this.#missing && h("p", { class: "notice" }, "xterm.js is missing, so this terminal is line-based. Install it on the machine that serves the web UI: pip install trame-xterm"),
         open
           ? h("iframe", { key: `${frame} ${this.#count}`, src: frame, title: "Terminal. Press Shift+Escape to leave it." })
           : h("p", { class: "none muted" }, "Choose a running container on any node to open a shell in it."),
-        h("p", { class: "small muted", role: "status" }, this.#status || (connecting ? "Connecting …" : open && "Shift+Esc leaves the terminal. Ctrl+C copies the selected text, and Ctrl+V pastes.")),
+        h("p", { class: "small muted", role: "status" }, this.#status ? withCode(this.#status) : (connecting ? "Connecting …" : open && "Shift+Esc leaves the terminal. Ctrl+C copies the selected text, and Ctrl+V pastes.")),
       ];
     }
 
     #run = (event) => {
       event.preventDefault();
-      const { task, command } = event.target.elements;
-      const address = `/shell/${task.value}${command.value ? `?command=${encodeURIComponent(command.value)}` : ""}`;
-      if (address === location.pathname + location.search) this.#restart();
-      else go(address);
+      this.#restart(event.target.elements.command.value);
     };
   },
 );

@@ -82,6 +82,7 @@ customElements.define(
     #detail({ name, services, summary, repository }) {
       const previews = previewList(name);
       const gitCard = repository && repositoryCard(repository);
+      const isGitNews = Boolean(repository?.failure || repository?.redeploy_failure || repository?.state === "preparing");
       const editable = mayOperate(name) && name && !summary?.preview;
       const unhealthy = services.filter((service) => cluster.status("service", service.id).problem || cluster.status("service", service.id).notice);
       return [
@@ -104,13 +105,13 @@ customElements.define(
           unhealthy.map((service) => h("div", { key: service.id }, h("h2", { class: "problem-heading" }, h("a", { href: linkTo.service(service) }, shortName(service))), problemCard("service", service.id))),
           summary?.problems.map(({ about, level, cause, remedy }) => h("div", { key: `${about} ${cause}` }, h("h2", { class: "problem-heading break" }, about), problemBox({ lines: [cause], advice: remedy ? [remedy] : [] }, level === "unhealthy"))),
           name && releaseCard(name),
-          Boolean(repository?.failure) && gitCard,
+          isGitNews && gitCard,
           runningBuilds().filter((build) => build.stack === name).map(buildCard),
           h("section", { class: "card", key: "services" }, h("div", { class: "row" }, h("h2", { class: "grow" }, "Services"), name && h("a", { class: "small", href: `/?stack=${encodeURIComponent(name)}` }, "Show on nodes")), this.#table(services)),
-          name && variablesCard(name, repository),
+          name && variablesCard(name),
           name && outsideFilesCard(name),
           previews && h("section", { class: "card", key: "previews" }, h("h2", {}, "Previews"), previews),
-          !repository?.failure && gitCard,
+          !isGitNews && gitCard,
           editable && !repository && read("/api/repositories").value && h("section", { class: "card row", key: "connect" }, h("h2", { class: "grow" }, "Git repository"), this.#connectButton(name)),
           !summary?.preview && channelsCard(name),
           services.some((each) => each.spec.depends_on?.length) && h("section", { class: "card", key: "graph" }, h("h2", {}, "Dependencies"), graph(services)),

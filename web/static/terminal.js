@@ -93,7 +93,7 @@ async function start() {
   } catch {
     screen = lineTerminal();
   }
-  const parameters = new URLSearchParams({ command: query.get("command") ?? "", user: query.get("user") ?? "" });
+  const parameters = new URLSearchParams({ command: frameElement?.closest("view-shell").takeCommand() ?? "" });
   stream = openSocket(`/api/shell/${encodeURIComponent(query.get("task"))}?${parameters}`, {
     opened() {
       if (size) stream.send(size);

@@ -482,6 +482,7 @@ WEB = (
     Web("- + ? + + - -", "PUT /api/stacks/shop/repository", REPOSITORY, fails=NO_REPOSITORY),
     Web("- + - + + - -", "DELETE /api/stacks/shop/repository"),
     Web("- + - + + - -", "POST /api/stacks/shop/repository/pause"),
+    Web("- + ? + + - -", "GET /api/stacks/shop/repository/latest", fails=NO_REPOSITORY),
     Web("+ + - + + - -", "GET /api/stacks/shop/variables"),
     Web("- + - + + - -", "POST /api/stacks/shop/variables", {"variables": "A=1"}),
     Web("- + - + + - -", "GET /api/stacks/shop/variables/shop_key"),

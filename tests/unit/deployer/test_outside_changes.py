@@ -62,11 +62,7 @@ async def change_outside(ui):
 
 
 async def save_variable(ui, text):
-    """Do what "Save and deploy" does."""
-    files = await ui("GET", "/api/stacks/shop/files?unedited=true")
-    await ui("POST", "/api/stacks/shop/variables", {"variables": text})
-    body = {**files, "stack": "shop", "resolve": False, "keep_changes": True}
-    return await ui("POST", "/api/compose/deploy", body)
+    return await ui("POST", "/api/stacks/shop/variables?deploy=true", {"variables": text})
 
 
 async def outside(ui):

@@ -210,3 +210,12 @@ async def test_only_the_first_deploy_and_plans_show_a_lasting_note(tmp_path: Pat
         plan = await ui("POST", "/api/compose/plan", upload)
         assert note in plan["notes"] and "obsolete" not in str(plan["notes"])
         assert [warning["line"] for warning in plan["warnings"]] == [1]
+
+
+async def test_a_plan_names_neither_the_virtual_directory_nor_a_flag(tmp_path: Path) -> None:
+    async with web_client_over(tmp_path, NODE) as ui:
+        await ui("POST", "/api/compose/deploy", sent("services: {old: {image: x}}", resolve=False))
+        body = sent("services: {web: {image: x, volumes: ['./data:/data', '~/a:/a']}}", resolve=False)
+        for step in ("plan", "deploy"):
+            answer = str(await ui("POST", f"/api/compose/{step}", body))
+            assert deploying.UPLOAD_DIR.strip("/") not in answer and "--prune" not in answer

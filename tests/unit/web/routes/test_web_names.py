@@ -20,7 +20,7 @@ async def test_new_names_cannot_have_spaces_but_stored_ones_stay(tmp_path):
         await asyncio.to_thread(ui.manager, *update, "zone=eu")
 
 
-async def test_a_redirect_is_marked_and_follows_its_renamed_target(tmp_path, project):
+async def test_a_redirect_follows_its_renamed_target(tmp_path, project):
     domains = [{"host": "a.test", "port": 80}, {"host": "www.a.test", "redirect": "a.test"}]
     write(project, {"web": service(**{"x-pyswarm": {"domains": domains}})})
     async with web_client_over(tmp_path, *NODES, live=True) as ui:
@@ -28,4 +28,3 @@ async def test_a_redirect_is_marked_and_follows_its_renamed_target(tmp_path, pro
         await asyncio.to_thread(ui.manager, "stack", "deploy", "-d", "shop")
         await ui("PUT", "/api/services/shop_web/domains?address=a.test", {"address": "b.test", "port": 80})
         assert [route.redirect for route in specs(ui.manager)["shop_web"].domains] == ["", "https://b.test"]
-        assert "https://b.test" in [domain["redirect"] for domain in await ui("GET", "/api/domains")]

@@ -115,3 +115,34 @@ async def test_progress_ends_with_the_outcome_of_the_revision(tmp_path, project)
             while "failed" not in (message := await socket.receive_json(timeout=DEADLINE)):
                 assert "done" not in message
         assert "cancelled" in message["failed"]
+
+
+async def test_a_write_is_refused_unless_its_subject_is_as_it_was_shown(tmp_path, project):
+    async with web_client_over(tmp_path, *NODES, live=True) as ui:
+        for version in (1, 2):
+            write(project, {"web": service(version)})
+            await asyncio.to_thread(ui.manager, "stack", "deploy", "shop")
+        path = "/api/stacks/shop/revisions/1/rollback"
+        path += f"?seen={(await ui('GET', path))['current']}"
+        responses = await asyncio.gather(
+            *(ui.http.post(path, json={}, headers={"Origin": ui.origin}) for _ in "12")
+        )
+        done, refused = sorted(responses, key=lambda response: response.status)
+        assert done.ok and (await refused.json())["changed"]
+        assert len((await ui("GET", "/api/stacks/shop/revisions"))["revisions"]) == 3
+
+        path = "/api/stacks/shop/variables/A"
+        await ui("POST", path, {"value": "theirs"})
+        assert (await ui("POST", path, {"value": "mine", "seen": "old"}, status=409))["version"] == "theirs"
+        await ui("POST", path, {"value": " mine\r\n", "seen": "theirs"})
+        assert await ui("GET", path) == {"value": " mine\r\n"}
+
+
+async def test_no_variable_is_unused_if_a_service_reads_them_all(tmp_path, project):
+    async with web_client_over(tmp_path, *NODES, live=True) as ui:
+        await ui("POST", "/api/stacks/shop/variables", {"variables": "EXTRA=1"})
+        for env_file, unused in (("web.env", ["EXTRA"]), (".env", [])):
+            (project / env_file).write_text("")
+            write(project, {"web": service(env_file=[env_file])})
+            await asyncio.to_thread(ui.manager, "stack", "deploy", "-d", "shop")
+            assert (await ui("GET", "/api/stacks/shop/outside-files"))["unused_variables"] == unused
