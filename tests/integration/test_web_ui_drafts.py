@@ -53,13 +53,13 @@ def test_a_draft_is_deployed_only_as_it_was_planned_and_is_rolled_back(swarm, pa
     check_on_phone(page, "outdated-draft")
 
     press(page, "Show plan")
-    press(page, "Overwrite revision 2")
+    press(page, "Deploy shop")
     expect(page.locator(".plan")).to_contain_text(re.compile("did not converge.*[23]/3 running"))
     check(page, "failed-deploy")
     page.get_by_role("link", name="Roll back").click()
     page.get_by_role("button", name="Roll back shop").dblclick()
-    expect(page.get_by_role("region", name="Revisions")).to_contain_text("Revision 4currentsucceeded")
-    assert (len(history(swarm)), specs(swarm)["shop_web"].task.container.env) == (4, ("A=deployed",))
+    expect(page.get_by_role("region", name="Revisions")).to_contain_text("Revision 3currentsucceeded")
+    assert (len(history(swarm)), specs(swarm)["shop_web"].task.container.env) == (3, ("A=deployed",))
 
 
 def test_only_the_run_button_runs_a_command(swarm, page):

@@ -255,6 +255,7 @@ async def fetch_files(
         "secrets": [each.name for each in sources.files if each.kind == "secret"],
         "origin": origin,
         "edited": sources != found.deployed and bool(found.changes),
+        "changes": [asdict(change) for change in found.changes],
     }
 
 

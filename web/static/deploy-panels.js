@@ -4,6 +4,7 @@ import { fileDiffs, revealButton, summary, waves } from "./changes.js";
 import { cluster } from "./cluster.js";
 import { h, withCode } from "./dom.js";
 import { draft } from "./draft.js";
+import { describeChange, outsideFiles } from "./outside-files.js";
 import { linkTo, plural } from "./parts.js";
 import { readHistory } from "./release.js";
 import { follow, read } from "./store.js";
@@ -13,16 +14,19 @@ const warningLine = (text) => h("p", { class: "plan-warning" }, withCode(text));
 
 /** Shows how the stack has changed since the draft's files were opened, if it has. */
 export function newerChanges(reopen) {
-  const { stack, number } = draft.base ?? {};
-  const current = stack === draft.stack && readHistory(stack).value?.current;
-  if (!(number && current > number)) return null;
-  const changes = read(`/api/stacks/${encodeURIComponent(stack)}/revisions/${current}/diff?from=${number}`).value;
+  if (draft.base?.stack !== draft.stack) return null;
+  const { stack, number, changes: known = [] } = draft.base;
+  const current = readHistory(stack).value?.current;
+  const diff = number > 0 && current > number && read(`/api/stacks/${encodeURIComponent(stack)}/revisions/${current}/diff?from=${number}`).value;
+  const outside = (outsideFiles(stack).changes ?? []).map(describeChange).filter((text) => !known.map(describeChange).includes(text));
+  if (!diff && outside.length === 0) return null;
   return h(
     "section",
     { class: "card stack", key: "newer", "aria-label": "Changed in the meantime" },
     h("h2", {}, "Changed in the meantime"),
-    h("p", {}, `${stack} now runs revision ${current}. The files in the editor lack its changes.`),
-    changes && [waves(changes), fileDiffs(changes.files)],
+    h("p", {}, `The files in the editor lack these changes to ${stack}.`),
+    diff && [waves(diff), fileDiffs(diff.files)],
+    outside.map(warningLine),
     h("div", { class: "row" }, h("button", { class: "button", onclick: reopen }, "Open the current files")),
   );
 }

@@ -70,7 +70,7 @@ customElements.define(
       try {
         const { main, files, ...deployed } = await fetchJson("GET", `/api/stacks/${encodeURIComponent(stack)}/files?${new URLSearchParams({ revision })}`);
         if (draft.edited || draft.stack !== stack) return;
-        Object.assign(draft, { main, open: main, files: new Map([[main, ""], ...Object.entries(files)]), deployed, base: { stack, number: deployed.current }, resolve: false });
+        Object.assign(draft, { main, open: main, files: new Map([[main, ""], ...Object.entries(files)]), deployed, base: { stack, number: deployed.current, changes: deployed.changes }, resolve: false });
       } catch (error) {
         this.#note = error.message;
       }

@@ -3,7 +3,7 @@
 import { composeFile, content, readDropped, wholeDirectories } from "./dropped.js";
 
 // `deployed` is set if the files are those of a revision.
-// `base` is the `{stack, number}` of the revision that was current when they were opened or last deployed.
+// `base` is the `{stack, number}` of the revision that was current when they were opened or last deployed, with the `changes` outside the files that they have.
 // `variables` holds the entered values by name, and `fields` the `{name, required, hint}` that have an input field.
 // `converted` is the `{before, text, notes}` of the last conversion, for which the user has entered `domains`.
 // `pool` holds all dropped files, of which `files` has those that the Compose file needs.

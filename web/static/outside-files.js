@@ -9,6 +9,8 @@ let revealed = ""; // the stack whose lines are open
 
 export const outsideFiles = (stack) => read(`/api/stacks/${encodeURIComponent(stack)}/outside-files`).value ?? {};
 
+export const describeChange = ({ service, text }) => `${service}: ${text}`;
+
 /** Shows the changes of a stack. With a `service`, it shows them only if that one has any. */
 export function outsideFilesCard(stack, service = "") {
   const { changes = [], files = [] } = (revealed === stack && read(`/api/stacks/${encodeURIComponent(stack)}/outside-files?reveal=true`).value) || outsideFiles(stack);

@@ -1,12 +1,12 @@
 // One release of a stack: its warnings, its build and migration logs, and cancelling it.
 
-import { act } from "./api.js";
 import { cluster } from "./cluster.js";
-import { confirm, inform } from "./dialog.js";
+import { inform } from "./dialog.js";
 import { h, withCode } from "./dom.js";
 import { icon } from "./icons.js";
 import { plain } from "./logtext.js";
 import { linkTo } from "./parts.js";
+import { confirmPlan } from "./plan.js";
 import { mayOperate } from "./session.js";
 import { read } from "./store.js";
 
@@ -50,11 +50,8 @@ export function releaseCard(stack) {
 }
 
 export function cancelButton(stack, release) {
-  const onclick = async () => {
-    const text = release.applied ? "The services that it changed return to their last good versions, if they have any. A rollback is only marked as failed." : "Its build or migration is stopped, and the services stay as they are. Changes to data are not undone.";
-    if (!(await confirm(`Cancel ${nameOf(release)} of ${stack}?`, { text, yes: "Cancel release", no: "Let it continue", danger: true }))) return;
-    await act("POST", pathOf(stack, "cancel"), release.number ? { number: release.number } : { commit: release.commit }, `Cancelled ${nameOf(release)}.`);
-  };
+  const body = release.number ? { number: release.number } : { commit: release.commit };
+  const onclick = () => confirmPlan(`Cancel ${nameOf(release)} of ${stack}?`, "POST", pathOf(stack, "cancel"), { yes: "Cancel release", no: "Let it continue", danger: true, body, done: `Cancelled ${nameOf(release)}.` });
   return mayOperate(stack) && h("button", { class: "button", key: "cancel", onclick }, icon("stop"), "Cancel release");
 }
 

@@ -1,11 +1,12 @@
 // The git repository that a stack is deployed from: its state, its last commit and the last error.
 
 import { act, fetchJson } from "./api.js";
-import { buttonRow, confirm, dialog } from "./dialog.js";
+import { buttonRow, dialog } from "./dialog.js";
 import { h, withCode } from "./dom.js";
 import { notify } from "./notices.js";
-import { outsideFiles } from "./outside-files.js";
+import { describeChange, outsideFiles } from "./outside-files.js";
 import { badge, facts, formatDuration, linkTo } from "./parts.js";
+import { confirmPlan } from "./plan.js";
 import { cancelButton, logButton } from "./release.js";
 import { changeRepository } from "./repository-form.js";
 import { mayOperate } from "./session.js";
@@ -19,10 +20,7 @@ export const repositories = () => read("/api/repositories").value ?? [];
 
 export const repositoryBadge = ({ state, preparing }) => badge({ tone: TONES[state], label: `${state} ${preparing}`.trim() });
 
-async function disconnect(stack) {
-  const yes = await confirm(`Disconnect ${stack} from its repository?`, { text: "The stack keeps running, and new commits are no longer deployed.", yes: "Disconnect", danger: true });
-  if (yes) await act("DELETE", `/api/stacks/${encodeURIComponent(stack)}/repository`, undefined, `Disconnected ${stack}.`);
-}
+const disconnect = (stack) => confirmPlan(`Disconnect ${stack} from its repository?`, "DELETE", `/api/stacks/${encodeURIComponent(stack)}/repository`, { yes: "Disconnect", done: `Disconnected ${stack}.` });
 
 /** Shows the latest commit with its plan, and deploys that commit. */
 function deployLatest(stack, outsideChanges) {
@@ -57,7 +55,7 @@ function deployLatest(stack, outsideChanges) {
   };
   const content = (close) => [
     latest?.commit && h("div", { class: "stack", key: "plan" }, h("p", { class: "break" }, h("code", {}, latest.commit.slice(0, 7)), ` ${latest.subject}`), h("pre", { tabindex: "0" }, latest.plan)),
-    outsideChanges.length > 0 && h("div", { class: "field", key: "keep" }, h("label", { class: "checkbox" }, h("input", { type: "checkbox", checked: keepsChanges, onchange }), "Keep the changes that were made outside the files"), h("small", { class: "muted" }, outsideChanges.map(({ service, text }) => `${service}: ${text}`).join("; "))),
+    outsideChanges.length > 0 && h("div", { class: "field", key: "keep" }, h("label", { class: "checkbox" }, h("input", { type: "checkbox", checked: keepsChanges, onchange }), "Keep the changes that were made outside the files"), h("small", { class: "muted" }, outsideChanges.map(describeChange).join("; "))),
     h("p", { class: "bad-text", key: "problem", role: "alert" }, withCode(problem)),
     (isBusy || !latest) && h("progress", { key: "progress", "aria-label": "Reading the repository" }),
     buttonRow(close, h("button", { class: "button primary", disabled: isBusy || !latest, onclick: () => isBusy || deploy(close) }, latest && !latest.commit ? "Deploy without a plan" : "Deploy")),

@@ -1,13 +1,13 @@
 // The variables that are stored with a stack. A value is fetched only when an operator opens it.
 
 import { act, fetchJson } from "./api.js";
-import { confirm } from "./dialog.js";
 import { h, withCode } from "./dom.js";
 import { form } from "./form.js";
 import { icon } from "./icons.js";
 import { notify } from "./notices.js";
 import { outsideFiles } from "./outside-files.js";
 import { linkTo } from "./parts.js";
+import { confirmPlan } from "./plan.js";
 import { go } from "./router.js";
 import { mayOperate } from "./session.js";
 import { read } from "./store.js";
@@ -38,7 +38,8 @@ export function variablesCard(stack) {
 
 /** Returns the options of a form that posts its values to `path`, and deploys the stack if the user asks for it. */
 function saving(stack, path) {
-  const submit = async (values, { seen, isAlternative: deploys }) => {
+  const submit = async (values, more) => {
+    const { seen, isAlternative: deploys } = more;
     const { from_git: fromGit } = await fetchJson("POST", `${path}?deploy=${deploys}`, { ...values, seen });
     notify(deploys ? `Saved. Deploying ${stack}.` : `Saved. Deploy ${stack} to apply the change.`);
     if (fromGit) scrollTo(0, 0); // the repository's card is there while it prepares the commit
@@ -62,7 +63,4 @@ async function change(stack, name) {
   if (opened) await form(`Change ${name}`, describe, saving(stack, pathOf(stack, name)));
 }
 
-async function remove(stack, name) {
-  const yes = await confirm(`Remove ${name}?`, { text: "Running services keep its value until the next deploy.", yes: "Remove", danger: true });
-  if (yes) await act("DELETE", pathOf(stack, name), undefined, `Removed ${name}.`);
-}
+const remove = (stack, name) => confirmPlan(`Remove ${name}?`, "DELETE", pathOf(stack, name), { yes: "Remove", done: `Removed ${name}.` });

@@ -121,7 +121,7 @@ async def test_a_write_is_refused_unless_its_subject_is_as_it_was_shown(tmp_path
     async with web_client_over(tmp_path, *NODES, live=True) as ui:
         for version in (1, 2):
             write(project, {"web": service(version)})
-            await asyncio.to_thread(ui.manager, "stack", "deploy", "shop")
+            await asyncio.to_thread(ui.manager, "stack", "deploy", "-d", "shop")
         path = "/api/stacks/shop/revisions/1/rollback"
         path += f"?seen={(await ui('GET', path))['current']}"
         responses = await asyncio.gather(
@@ -142,7 +142,7 @@ async def test_no_variable_is_unused_if_a_service_reads_them_all(tmp_path, proje
     async with web_client_over(tmp_path, *NODES, live=True) as ui:
         await ui("POST", "/api/stacks/shop/variables", {"variables": "EXTRA=1"})
         for env_file, unused in (("web.env", ["EXTRA"]), (".env", [])):
-            (project / env_file).write_text("")
+            (project / "web.env").write_text("")
             write(project, {"web": service(env_file=[env_file])})
             await asyncio.to_thread(ui.manager, "stack", "deploy", "-d", "shop")
             assert (await ui("GET", "/api/stacks/shop/outside-files"))["unused_variables"] == unused
