@@ -13,6 +13,7 @@ from pyswarm.objects import SLOT_OF_LABEL, Node, NodeState, Service, Task, Volum
 from pyswarm.objects.anonymous_volumes import clean_path, is_anonymous, mounts_of
 from pyswarm.rules.tasks.states import holds_resources, wanted
 from pyswarm.rules.volumes.left_data import holds_offered_data
+from pyswarm.rules.volumes.volume_owners import inherited_at
 from pyswarm.rules.volumes.volume_titles import bound_path
 from pyswarm.status.wording import MOVE_STEPS
 
