@@ -105,6 +105,7 @@ def test_the_surrounding_lines_are_those_of_the_match(page):
 def test_older_lines_arrive_after_a_network_cut(page):
     visit(page, "/logs?of=web")
     expect(status(page)).to_have_text("Live999 lines")
+    expect(lines(page).filter(has_text="request 69999.")).to_be_in_viewport()
     page.route("**/api/logs?*", lambda route: route.fulfill(status=502))
     page.get_by_role("listbox", name="Lines").evaluate("element => element.scrollTo(0, 0)")
     expect(status(page)).to_contain_text("Retrying")
