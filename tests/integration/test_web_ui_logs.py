@@ -120,6 +120,7 @@ def test_a_warning_ends_and_following_resumes_when_the_node_returns(nodes, page)
     expected = ["old"]
     for text in ("first", "second"):
         expect(page.locator(".warnings")).to_contain_text("node db is not connected")
+        expect(page.locator(".warnings code")).to_have_text("pyswarm node ls")
         nodes.write("db", [(time.time_ns(), f"before the {text} return")])
         nodes.connect("db")
         expect(page.locator(".warnings")).to_have_count(0)

@@ -1,7 +1,7 @@
 // The Logs view: the live and past logs of a task, service, stack or the whole cluster, in time order.
 
 import { cluster, nameOf } from "./cluster.js";
-import { h } from "./dom.js";
+import { h, withCode } from "./dom.js";
 import { LogStream } from "./logstream.js";
 import "./loglines.js";
 import { plural } from "./parts.js";
@@ -119,12 +119,12 @@ customElements.define(
           h("button", { class: "button", "aria-pressed": String(stream.paused), disabled: stream.state !== "live", onclick: () => stream.pause(!stream.paused) }, stream.paused ? "Resume" : "Pause"),
           h("a", { class: "button", href: stream.file, download: "" }, "Download"),
         ),
-        warnings.length > 0 && h("ul", { class: "warnings" }, warnings.slice(-3).map((each) => h("li", {}, each))),
+        warnings.length > 0 && h("ul", { class: "warnings" }, warnings.slice(-3).map((each) => h("li", {}, withCode(each)))),
         h(
           "div",
           { class: "pane" },
           h("log-lines", { own: true, data: { stream, around: this.#around, singleTask }, onfollowed: this.#changed, onaround: this.#showSurrounding }),
-          !stream.lines.length && h("p", { class: "none muted", role: stream.state === "refused" ? "alert" : undefined }, this.#emptyText()),
+          !stream.lines.length && h("p", { class: "none muted", role: stream.state === "refused" ? "alert" : undefined }, withCode(this.#emptyText())),
           this.#lines && (!this.#lines.following || stream.state === "past" || stream.outdated) && stream.lines.length > 0 && h("button", { class: "button primary newest", onclick: this.#showNewest }, "Jump to the newest lines"),
         ),
         h("p", { class: "row state small muted", role: "status" }, this.#state()),
@@ -188,7 +188,7 @@ customElements.define(
         refused: stream.lines.length ? stream.reason : "Stopped",
       };
       const late = stream.state === "live" && !stream.paused && stream.late > 3 && `${Math.round(stream.late)} s behind`;
-      return [h("span", { class: `badge ${{ live: stream.held ? "busy" : "good", broken: "bad", refused: "bad" }[state] ?? ""}` }, labels[state]), plural(stream.lines.length, "line"), late && ` · ${late}`, stream.loading && stream.state !== "loading" && " · loading older lines …"];
+      return [h("span", { class: `badge ${{ live: stream.held ? "busy" : "good", broken: "bad", refused: "bad" }[state] ?? ""}` }, withCode(labels[state])), plural(stream.lines.length, "line"), late && ` · ${late}`, stream.loading && stream.state !== "loading" && " · loading older lines …"];
     }
   },
 );
