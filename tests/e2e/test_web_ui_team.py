@@ -275,7 +275,7 @@ def test_a_private_repositorys_webhook_deploys_commits_and_previews(site: Site, 
         press(previews, "Remove the preview feature/login")
         confirm(page, "Remove")
         expect(previews).to_be_hidden()
-        assert "shop--" not in site.swarm.cli("service", "ls")
+        until(lambda: "shop--" not in site.swarm.cli("service", "ls"), "the preview is gone")
         assert site.request("shop.internal") == (200, "two")
         site.swarm.cli("stack", "rm", "shop")
 
