@@ -53,8 +53,8 @@ class Domain(Message):
     dns_addresses: tuple[str, ...] = ()
     """The addresses that the cluster has published for the host."""
     sign_in: tuple[str, ...] = ()
-    redirect: str = ""
-    """The URL that requests are redirected to, if they are."""
+    is_redirect: bool = False
+    """Its target is left out, because it may hold a variable's value."""
 
     @property
     def address(self) -> str:

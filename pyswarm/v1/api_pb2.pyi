@@ -1495,7 +1495,7 @@ class StoredFailure(_message.Message):
     def __init__(self, task: _Optional[_Union[_objects_pb2.Task, _Mapping]] = ..., lines: _Optional[_Iterable[_Union[LogMessage, _Mapping]]] = ...) -> None: ...
 
 class Domain(_message.Message):
-    __slots__ = ("host", "path", "service_id", "service", "stack", "tls", "state", "reasons", "tasks", "issuer", "not_before", "not_after", "renew_at", "attempt_failed", "requests", "errors", "latency", "traffic", "probing", "chosen_port", "dns_zone", "dns_addresses", "sign_in", "redirect")
+    __slots__ = ("host", "path", "service_id", "service", "stack", "tls", "state", "reasons", "tasks", "issuer", "not_before", "not_after", "renew_at", "attempt_failed", "requests", "errors", "latency", "traffic", "probing", "chosen_port", "dns_zone", "dns_addresses", "sign_in", "is_redirect")
     HOST_FIELD_NUMBER: _ClassVar[int]
     PATH_FIELD_NUMBER: _ClassVar[int]
     SERVICE_ID_FIELD_NUMBER: _ClassVar[int]
@@ -1519,7 +1519,7 @@ class Domain(_message.Message):
     DNS_ZONE_FIELD_NUMBER: _ClassVar[int]
     DNS_ADDRESSES_FIELD_NUMBER: _ClassVar[int]
     SIGN_IN_FIELD_NUMBER: _ClassVar[int]
-    REDIRECT_FIELD_NUMBER: _ClassVar[int]
+    IS_REDIRECT_FIELD_NUMBER: _ClassVar[int]
     host: str
     path: str
     service_id: str
@@ -1543,8 +1543,8 @@ class Domain(_message.Message):
     dns_zone: str
     dns_addresses: _containers.RepeatedScalarFieldContainer[str]
     sign_in: _containers.RepeatedScalarFieldContainer[str]
-    redirect: str
-    def __init__(self, host: _Optional[str] = ..., path: _Optional[str] = ..., service_id: _Optional[str] = ..., service: _Optional[str] = ..., stack: _Optional[str] = ..., tls: _Optional[str] = ..., state: _Optional[str] = ..., reasons: _Optional[_Iterable[_Union[_objects_pb2.Reason, _Mapping]]] = ..., tasks: _Optional[int] = ..., issuer: _Optional[str] = ..., not_before: _Optional[float] = ..., not_after: _Optional[float] = ..., renew_at: _Optional[float] = ..., attempt_failed: _Optional[bool] = ..., requests: _Optional[int] = ..., errors: _Optional[int] = ..., latency: _Optional[float] = ..., traffic: _Optional[_Iterable[_Union[_objects_pb2.RouteTraffic, _Mapping]]] = ..., probing: _Optional[bool] = ..., chosen_port: _Optional[int] = ..., dns_zone: _Optional[str] = ..., dns_addresses: _Optional[_Iterable[str]] = ..., sign_in: _Optional[_Iterable[str]] = ..., redirect: _Optional[str] = ...) -> None: ...
+    is_redirect: bool
+    def __init__(self, host: _Optional[str] = ..., path: _Optional[str] = ..., service_id: _Optional[str] = ..., service: _Optional[str] = ..., stack: _Optional[str] = ..., tls: _Optional[str] = ..., state: _Optional[str] = ..., reasons: _Optional[_Iterable[_Union[_objects_pb2.Reason, _Mapping]]] = ..., tasks: _Optional[int] = ..., issuer: _Optional[str] = ..., not_before: _Optional[float] = ..., not_after: _Optional[float] = ..., renew_at: _Optional[float] = ..., attempt_failed: _Optional[bool] = ..., requests: _Optional[int] = ..., errors: _Optional[int] = ..., latency: _Optional[float] = ..., traffic: _Optional[_Iterable[_Union[_objects_pb2.RouteTraffic, _Mapping]]] = ..., probing: _Optional[bool] = ..., chosen_port: _Optional[int] = ..., dns_zone: _Optional[str] = ..., dns_addresses: _Optional[_Iterable[str]] = ..., sign_in: _Optional[_Iterable[str]] = ..., is_redirect: _Optional[bool] = ...) -> None: ...
 
 class DomainsResponse(_message.Message):
     __slots__ = ("domains",)

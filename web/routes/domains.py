@@ -44,7 +44,7 @@ def _domain(domain: Domain, node_addresses: Sequence[str], now: float) -> Mappin
         "errors",
         "latency",
         "sign_in",
-        "redirect",
+        "is_redirect",
     )
     return {name: getattr(domain, name) for name in copied_fields} | {
         "web_ui": domain.service_id == UI_SERVICE_ID,

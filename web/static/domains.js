@@ -102,7 +102,7 @@ function row(domain) {
   return h(
     "tr",
     { key: domain.address },
-    h("td", { class: "break" }, h("div", {}, domainLink(domain.url), note(domain.sign_in.length > 0 && "Needs sign-in"))),
+    h("td", { class: "break" }, h("div", {}, domainLink(domain.url), note(domain.is_redirect && "Redirect"), note(domain.sign_in.length > 0 && "Needs sign-in"))),
     h("td", { "data-label": "State" }, h("div", {}, badge(STATES[domain.state] ?? STATES.pending), !domain.needs_attention && note(domain.problem))),
     h("td", { "data-label": "Service", class: "break" }, h("div", {}, domain.web_ui ? domain.service : h("a", { href: `/services/${encodeURIComponent(domain.service)}` }, domain.service), note(plural(domain.tasks, domain.web_ui ? "manager" : "healthy task")))),
     h("td", { "data-label": "DNS records", class: "break" }, h("div", {}, domain.dns_state || "Set these yourself", domain.dns_records.map(note))),

@@ -194,7 +194,7 @@ def _domain(view: View, service: Service, route: Route, proxies: _Proxies, now: 
         traffic=tuple(traffic),
         chosen_port=chosen_port(view, service, route),
         sign_in=admitted,
-        redirect=route.redirect,
+        is_redirect=bool(route.redirect),
         dns_zone=name.zone if name else "",
         dns_addresses=dns_status.published(view, name) if name else (),
     )

@@ -41,7 +41,7 @@ class Repository:
 
     async def fetch(self, head: Head, directory: Path) -> tuple[str, str]:
         await asyncio.sleep(0.53)
-        return self.newest, "A commit"
+        return head.commit if head.ref == head.commit else self.newest, "A commit"
 
     async def author(self, commit: str, repository: Path) -> str:
         return "Ann"
