@@ -409,6 +409,13 @@ def _encode(message: Message) -> bytes:
     return data
 
 
+def _encode_request(request: Message) -> bytes:
+    """Call this before gRPC gets the request. It would hide a serializer's error, and send an empty request."""
+    data = wire.encode_request(request)
+    BULK_SOCKETS.note_message(len(data))
+    return data
+
+
 def _decoder(cls: type[T], *, budgeted: bool) -> Callable[[bytes], T]:
     def decode(data: bytes) -> T:
         try:
@@ -537,11 +544,7 @@ class Stub:
                 "stream" if method.server_stream else "unary"
             )
             make = getattr(self._channel, kind)
-            call = make(
-                method.path,
-                request_serializer=_encode,
-                response_deserializer=_decoder(method.response, budgeted=False),
-            )
+            call = make(method.path, response_deserializer=_decoder(method.response, budgeted=False))
             self._calls[method.path] = call
         return call
 
@@ -556,12 +559,12 @@ class Stub:
     ) -> ResponseT:
         """Make a unary call. `timeout` is in seconds, `wait` waits for the connection to come up, and `origin` is the
         caller on whose behalf it is forwarded."""
-        metadata = self._call_metadata(origin)
+        data, metadata = _encode_request(request), self._call_metadata(origin)
 
         async def call() -> ResponseT:
             with _translate_errors():
                 pending = self._call(method)(
-                    request, timeout=timeout or self._timeout, wait_for_ready=wait, metadata=metadata
+                    data, timeout=timeout or self._timeout, wait_for_ready=wait, metadata=metadata
                 )
                 response = await pending
                 if self._server_check and self._server_check.is_due(method, request):
@@ -581,7 +584,7 @@ class Stub:
         self, method: ServerStream[RequestT, ResponseT], request: RequestT, *, origin: Peer | None = None
     ) -> AsyncGenerator[ResponseT]:
         """Make a server-streaming call."""
-        call = self._call(method)(request, metadata=self._call_metadata(origin))
+        call = self._call(method)(_encode_request(request), metadata=self._call_metadata(origin))
         try:
             with _translate_errors():
                 async for message in call:
@@ -609,6 +612,8 @@ class Stub:
                 except grpc.aio.AioRpcError as error:
                     if (real_error := await status.real_error(error)) is not None:
                         raise real_error from None
+        except PyswarmError as error:
+            raise sending.refusal or error from None
         finally:
             call.cancel()
             sending.end()
@@ -624,11 +629,18 @@ class _Requests:
     def __init__(self, requests: AsyncIterator[Any]) -> None:
         self._requests = requests
         self._consumer: asyncio.Task[Any] | None = None
+        self.refusal: Invalid | None = None
+        """Why a request could not be encoded. gRPC then only cancels the call."""
 
     async def __aiter__(self) -> AsyncGenerator[Any]:
         self._consumer = asyncio.current_task()
         async for request in self._requests:
-            yield request
+            try:
+                data = _encode_request(request)
+            except Invalid as error:
+                self.refusal = error
+                raise
+            yield data
 
     def end(self) -> None:
         """Cancel the asyncio task in which gRPC reads the request iterator. The iterator first gets `CLEANUP_GRACE`

@@ -99,7 +99,7 @@ class LocalStub:
     def _call(
         self, method: Method[RequestT, ResponseT], requests: Iterable[RequestT], timeout: float | None
     ) -> Iterator[ResponseT]:
-        packed = (wire.to_bytes(request) for request in requests)
+        packed = (wire.encode_request(request) for request in requests)
         data = b"".join(struct.pack(">BI", 0, len(each)) + each for each in packed)
         if len(data) > LARGEST_REQUEST:
             raise NotUnderstood(

@@ -25,6 +25,7 @@ from functools import cache
 from typing import Any, Literal, TypeVar, cast, get_args, get_origin
 
 from pyswarm.api import ListResponse
+from pyswarm.errors import Invalid
 from pyswarm.objects import INTERNAL_KINDS, KINDS, Assignments, Kind, Object
 from pyswarm.plumbing.message import default_of, own_fields
 from pyswarm.specs import PortConfig
@@ -448,6 +449,14 @@ def to_bytes(obj: Any) -> bytes:
     if type(obj) is ListResponse:
         return _appended(obj, _LISTS, _listed)
     return _plain_bytes(obj)
+
+
+def encode_request(request: Any) -> bytes:
+    """Like `to_bytes`. Raises Invalid for a user's value that does not fit, such as a huge number."""
+    try:
+        return to_bytes(request)
+    except (ValueError, TypeError, OverflowError) as error:
+        raise Invalid(f"the request cannot be sent: {error}") from None
 
 
 def _plain_bytes(obj: Any) -> bytes:

@@ -10,8 +10,8 @@ from typing import Any
 import grpc.aio
 import pytest
 
-from pyswarm.api import ExecInputMessage, ExecOutputMessage, methods
-from pyswarm.errors import Unavailable
+from pyswarm.api import ExecInputMessage, ExecOutputMessage, LogsRequest, RemoveRequest, methods
+from pyswarm.errors import Invalid, Unavailable
 from pyswarm.transport.rpc import SERVER_OPTIONS, Peer, Stub, add_servicer, channel, identify_local
 from tests.servicers import faked
 from tests.unit.timing import DEADLINE, NEVER
@@ -92,3 +92,16 @@ async def test_cleanup_after_the_last_request_runs_although_the_call_has_ended(m
             pass
         over.set()
         await done.wait()
+
+
+async def test_a_request_that_cannot_be_encoded_is_an_error_and_is_not_sent_empty() -> None:
+    async def requests() -> AsyncGenerator[ExecInputMessage]:
+        yield ExecInputMessage(kind="\udcff")
+
+    async with served() as (_, stub):
+        with pytest.raises(Invalid, match="cannot be sent"):
+            await stub.unary(methods.REMOVE, RemoveRequest(kind="service", ref="\udcff"))
+        with pytest.raises(Invalid, match="out of range"):
+            await anext(stub.stream(methods.LOGS, LogsRequest(tail=10**20)))
+        with pytest.raises(Invalid, match="cannot be sent"):
+            [answer async for answer in stub.duplex(methods.EXEC, requests())]
