@@ -98,7 +98,9 @@ def _on_node(bind: Bind, facts: Facts, parents: Mapping[str, Decision]) -> OnNod
     for node in facts.on_nodes.get(bind.source, ()):
         sent_whole = content.entries and not content.ignored and (node.is_local or not bind.writable)
         if facts.prefers_nodes or (node.has_content and not sent_whole):
-            return OnNode(bind.source, f"{node.hostname} has that path")
+            reason = f"{node.hostname} has that path"
+            is_unshippable = content.obstacle and not facts.prefers_nodes
+            return OnNode(bind.source, f"it {content.obstacle}, and {reason}" if is_unshippable else reason)
     return None
 
 

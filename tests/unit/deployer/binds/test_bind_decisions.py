@@ -105,6 +105,14 @@ def test_a_doubtful_path_is_refused_before_anything_changes(
     assert not specs(swarm) and not swarm.objects(lambda view: list(view.volumes()))
 
 
+def test_a_directory_that_is_too_large_to_ship_names_that_limit(swarm, project, monkeypatch, on_nodes):
+    monkeypatch.setattr(content, "MAX_FILES", 8)
+    create(project, *(f"many/{n}" for n in range(9)))
+    on_nodes[f"{project}/many"] = [nodes.Presence(NODES[0].id, "m1", True, True)]
+    bind(project, web=["./many:/x:ro"])
+    assert "it has more than the 8 files that a stack can ship, and" in deploy(swarm)
+
+
 @pytest.mark.parametrize("mode", ["data", "files", "node"])
 def test_a_choice_is_remembered_and_equals_the_key_on_the_mount(swarm, project, mode):
     create(project, "data/PG_VERSION")
