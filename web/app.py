@@ -115,8 +115,8 @@ def application(
             return error_response(http_status(error), str(error))
         except web.HTTPException as error:
             return error_response(error.status, error.reason)
-        except (ConnectionResetError, asyncio.CancelledError):
-            raise
+        except ConnectionResetError:  # nobody reads the answer, and aiohttp would log a traceback
+            return error_response(400, "the connection was closed")
         except Exception as error:
             log.exception("%s %s failed", request.method, request.path)
             if memory_cap.is_reached(error):
