@@ -15,7 +15,7 @@ from pathlib import Path
 from typing import Any, cast
 
 from pyswarm.errors import Invalid, NotFound
-from pyswarm.host import durable
+from pyswarm.host import durable, user_files
 from pyswarm.images import registries
 from pyswarm.images.references import registry_of
 from pyswarm.images.registries import key
@@ -48,7 +48,7 @@ def read_config() -> dict[str, Any]:
     """Return this user's Docker configuration, which is empty without a file. Raises Invalid."""
     path = config_path()
     try:
-        found: Any = json.loads(user_text.decode(path.read_bytes(), f"the Docker configuration {path}"))
+        found: Any = json.loads(user_text.decode(user_files.read(path), f"the Docker configuration {path}"))
     except FileNotFoundError:
         return {}
     except (OSError, ValueError) as error:

@@ -14,12 +14,14 @@ from cli.app import connected, current_app, format_option, inspect_format_option
 from cli.lazy import LazyGroup, option_set
 from cli.output.inspection import Failures
 from cli.output.table import Layout, formatted, inspected, row
+from cli.parsing import text_input
 from cli.parsing.parameters import DURATION
 from cli.parsing.values import pairs
 from pyswarm.contexts import context_store
 from pyswarm.contexts.ssh import address as ssh_address
 from pyswarm.docker.gotemplate import Struct
 from pyswarm.errors import Invalid, PermissionDenied
+from pyswarm.host import user_files
 from pyswarm.plumbing.clock import rfc3339
 from pyswarm.rules.users import context_expiry
 
@@ -87,7 +89,7 @@ def _context_from_options(
         description = known.context.description if known else ""
 
     def part(field: str, old: bytes) -> bytes:
-        return Path(found[field]).read_bytes() if found[field] else old
+        return user_files.read(found[field]) if found[field] else old
 
     old = known or context_store.Stored(context_store.Context(name, host), b"", b"", b"")
     return context_store.Stored(
@@ -172,8 +174,7 @@ async def export(
 @click.argument("file", metavar="FILE|-")
 def import_context(name: str, file: str) -> None:
     """Create a context from a file written by `pyswarm context export` on a manager."""
-    data = sys.stdin.buffer.read() if file == "-" else Path(file).read_bytes()
-    found = context_store.unpacked(data)
+    found = context_store.unpacked(text_input.read_argument(file))
     context_store.create(replace(found, context=replace(found.context, name=name)))
     click.echo(name)
     click.echo(f'Successfully imported context "{name}"', err=True)

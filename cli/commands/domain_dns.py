@@ -15,6 +15,7 @@ from cli.output.table import Layout, formatted, row
 from cli.output.wrap import paragraph
 from cli.parsing.parameters import DURATION
 from pyswarm.api import DnsResponse, SetUpDnsRequest
+from pyswarm.host import user_files
 from pyswarm.rules.backups.rehearsal import is_rehearsal
 from pyswarm.rules.domains import dns_status
 from pyswarm.rules.domains.dns_providers import new_risk
@@ -137,7 +138,7 @@ def _request(
     sources = ("secret" in changes) + (secret_file is not None)
     if sources > 1 or (new and not sources):
         raise click.UsageError("the provider needs either --secret or --secret-file")
-    data = secret_file.read(MAX_SECRET_BYTES + 1) if secret_file is not None else b""
+    data = user_files.read_stream(secret_file, "--secret-file", MAX_SECRET_BYTES) if secret_file else b""
     if secret_file is not None and not data:
         raise click.UsageError("--secret-file is empty: it needs lines such as auth_token=TOKEN")
     return SetUpDnsRequest(settings=settings, secret_data=data)

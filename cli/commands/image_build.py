@@ -26,6 +26,7 @@ from pyswarm.api.node_commands import (
     build_secret,
 )
 from pyswarm.errors import Invalid
+from pyswarm.host import user_files
 from pyswarm.images.build_lines import BuildText
 
 if TYPE_CHECKING:
@@ -171,6 +172,6 @@ def _secret(text: str) -> BuildSecret:
             raise Invalid(f"invalid secret {text!r}: the variable {variable} is not set")
         return {"id": name, "value": os.environ[variable]}
     try:
-        return build_secret(name, Path(source or name).read_bytes())
+        return build_secret(name, user_files.read(source or name))
     except OSError as error:
         raise Invalid(f"invalid secret {text!r}: {error}") from None

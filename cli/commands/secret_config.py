@@ -2,10 +2,8 @@
 
 from __future__ import annotations
 
-import sys
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
-from pathlib import Path
 from typing import TYPE_CHECKING, Generic, Literal, TypeVar
 
 import click
@@ -25,7 +23,7 @@ from cli.completers import complete
 from cli.lazy import LazyGroup
 from cli.output import inspection
 from cli.output.table import Layout, formatted, row
-from cli.parsing import values
+from cli.parsing import text_input, values
 from pyswarm import sops
 from pyswarm.docker import human
 from pyswarm.docker.gotemplate import Struct
@@ -81,14 +79,10 @@ def group(noun: Noun[T]) -> LazyGroup:
     return commands
 
 
-def _validate(spec: SecretSpec | ConfigSpec) -> None:
-    """Check the spec here, because a very large one would not reach the manager."""
-    from pyswarm.rules import validate
+def _read_content(kind: str, file: str) -> bytes:
+    from pyswarm.rules.validate import MAX_CONFIG, MAX_SECRET
 
-    if isinstance(spec, SecretSpec):
-        validate.secret(spec)
-    else:
-        validate.config(spec)
+    return text_input.read_argument(file, MAX_SECRET if kind == "secret" else MAX_CONFIG)
 
 
 def _create(noun: Noun[T]) -> click.Command:
@@ -110,13 +104,12 @@ def _create(noun: Noun[T]) -> click.Command:
         template_driver: str,
         driver: str = "",
     ) -> None:
-        data = sys.stdin.buffer.read() if file == "-" else Path(file).read_bytes()
+        data = _read_content(noun.kind, file)
         if file == "-" and not data:
             raise Invalid(
                 f"standard input is empty: specify a file, or run: printf TEXT | pyswarm {noun.kind} create {name} -"
             )
         spec = noun.spec(name, label, data, driver, template_driver)
-        _validate(spec)
         if warning := sops.file_warning("standard input" if file == "-" else file, data):
             warn(f"warning: {warning}")
         click.echo((await client.create(spec)).id)

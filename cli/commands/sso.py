@@ -13,6 +13,7 @@ from cli.app import current_app, warn
 from cli.parsing import text_input
 from pyswarm.api import SetUpSsoRequest
 from pyswarm.errors import Invalid
+from pyswarm.host import user_files
 from pyswarm.plumbing import user_text
 from pyswarm.rules.domains.sign_in import CALLBACK_PATH
 from pyswarm.rules.users.sso import check_settings
@@ -73,7 +74,7 @@ def sso(
     app = current_app()
     changes = {name: value for name, value in provider.items() if value not in (None, ())}
     if cacert:
-        changes["cacert"] = text_input.decode_pem(cacert.read(), "--cacert")
+        changes["cacert"] = text_input.decode_pem(user_files.read_stream(cacert, "--cacert"), "--cacert")
     is_change = bool(changes or groups or emails or client_secret_file or check)
     if off and is_change:
         raise click.UsageError("--off cannot be combined with other options")
@@ -112,7 +113,8 @@ def _mapped(current: Mapping[str, str], given: Pairs) -> dict[str, str]:
 def _client_secret(file: BinaryIO | None, *, needed: bool) -> str:
     if file is None and needed and sys.stdin.isatty():
         return click.prompt("Client secret", hide_input=True, err=True).strip()
-    secret = user_text.decode(file.read(1 << 16), "--client-secret-file").strip() if file else ""
+    option = "--client-secret-file"
+    secret = user_text.decode(user_files.read_stream(file, option), option).strip() if file else ""
     if (file or needed) and not secret:
         raise Invalid("the client secret is missing: give it with --client-secret-file FILE, or - for stdin")
     return secret

@@ -6,6 +6,7 @@ import sys
 from pathlib import Path
 
 from pyswarm.errors import Invalid
+from pyswarm.host import user_files
 from pyswarm.plumbing import user_text
 
 
@@ -30,21 +31,33 @@ def decode_pem(data: bytes, name: str) -> str:
 def read_bytes(path: Path | str, option: str) -> bytes:
     """Return the content of an option's file. Raises Invalid."""
     try:
-        return Path(path).read_bytes()
+        return user_files.read(path)
     except OSError as error:
         raise Invalid(f"{option}: cannot read {path}: {error.strerror}") from None
 
 
-def read_stdin(limit: int = 1 << 16) -> str:
+def read_stdin_bytes(limit: int = user_files.MAX_SIZE) -> bytes:
+    return user_files.read_stream(sys.stdin.buffer, "standard input", limit)
+
+
+def read_argument(file: str, limit: int = user_files.MAX_SIZE) -> bytes:
+    """Return the content of a file, or of standard input for `-`. Raises Invalid or OSError."""
+    return read_stdin_bytes(limit) if file == "-" else user_files.read(file, limit)
+
+
+def read_stdin() -> str:
     """Return the text on standard input. Raises Invalid."""
-    return user_text.decode(sys.stdin.buffer.read(limit), "standard input")
+    return user_text.decode(read_stdin_bytes(), "standard input")
 
 
 def read_stdin_line() -> str:
     """Return the next line of standard input, without its end. Raises Invalid."""
-    return user_text.decode(sys.stdin.buffer.readline(), "standard input").rstrip("\r\n")
+    line = user_files.read_line(sys.stdin.buffer, "standard input")
+    return user_text.decode(line, "standard input").rstrip("\r\n")
 
 
 def read_piped_compose_file() -> str:
     """Return standard input with every byte preserved, because the Compose loader decodes it."""
-    return sys.stdin.buffer.read().decode(errors="surrogateescape")
+    from compose.read import MAX_BYTES
+
+    return read_stdin_bytes(MAX_BYTES).decode(errors="surrogateescape")

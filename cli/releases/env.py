@@ -15,6 +15,7 @@ from cli.compose_files import explained
 from cli.consent import risk_options
 from cli.lazy import LazyGroup
 from cli.output.table import Layout, formatted, row
+from cli.parsing import text_input
 from cli.project import stack_argument
 from cli.releases.project import previews_option, stored_name
 from pyswarm.api import VariableRecipe
@@ -223,7 +224,4 @@ def _read_value(name: str) -> str:
 def _read_stdin() -> bytes:
     from compose.files import MAX_ENV_BYTES
 
-    data = sys.stdin.buffer.read(MAX_ENV_BYTES + 1)
-    if len(data) > MAX_ENV_BYTES:
-        raise Invalid("standard input is too large for a stack's variables: use secrets for large values")
-    return data
+    return text_input.read_stdin_bytes(MAX_ENV_BYTES)

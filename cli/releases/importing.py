@@ -11,6 +11,8 @@ import click
 
 from cli.app import is_terminal, warn
 from cli.lazy import GoCommand
+from pyswarm.errors import Invalid
+from pyswarm.host import user_files
 
 
 @click.command("import", cls=GoCommand)
@@ -31,7 +33,8 @@ def import_(file: BinaryIO, domains: tuple[str, ...]) -> None:
     from compose.importing.conversion import import_file
     from compose.read import MAX_BYTES, decode_yaml
 
-    source = decode_yaml(file.read(MAX_BYTES + 1), getattr(file, "name", "<stdin>"))
+    name = getattr(file, "name", "<stdin>")
+    source = decode_yaml(user_files.read_stream(file, name, MAX_BYTES), name)
     imported = import_file(source, domains, partial(read_beside, Path(source.name)))
     click.echo(imported.text if is_terminal() else imported.text.encode(), nl=False)
     for note in imported.notes:
@@ -43,7 +46,7 @@ def read_beside(file: Path, relative: str) -> bytes | None:
     from compose.read import MAX_BYTES
 
     path = file.parent / relative
-    with suppress(OSError, ValueError):
-        if path.is_file() and path.stat().st_size <= MAX_BYTES:
-            return path.read_bytes()
+    with suppress(OSError, ValueError, Invalid):
+        if path.is_file():
+            return user_files.read(path, MAX_BYTES)
     return None

@@ -14,6 +14,7 @@ from deployer.binds.declared import project_path
 from deployer.file_watch import is_temporary, is_within
 from deployer.loading import PREVIEW_FILES, Stack
 from pyswarm.errors import Invalid
+from pyswarm.host import user_files
 from pyswarm.images import dockerfiles
 from pyswarm.images.dockerignore import Pattern, excluded, ignore_file_names, ignore_file_of, ignored_by
 
@@ -97,6 +98,6 @@ def _contexts(build: Build) -> Iterator[tuple[Path, str]]:
 def _context_folder(context: Path, dockerfile: str) -> Folder:
     with suppress(OSError, Invalid):  # the build reports it
         if file := ignore_file_of(context, dockerfile):
-            text = dockerfiles.decode(file.read_bytes(), file.name)
+            text = dockerfiles.decode(user_files.read(file), file.name)
             return Folder(str(context), text, ignored_by(text.split("\n")))
     return Folder(str(context))

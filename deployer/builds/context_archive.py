@@ -3,15 +3,18 @@
 from __future__ import annotations
 
 import io
+import shutil
 import tarfile
 import tempfile
 from collections.abc import AsyncIterator, Iterator, Sequence
 from pathlib import Path
 from typing import IO
 
+from pyswarm.host import user_files
 from pyswarm.host.listed_files import add_to_archive
 from pyswarm.host.spooling import spool_directory
 from pyswarm.images.dockerignore import ignore_file_of, included, require_directories
+from pyswarm.images.instructions import MAX_DOCKERFILE
 from pyswarm.remote.node_client import CHUNK
 
 
@@ -40,7 +43,7 @@ def pack(
             for path in included(context, ignore_file) if extra else members(context, dockerfile):
                 add_to_archive(tar, path, path.relative_to(context).as_posix())
             if extra is not None:
-                _add_file(tar, dockerfile, extra.read_bytes())
+                _add_file(tar, dockerfile, user_files.read(extra, MAX_DOCKERFILE))
                 # The user's rules are already applied, so the node must drop only these two files.
                 _add_file(tar, f"{dockerfile}.dockerignore", f"{dockerfile}*".encode())
             for folder, given in extra_contexts:
@@ -54,13 +57,20 @@ def pack(
     return file
 
 
-def pack_dockerfile(text: bytes) -> IO[bytes]:
-    """Return an archive that contains only a Dockerfile, for `image build -`."""
-    file = io.BytesIO()
-    with tarfile.open(fileobj=file, mode="w") as tar:
-        _add_file(tar, "Dockerfile", text)
+def pack_stream(stream: IO[bytes], dockerfile: str) -> tuple[IO[bytes], str]:
+    """Return the archive for `image build -`, and its Dockerfile's name. The stream is an archive or a Dockerfile."""
+    start = stream.read(tarfile.BLOCKSIZE)
+    is_archive = start[257:262] == b"ustar" or start[:2] == b"\x1f\x8b"
+    text = b"" if is_archive else start + user_files.read_stream(stream, "the Dockerfile", MAX_DOCKERFILE)
+    file = tempfile.TemporaryFile(dir=spool_directory())  # noqa: SIM115 - the caller closes it
+    if is_archive:
+        file.write(start)
+        shutil.copyfileobj(stream, file)
+    else:
+        with tarfile.open(fileobj=file, mode="w") as tar:
+            _add_file(tar, "Dockerfile", text)
     file.seek(0)
-    return file
+    return file, dockerfile if is_archive else "Dockerfile"
 
 
 def _add_file(tar: tarfile.TarFile, name: str, content: bytes) -> None:

@@ -4,7 +4,6 @@ machine."""
 from __future__ import annotations
 
 import asyncio
-import io
 import os
 import sys
 from collections.abc import Callable, Mapping, Sequence
@@ -185,10 +184,7 @@ def _pack_context(request: BuildImage, extra_contexts: Sequence[tuple[str, Path]
 
     context, dockerfile = request.context, request.dockerfile
     if context == "-":
-        data = sys.stdin.buffer.read()
-        if data[257:262] == b"ustar" or data[:2] == b"\x1f\x8b":
-            return io.BytesIO(data), dockerfile
-        return context_archive.pack_dockerfile(data), "Dockerfile"
+        return context_archive.pack_stream(sys.stdin.buffer, dockerfile)
     name, outside = _dockerfile(request)
     return context_archive.pack(Path(context), name, outside, extra_contexts), name
 

@@ -97,6 +97,9 @@ def _read(path: Path) -> bytes:
     try:
         length = state_length(path)
         with path.open("rb") as file:
+            if not (start := file.read(len(SEALED))).startswith((MAGIC, SEALED)):
+                return start  # enough for `unpack` to refuse what may be a disk image
+            file.seek(0)
             return file.read(-1 if length is None else length)
     except OSError as error:
         raise Invalid(f"cannot read the backup {path}: {error.strerror}") from None

@@ -7,8 +7,9 @@ from collections.abc import Collection, Iterator, Sequence
 from pathlib import Path
 
 from pyswarm.errors import Invalid
-from pyswarm.host import listed_files
+from pyswarm.host import listed_files, user_files
 from pyswarm.images.dockerfiles import decode, ignored
+from pyswarm.images.instructions import MAX_DOCKERFILE
 from pyswarm.images.wildcards import join_with_wildcards
 
 DOCKERFILES = ("Dockerfile", "dockerfile", "Containerfile")
@@ -43,7 +44,7 @@ def dockerfile_text(context: Path, dockerfile: str) -> str:
     for name in (dockerfile,) if dockerfile else DOCKERFILES:
         file = context / name
         if file.is_file():
-            return decode(file.read_bytes(), name)
+            return decode(user_files.read(file, MAX_DOCKERFILE), name)
     raise Invalid(f"Cannot locate specified Dockerfile: {dockerfile or 'Dockerfile'}")
 
 
@@ -127,7 +128,7 @@ def patterns_in(ignore_file: Path | None) -> list[tuple[Pattern, bool]]:
     """Read an ignore file, if there is one. Raises Invalid."""
     if ignore_file is None:
         return []
-    return ignored_by(decode(ignore_file.read_bytes(), ignore_file.name).split("\n"))
+    return ignored_by(decode(user_files.read(ignore_file), ignore_file.name).split("\n"))
 
 
 def excluded(path: str, patterns: Sequence[tuple[Pattern, bool]]) -> bool:

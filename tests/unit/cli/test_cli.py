@@ -376,7 +376,9 @@ def test_networks_secrets_and_configs(swarm: CliManager, tmp_path: Path) -> None
     assert base64.b64decode(shown["Spec"]["Data"]) == b"a = 1\n\xff"
     assert "a = 1" in swarm("config", "inspect", "--pretty", "settings").stdout
     for kind, limit in (("config", 1024000), ("secret", 512000)):
-        assert f"1 to {limit} bytes" in swarm(kind, "create", "big", "-", input=bytes(2**25), code=1).stderr
+        assert (
+            f"limit of {limit} bytes" in swarm(kind, "create", "big", "-", input=bytes(2**25), code=1).stderr
+        )
     assert "nonexistent" in swarm("config", "create", "x", "/nonexistent", code=1).stderr
 
     swarm("service", "create", "-d", "--name", "web", "--network", "front", "--secret", "password", "nginx")
