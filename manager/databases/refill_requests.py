@@ -230,7 +230,10 @@ def _commit(tx: Transaction, subject: Subject, refill: Refill, request: RefillRe
         change.obj.id for change in tx.changes[mark:] if refill.stack and isinstance(change.obj, Service)
     }
     writers = list_writers(tx.view, refill, volumes)
-    paused = tuple(sorted({*refill.paused, *changed, *writers}))
+    # A run that becomes due during the switch would find only a part of the data.
+    members = tx.view.stack(refill.stack).members(Service) if refill.stack and not refill.is_loan else ()
+    scheduled = (service.id for service in members if service.spec.cron)
+    paused = tuple(sorted({*refill.paused, *changed, *writers, *scheduled}))
     for task in stopped_tasks(tx.view, writers):
         tx.put(task)
     for id in paused:  # they may have been crashing for lack of the database
