@@ -238,6 +238,7 @@ def connect_a_repository(page: Page, cluster: Cluster, repository) -> None:
     press(dialog, "Connect and deploy")
     expect(card).to_contain_text("revision 1 succeeded")
     scale(page, "blog_web", 2)
+    page.get_by_text("Lines for the Compose file").click()
     expect(page.get_by_role("region", name="Changes outside the files")).to_contain_text(
         re.compile(r"commit these lines.*\+.*replicas: 2")
     )
