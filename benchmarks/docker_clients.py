@@ -1,7 +1,7 @@
 """Time Docker's CLI against pyswarm and against a real dockerd on the same machine: `make bench-docker`.
 
 `python benchmarks/docker_clients.py [--rounds N] [NAME...]`, as root. Both engines run at the same time, with the same
-image and the same number of containers and services. Each round runs a command against both engines, alternating which
+image. Each round runs a command against both engines, alternating which
 goes first, and computes the ratio of the two times; within a round, the machine is about equally busy for both. The
 result is the median of these ratios. The CPU time of the engines' processes is shown too, because other load does not
 affect it. The times include the client, which takes equally long with both.
@@ -32,10 +32,9 @@ import docker
 from tests.clients.play import Engine, environment, load_images
 from tests.compose.differ import oracle
 from tests.dockerd import dockerd, namespace
-from tests.e2e.cluster import Cluster, until
+from tests.e2e.cluster import Cluster
 from tests.e2e.machine import processes
 
-CONTAINERS, SERVICES = 50, 30
 LARGE = 1 << 30
 LOGS = 100 << 20
 TICKS = os.sysconf("SC_CLK_TCK")
@@ -109,9 +108,6 @@ def _build(*flags: str) -> Callable[[Target], None]:
 
 
 WORK: Mapping[str, Callable[[Target], None]] = {
-    f"ps, {CONTAINERS} containers": lambda target: target("ps"),
-    f"service ls, {SERVICES} services": lambda target: target("service", "ls"),
-    "inspect": lambda target: target("inspect", "idle1"),
     "service create": lambda target: target(
         "service",
         "create",
@@ -125,7 +121,6 @@ WORK: Mapping[str, Callable[[Target], None]] = {
     ),
     "run --rm true": lambda target: target("run", "--rm", "busybox", "true"),
     "run --detach": lambda target: target("run", "--detach", "--name", target.new_name(), *SLEEP),
-    "exec true": lambda target: target("exec", "idle1", "true"),
     "cp 1 GiB in": lambda target: target("cp", str(target.directory.parent / "large"), "idle1:/large"),
     "cp 1 GiB out": lambda target: target("cp", "idle1:/large", str(target.directory / "copied")),
     "logs, 100 MiB": _read_logs,
@@ -137,13 +132,7 @@ SLOW = ("cp", "logs", "build")
 
 def _prepare(target: Target, wanted: list[str]) -> None:
     load_images(target.engine, target.directory, reapers=False)
-    for number in range(CONTAINERS if any("ps" in each for each in wanted) else 1):
-        target("run", "--detach", "--name", f"idle{number + 1}", *SLEEP)
-    if any("service ls" in each for each in wanted):
-        for number in range(SERVICES):
-            target(
-                "service", "create", "--detach", "--no-resolve-image", "--name", f"service{number}", *SLEEP
-            )
+    target("run", "--detach", "--name", "idle1", *SLEEP)
     if any("logs" in each for each in wanted):
         line = "x" * 99
         target(
@@ -163,19 +152,6 @@ def _prepare(target: Target, wanted: list[str]) -> None:
         client.close()
 
 
-def _wait_for_services(targets: list[Target]) -> None:
-    """Wait until all services run on both engines."""
-    for target in targets:
-        client = docker.APIClient(base_url=target.engine.address)
-
-        def done(client: docker.APIClient = client) -> bool:
-            tasks = client.tasks(filters={"desired-state": "running"})
-            return all(each["Status"]["State"] == "running" for each in tasks)
-
-        until(done, f"the services of {target.name} run", 300)
-        client.close()
-
-
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("names", nargs="*", help="measure only the commands with these prefixes")
@@ -190,7 +166,6 @@ def main() -> None:
         targets = [_start_dockerd(stack, directory), _start_pyswarm(stack, directory)]
         for target in targets:
             _prepare(target, wanted)
-        _wait_for_services(targets)
         print(f"{'ms':<28}{'dockerd':>9}{'pyswarm':>9}{'ratio':>8}    CPU {'dockerd':>9}{'pyswarm':>9}")
         for name in wanted:
             for round_number in range(min(7, options.rounds) if name.startswith(SLOW) else options.rounds):

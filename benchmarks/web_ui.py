@@ -21,7 +21,7 @@ import sys
 import tempfile
 import time
 import zlib
-from collections.abc import Generator, Mapping, Sequence
+from collections.abc import AsyncGenerator, Generator, Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
 
@@ -88,6 +88,17 @@ def cluster(nodes: int, tasks: int) -> Sequence[Object]:
     return found
 
 
+@contextlib.asynccontextmanager
+async def signed_in(link: str) -> AsyncGenerator[aiohttp.ClientSession]:
+    """Yield a session that has followed the link from `pyswarm ui`. Its requests take paths."""
+    base, token = link.split("/#token=")
+    async with aiohttp.ClientSession(
+        base, cookie_jar=aiohttp.CookieJar(unsafe=True), headers={"Origin": base}, raise_for_status=True
+    ) as browser:
+        await browser.post("/api/session", json={"token": token})
+        yield browser
+
+
 async def measure(manager: CliManager, tasks: Sequence[Task]) -> None:
     ui = await asyncio.create_subprocess_exec(
         *(sys.executable, "-m", "cli.main", "ui", "--no-open"),
@@ -97,15 +108,13 @@ async def measure(manager: CliManager, tasks: Sequence[Task]) -> None:
         env={**os.environ, "PYSWARM_RUN_DIR": str(manager.run_dir)},
     )
     assert ui.stdout is not None
-    base, token = re.findall(r"http\S+", (await ui.stdout.readline()).decode())[0].split("/#token=")
+    link = re.findall(r"http\S+", (await ui.stdout.readline()).decode())[0]
     try:
-        jar = aiohttp.CookieJar(unsafe=True)
-        async with aiohttp.ClientSession(cookie_jar=jar, headers={"Origin": base}) as browser:
-            await browser.post(f"{base}/api/session", json={"token": token})
+        async with signed_in(link) as browser:
             processes = {"server": ui.pid, "manager": os.getpid()}
             began = time.perf_counter()
             spent = {name: cpu_seconds([pid]) for name, pid in processes.items()}
-            async with browser.ws_connect(f"{base}/api/state", origin=base) as socket:
+            async with browser.ws_connect("/api/state") as socket:
                 first = await socket.receive_str()
                 while not json.loads(first).get("put"):
                     first = await socket.receive_str()

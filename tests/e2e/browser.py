@@ -49,7 +49,7 @@ def open_web_ui(
         wrapper = directory / "chromium"
         wrapper.write_text(f'#!/bin/sh\nexec {" ".join(inside)} {browser} "$@"\n')
         wrapper.chmod(0o755)
-        with _served(inside, environment, passwords) as address, sync_playwright() as playwright:
+        with served(inside, environment, passwords) as address, sync_playwright() as playwright:
             chromium = playwright.chromium.launch(executable_path=wrapper, args=["--no-sandbox"])
             context = chromium.new_context(viewport={"width": WIDTH, "height": HEIGHT})
             context.set_default_timeout(TIMEOUT_MS)
@@ -111,7 +111,7 @@ def _namespace() -> Iterator[list[str]]:
 
 
 @contextmanager
-def _served(inside: list[str], environment: Mapping[str, str], passwords: bool) -> Iterator[str]:
+def served(inside: list[str], environment: Mapping[str, str], passwords: bool) -> Iterator[str]:
     """Run `pyswarm ui`, yield the address that it prints, and stop it as Ctrl-C would."""
     server = ["tests.e2e.password_ui"] if passwords else ["cli.main", "ui", "--no-open"]
     command = [*inside, sys.executable, "-m", *server]
