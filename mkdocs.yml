@@ -166,6 +166,7 @@ nav:
           - adr/0180-rich-dnspython-cronsim.md
           - adr/0181-lazy-message-classes.md
           - adr/0182-blocking-grpc-client.md
+          - adr/0183-lazy-imports.md
           - adr/0190-history.md
           - adr/0200-sign-in.md
           - adr/0210-previews.md

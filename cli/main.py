@@ -5,9 +5,7 @@ code of their command."""
 
 from __future__ import annotations
 
-import contextlib
 import errno
-import gc
 import os
 import sys
 from collections.abc import Sequence
@@ -18,6 +16,7 @@ import click
 
 from cli.lazy import Entry, LazyGroup, pass_project_on
 from cli.output.terminal import guarded
+from cli.process import run_and_exit
 from pyswarm import __version__
 from pyswarm.transport.congestion import BULK_SOCKETS
 
@@ -231,23 +230,8 @@ def main(args: Sequence[str] | None = None) -> NoReturn:
     """Run the command line and exit. This is the console script's entry point."""
     if sys.platform == "win32":
         sys.exit("Error: pyswarm does not run on Windows itself: install it in WSL (`wsl --install`)")
-    gc.set_threshold(120_000)  # a deploy's imports create nearly this many objects, and no garbage
     BULK_SOCKETS.enable()
-    code = run(sys.argv[1:] if args is None else list(args))
-    if "asyncio" not in sys.modules:
-        _exit_immediately(code)
-    gc.freeze()  # or the interpreter would scan all objects several times while it shuts down
-    sys.exit(code)
-
-
-def _exit_immediately(code: int) -> None:
-    """Exit without Python's normal shutdown, which would make a command take about 10% longer. Used after read-only
-    commands."""
-    # If the output is closed, exit normally so that Python reports it
-    with contextlib.suppress(OSError, ValueError):
-        sys.stdout.flush()
-        sys.stderr.flush()
-        os._exit(code)
+    run_and_exit(run, sys.argv[1:] if args is None else list(args))
 
 
 @guarded()

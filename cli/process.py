@@ -1,0 +1,59 @@
+"""Tunes the interpreter for a process that runs one command, most of whose time goes to starting and ending."""
+
+from __future__ import annotations
+
+import atexit
+import contextlib
+import gc
+import os
+import sys
+from collections.abc import Callable, Sequence
+from typing import NoReturn
+
+_LAZY_PACKAGES = sys.stdlib_module_names | {
+    *("cli", "compose", "deployer", "engine_api"),
+    *("manager", "node_agent", "pyswarm", "web"),
+}
+"""Other libraries import eagerly, because they may rely on the side effects of an import."""
+_OUTLIVE_UPGRADES = frozenset({"upgrade", "ui", "port-forward"})
+"""Commands that go on while pyswarm's files are replaced, after which an import would load another version."""
+
+
+def run_and_exit(command: Callable[[Sequence[str]], int], args: Sequence[str]) -> NoReturn:
+    """Run the command, and end the process with its exit code."""
+    gc.set_threshold(120_000)  # a deploy's imports create nearly this many objects, and no garbage
+    if _OUTLIVE_UPGRADES.isdisjoint(args):  # an argument of the same name costs only time
+        import_lazily()
+    code: int | None = None
+
+    @atexit.register  # first, so that it runs after the handlers that the command registers
+    def _() -> None:
+        if code is not None:
+            _skip_teardown(code)
+
+    code = command(args)
+    sys.exit(code)
+
+
+def import_lazily() -> None:
+    """From now on, let a top-level import load its module when the name is first used (PEP 810)."""
+    if sys.version_info >= (3, 15):
+        sys.set_lazy_imports_filter(_may_defer)
+        sys.set_lazy_imports("all")
+
+
+def _may_defer(importer: str | None, *_: object) -> bool:
+    # A generated protobuf module imports others only to register their descriptors.
+    return (
+        importer is not None
+        and importer.partition(".")[0] in _LAZY_PACKAGES
+        and not importer.endswith("_pb2")
+    )
+
+
+def _skip_teardown(code: int) -> None:
+    """Exit without freeing every module and object."""
+    with contextlib.suppress(OSError, ValueError):  # Python's own shutdown reports a closed output
+        sys.stdout.flush()
+        sys.stderr.flush()
+        os._exit(code)

@@ -1,0 +1,59 @@
+"""How the command's process imports and ends."""
+
+import os
+import subprocess
+import sys
+
+import pytest
+
+from tests.unit.cli_manager import live_manager
+
+LIST_MODULES = """
+import atexit, sys
+import cli.main
+
+def run(args, run=cli.main.run):
+    atexit.register(lambda: print(*sys.modules))
+    return run(args)
+
+cli.main.run = run
+cli.main.main()
+"""
+LATE_WORK = """
+import atexit, threading
+from cli.process import run_and_exit
+
+def command(args):
+    atexit.register(print, "handler", end="")
+    threading.Thread(target=lambda: (threading.main_thread().join(), print("thread"))).start()
+    return 3
+
+run_and_exit(command, [])
+"""
+
+
+def imported_by(directory, *words):
+    variables = {"PYSWARM_RUN_DIR": str(directory / "run"), "PYSWARM_CONFIG": str(directory / "config")}
+    command = [sys.executable, "-c", LIST_MODULES, *words]
+    done = subprocess.run(command, env=os.environ | variables, capture_output=True, text=True)
+    assert done.returncode == 0, done.stderr
+    return set(done.stdout.splitlines()[-1].split())
+
+
+@pytest.mark.skipif(sys.version_info < (3, 15), reason="needs lazy imports")
+def test_a_deploy_imports_only_the_modules_that_it_uses(tmp_path):
+    (tmp_path / "compose.yml").write_text("services: {web: {image: nginx}}")
+    with live_manager(tmp_path / "run"):
+        modules = imported_by(tmp_path, "stack", "deploy", "-d", "-c", str(tmp_path / "compose.yml"), "app")
+    assert "deployer.deployment" in modules
+    assert modules & {"pyswarm.api.node_commands", "pyswarm.status.wording", "tarfile"} == set()
+
+
+def test_an_upgrade_imports_its_modules_before_it_replaces_their_files(tmp_path):
+    assert "pyswarm.operations.upgrades.rolling" in imported_by(tmp_path, "upgrade", "--help")
+
+
+def test_the_process_ends_after_its_threads_and_exit_handlers():
+    buffered = os.environ | {"PYTHONUNBUFFERED": ""}
+    done = subprocess.run([sys.executable, "-c", LATE_WORK], env=buffered, capture_output=True, text=True)
+    assert (done.returncode, done.stdout, done.stderr) == (3, "thread\nhandler", "")
