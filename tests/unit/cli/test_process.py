@@ -46,7 +46,8 @@ def test_a_deploy_imports_only_the_modules_that_it_uses(tmp_path):
     with live_manager(tmp_path / "run"):
         modules = imported_by(tmp_path, "stack", "deploy", "-d", "-c", str(tmp_path / "compose.yml"), "app")
     assert "deployer.deployment" in modules
-    assert modules & {"pyswarm.api.node_commands", "pyswarm.status.wording", "tarfile"} == set()
+    unused = {"pyswarm.api.node_commands", "pyswarm.status.wording", "google.protobuf.text_format"}
+    assert modules & unused == set()
 
 
 def test_an_upgrade_imports_its_modules_before_it_replaces_their_files(tmp_path):
