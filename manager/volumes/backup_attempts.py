@@ -8,7 +8,6 @@ from dataclasses import dataclass, field, replace
 from manager.core.planner import Transaction
 from manager.core.state import View
 from manager.moments.recording import describe_volume, record_moment
-from manager.moments.retention import forget_pruned, select_spared
 from manager.volumes.backup_dumps import DumpPlan
 from manager.volumes.backup_runs import BackupRun, list_omitted
 from manager.volumes.backup_steps import Part
@@ -59,12 +58,6 @@ class Attempt:
             )
         return moments
 
-    def spare(self, view: View, parts: Iterable[Part]) -> list[str]:
-        """Return the backups that the nodes must keep for the sake of their stacks' other volumes."""
-        wanted = {name: ids for part in parts for name, ids in part.report.get("wanted", {}).items()}
-        stacks = set(filter(None, map(stack_of, self.run.volumes)))
-        return sorted(snapshot for stack in stacks for snapshot in select_spared(view, stack, wanted))
-
     def record(self, tx: Transaction, failures: Mapping[Part, Reason | None]) -> None:
         """Store the outcome of each part. One transaction has it all, so that a backup of the state does too."""
         for part, failure in failures.items():
@@ -72,8 +65,6 @@ class Attempt:
                 current = tx.view.get(Volume, volume.id)
                 if current is not None and same_data(current, volume):
                     tx.put(_with_status(current, volume.backups, failure))
-                if (remaining := part.report.get("remaining", {}).get(volume.spec.name)) is not None:
-                    forget_pruned(tx, volume, remaining)
         for pending in filter(None, [tx.view.get(StackMoment, moment.id) for moment in self.moments]):
             moment = self._complete(tx.view, pending, failures)
             if moment.volumes:
@@ -94,6 +85,7 @@ class Attempt:
                     freeze=part.report["freeze"],
                     destination=self.repositories[volume.id],
                     generation=generation_of(volume).id,
+                    has_no_predecessor=volume.spec.name in part.report.get("without_predecessor", ()),
                 ),
             )
             for volume, snapshot in zip(part.volumes, part.report["snapshots"], strict=True)
@@ -115,6 +107,15 @@ class Attempt:
             omitted=(*omitted, *pending.omitted),
             is_pending=False,
         )
+
+
+@dataclass(frozen=True, slots=True)
+class Outcome:
+    attempt: Attempt
+    failures: Mapping[Part, Reason | None]
+
+    def record(self, tx: Transaction) -> None:
+        self.attempt.record(tx, self.failures)
 
 
 def _with_status(volume: Volume, status: VolumeBackups, failure: Reason | None) -> Volume:

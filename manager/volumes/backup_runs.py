@@ -42,6 +42,10 @@ class BackupRun:
         return [volume for group in self.groups for volume in group]
 
     @property
+    def nodes(self) -> set[str]:
+        return {group[0].node_id for group in self.groups}
+
+    @property
     def is_requested(self) -> bool:
         return _is_requested(self.volumes)
 

@@ -1,7 +1,7 @@
 """Runs scheduled volume backups on the leader, and gives clients access to the backups.
 
-A stack's volumes are backed up together (`manager.volumes.backup_runs`). Backups share no lock with the replication or
-moving of volumes, so a backup server that hangs delays only the backups of the stacks that use it.
+A stack's volumes are backed up together (`backup_runs`), and stacks share a round (`backup_rounds`). Backups share no
+lock with the replication or moving of volumes, so a server that hangs delays only the backups that use it.
 """
 
 from __future__ import annotations
@@ -9,18 +9,22 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import AsyncGenerator, Callable, Iterable, Sequence
-from contextlib import AsyncExitStack, asynccontextmanager, suppress
-from dataclasses import dataclass, replace
+from contextlib import AsyncExitStack, asynccontextmanager, nullcontext, suppress
+from dataclasses import dataclass, field, replace
+from functools import partial
 
 from manager.core.broker import LogBroker
 from manager.core.controller import Controller
+from manager.core.planner import Transaction
 from manager.core.state import View
 from manager.mounts.backup_series import destination_of, expects_repository
-from manager.volumes.backup_attempts import Attempt
+from manager.volumes.backup_attempts import Attempt, Outcome
 from manager.volumes.backup_dumps import await_dumps, record_dump
+from manager.volumes.backup_pruning import Pruning, is_current
+from manager.volumes.backup_rounds import ADMISSION_TIME, Round, RoundKey, in_turn, list_old_nodes
 from manager.volumes.backup_runs import BackupRun, merge_freezes, plan_runs
 from manager.volumes.backup_steps import Part
-from manager.volumes.locks import Holder
+from manager.volumes.locks import Holder, Waiting
 from manager.volumes.replication import is_untried, next_backup
 from manager.volumes.restore_members import group_to_record
 from manager.volumes.stored_data import require_data
@@ -46,7 +50,8 @@ from pyswarm.errors import (
 )
 from pyswarm.objects import Reason, Volume
 from pyswarm.plumbing.clock import rfc3339
-from pyswarm.previous_release import backs_up_at_once
+from pyswarm.plumbing.concurrency import run_all, until_first
+from pyswarm.plumbing.grouping import group_by
 from pyswarm.rules.backups.reference import LATEST, BackupReference
 from pyswarm.rules.volumes.backup_rules import choose_backup
 from pyswarm.status.codes import Code
@@ -67,57 +72,133 @@ Unseal = Callable[[bytes], bytes]
 class BackupScheduler(ScheduledWork):
     """Runs due backups while this manager is the leader."""
 
-    async def _start_due(self, group: asyncio.TaskGroup) -> float:
-        now = self._clock.now()
-        runs, soonest = await self._controller.read(lambda view: plan_runs(view, now))
-        for run in runs:
-            if self._idle(run.volumes):
-                self._start(group, run.volumes, self._back_up(run))
-        return soonest - now
+    _rounds: dict[RoundKey, Round] = field(init=False, default_factory=dict[RoundKey, Round])
+    _queue: Waiting = field(init=False, default_factory=Waiting)
+    """This scheduler's entries in `_waiting`."""
 
-    async def _back_up(self, run: BackupRun) -> None:
-        volumes, started_at = run.volumes, self._clock.now()
-        repositories = await self._controller.read(lambda view: [destination_of(view, v) for v in volumes])
+    async def _start_due(self, group: asyncio.TaskGroup) -> float:
+        """A run is planned anew until it starts, so that it also serves the requests that arrive while it waits."""
+
+        def plan(view: View) -> tuple[list[tuple[BackupRun, RoundKey]], float]:
+            runs, soonest = plan_runs(view, self._clock.now())
+            return [(run, RoundKey.of(view, run)) for run in in_turn(runs)], soonest
+
+        runs, soonest = await self._controller.read(plan)
+        now, queue = self._clock.monotonic(), Waiting()
+        for round in self._rounds.values():
+            round.has_queue = False
+        for run, key in runs:
+            if not self._idle(run.volumes):
+                continue
+            holder = Holder("backup", run.volumes[0])
+            if (round := self._rounds.get(key)) is None:
+                round = self._rounds[key] = Round(self._ids.new_id(), key)
+                group.create_task(self._hold_round(group, round, holder))
+            if round.admits(run, now) and round.has_room(run):
+                self._locks.pass_on(key.repositories, holder)
+                round.add(run, self._start(group, run.volumes, self._back_up(run, round, self._clock.now())))
+            else:
+                round.has_queue |= round.admits(run, now)
+                find_holder = partial(self._find_holder, run.volumes, key.repositories)
+                queue |= {volume.spec.name: find_holder for volume in run.volumes}
+        for round in self._rounds.values():
+            if round.admits_until is not None and not round.runs:
+                round.closed.set()
+        self._show_queue(queue)
+        return soonest - self._clock.now()
+
+    def _show_queue(self, queue: Waiting) -> None:
+        for name, entry in self._queue.items():
+            if self._waiting.get(name) is entry:  # a restore may have replaced it
+                del self._waiting[name]
+        self._queue = queue
+        self._waiting.update(queue)
+
+    async def run(self) -> None:
+        try:
+            await super().run()
+        finally:
+            self._rounds.clear()
+            self._show_queue({})
+
+    async def _hold_round(self, group: asyncio.TaskGroup, round: Round, holder: Holder) -> None:
+        """Hold the repositories while the round's runs use them, and then prune, which needs exclusive access."""
+        async with self._locks.hold(round.key.repositories, holder), self._concurrency_slot():
+            round.admits_until = self._clock.monotonic() + ADMISSION_TIME
+            self._wakeup.set()
+            await round.closed.wait()
+            if round.runs:
+                await until_first(*round.runs)  # the one that has closed it
+            parts = await self._controller.read(
+                lambda view: [p for p in round.to_prune if is_current(view, p)]
+            )
+            pruning = Pruning([part for part in parts if self._idle(part.volumes)])
+            if pruning.parts:  # as work on the volumes, it ends if one of them is to be restored
+                await until_first(
+                    self._start(group, pruning.volumes, pruning.run(self._controller, self._broker))
+                )
+
+            def record(tx: Transaction) -> None:
+                if round.last:
+                    round.last.record(tx)
+                pruning.record(tx)
+
+            await self._submit(record)
+        del self._rounds[round.key]
+        self._wakeup.set()
+
+    async def _submit(self, record: Callable[[Transaction], None]) -> None:
+        with suppress(Conflict, Unavailable):  # the next leader does the work again
+            await self._controller.submit(record)
+
+    async def _back_up(self, run: BackupRun, round: Round, started_at: float) -> None:
+        volumes, requested = run.volumes, run.requested
         attempt = Attempt(
             run,
-            status={v.id: next_backup(v, started_at, requested=v.id in run.requested) for v in volumes},
-            repositories={volume.id: to for volume, to in zip(volumes, repositories, strict=True)},
+            status={v.id: next_backup(v, started_at, requested=v.id in requested) for v in volumes},
+            repositories=await self._controller.read(
+                lambda view: {v.id: destination_of(view, v) for v in volumes}
+            ),
         )
-        # Two processes that create a repository at the same time corrupt it, and pruning needs exclusive access.
-        locked = self._locks.hold(repositories, Holder("backup", volumes[0]))
-        async with self._queued(volumes, repositories, locked, self._concurrency_slot()):
-            async with AsyncExitStack() as commands:
-                parts = await self._save(commands, attempt)
-                for part in parts:
-                    await part.advance()  # find the expired backups
-                spared = await self._controller.read(lambda view: attempt.spare(view, parts))
-                for part in parts:
-                    await part.advance(spared)  # delete them
-            failures = {part: await self._explain(part, attempt) for part in parts}
-        with suppress(Conflict, Unavailable):  # the next leader does the work again
-            await self._controller.submit(lambda tx: attempt.record(tx, failures))
+        async with AsyncExitStack() as commands:
+            parts = await self._save(commands, attempt, round)
+        failures = {part: await self._explain(part, attempt) for part in parts}
+        old_nodes = await self._controller.read(lambda view: list_old_nodes(view, run))
+        for part in parts:
+            # After a failed dump, the older backups have the last good ones.
+            is_prunable = not failures[part] and any(request.keep for request in part.requests)
+            if is_prunable and part.volumes[0].node_id not in old_nodes:
+                round.to_prune.append(part)
+                failures[part] = _find_prune_failure(part)  # it stands until the pruning succeeds
+        outcome = Outcome(attempt, failures)
+        if len(round.runs) > 1 or (round.has_queue and round.is_open(self._clock.monotonic())):
+            await self._submit(outcome.record)
+        else:
+            round.last = outcome
+            round.closed.set()
 
-    async def _save(self, commands: AsyncExitStack, attempt: Attempt) -> Sequence[Part]:
-        """Have the nodes freeze and upload the volumes. Each then waits for the word to prune."""
+    async def _save(self, commands: AsyncExitStack, attempt: Attempt, round: Round) -> Sequence[Part]:
+        """Have the nodes freeze and upload the volumes."""
         groups = attempt.run.groups
         attempt.dumps = {
             group[0].id: await await_dumps(self._controller, self._clock, group) for group in groups
         }
         attempt.at = self._clock.now()
-        homes = await self._controller.read(lambda view: [view.node(group[0].node_id) for group in groups])
-        if not any(node and backs_up_at_once(node) for node in homes):
+        if not await self._controller.read(lambda view: list_old_nodes(view, attempt.run)):
             merged = await self._controller.read(lambda view: merge_freezes(view, groups))
-            parts = await self._save_together(commands, attempt, list(map(Part, merged)))
+            parts = await self._save_together(commands, attempt, round, list(map(Part, merged)))
             if len(groups) == 1 or not any(isinstance(part.error, NoSpace) for part in parts):
                 return parts
             await commands.aclose()
         # One after another, the order still holds, and a node needs room for only one temporary copy.
         return [
-            part for group in groups for part in await self._save_together(commands, attempt, [Part(group)])
+            part
+            for group in groups
+            for part in await self._save_together(commands, attempt, round, [Part(group)])
         ]
 
     async def _save_together(
-        self, commands: AsyncExitStack, attempt: Attempt, parts: Sequence[Part]
+        self, commands: AsyncExitStack, attempt: Attempt, round: Round, parts: Sequence[Part]
     ) -> Sequence[Part]:
         """Return the parts that were attempted."""
         # The databases come last, so that little changes between their first copy and their freeze. What failed the
@@ -125,7 +206,7 @@ class BackupScheduler(ScheduledWork):
         retried = [part for part in parts if any(backup_failure(volume.backups) for volume in part.volumes)]
         for part in (*retried, *(part for part in reversed(parts) if part not in retried)):
             try:
-                await part.prepare(commands, self._broker, await self._request(part, attempt))
+                await self._prepare(commands, part, attempt, round)
             except PyswarmError as error:
                 part.error = error
             if isinstance(part.error, NoSpace) or attempt.is_pointless(parts):
@@ -135,13 +216,29 @@ class BackupScheduler(ScheduledWork):
                 attempt.moments = await self._controller.submit(attempt.begin_moments)
         for part in parts:
             await part.advance()  # freeze
-        for part in (*retried, *(part for part in parts if part not in retried)):
-            if attempt.is_pointless(parts):
-                return [part for part in parts if part.error or part.is_saved]
-            await part.advance()  # upload
-        return parts
 
-    async def _request(self, part: Part, attempt: Attempt) -> BackUpVolumes:
+        async def upload(parts_in_turn: Iterable[Part]) -> None:
+            for part in parts_in_turn:
+                if not attempt.is_pointless(parts):
+                    await part.advance()
+
+        await upload(retried)
+        others = (part for part in parts if part not in retried)
+        await run_all(map(upload, group_by(others, lambda part: part.volumes[0].node_id).values()))
+        return [part for part in parts if part.error or part.is_saved or not attempt.is_pointless(parts)]
+
+    async def _prepare(self, commands: AsyncExitStack, part: Part, attempt: Attempt, round: Round) -> None:
+        part.requests = await self._make_requests(part, attempt)
+        volumes = tuple(request.arguments() for request in part.requests)
+        needed = {(part.volumes[0].node_id, request.to) for request in part.requests}
+        async with nullcontext() if needed <= round.opened else round.opening:
+            await part.prepare(
+                commands, self._broker, BackUpVolumes(volumes=volumes, stepwise=True, round=round.id)
+            )
+        if not part.error:
+            round.opened |= needed
+
+    async def _make_requests(self, part: Part, attempt: Attempt) -> Sequence[BackUpVolume]:
         volumes, dumps = part.volumes, attempt.dumps_of(part)
         home = await self._controller.read(lambda view: view.node(volumes[0].node_id))
         await require_data(self._broker, home, volumes)
@@ -159,12 +256,12 @@ class BackupScheduler(ScheduledWork):
                 requested=attempt.run.is_requested,
                 series=status.series,
                 provisional=attempt.at < status.provisional_until,
+                is_new=not volume.backups.series or attempt.at < volume.backups.provisional_until,
                 expects_repository=expects_repository(view, volume, plain.to),
                 group=group_to_record(view, volume, volumes),
             )
 
-        requests = await self._controller.read(lambda view: [request(view, volume) for volume in volumes])
-        return BackUpVolumes(volumes=tuple(request.arguments() for request in requests), stepwise=True)
+        return await self._controller.read(lambda view: [request(view, volume) for volume in volumes])
 
     async def _explain(self, part: Part, attempt: Attempt) -> Reason | None:
         """Return what went wrong with a part, if anything, and record the dumps that were made."""
@@ -200,6 +297,11 @@ class BackupScheduler(ScheduledWork):
         finally:
             timer.cancel()
             release()
+
+
+def _find_prune_failure(part: Part) -> Reason | None:
+    failures = (backup_failure(volume.backups) for volume in part.volumes)
+    return next((failure for failure in failures if failure and failure.code == Code.PRUNE_FAILED), None)
 
 
 def with_repository(view: View, command: NodeCommand, unseal: Unseal, *, admin: bool = False) -> NodeCommand:

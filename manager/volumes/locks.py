@@ -46,6 +46,10 @@ class Locks:
         await self._locks[key].acquire()
         self._holders[key] = holder
 
+    def pass_on(self, keys: Iterable[str], holder: Holder) -> None:
+        """Name the work that now uses locks which the caller holds."""
+        self._holders.update(dict.fromkeys(keys, holder))
+
     def release(self, key: str) -> None:
         del self._holders[key]
         self._locks[key].release()

@@ -4,9 +4,10 @@ from __future__ import annotations
 
 import asyncio
 from abc import ABC, abstractmethod
-from collections.abc import AsyncGenerator, Callable, Coroutine, Mapping, Sequence
+from collections.abc import AsyncGenerator, Callable, Coroutine, Iterable, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager, AsyncExitStack, asynccontextmanager, suppress
 from dataclasses import dataclass, field, replace
+from functools import partial
 
 from manager.core.broker import LogBroker
 from manager.core.controller import Controller
@@ -65,7 +66,7 @@ class VolumeWork:
 
     def _start(
         self, group: asyncio.TaskGroup, volumes: Sequence[Volume], work: Coroutine[None, None, None]
-    ) -> None:
+    ) -> asyncio.Task[None]:
         """Start `work` and mark the volumes as busy until it ends, even if it is cancelled before it begins."""
 
         def ended(_: object) -> None:
@@ -76,9 +77,16 @@ class VolumeWork:
         task = group.create_task(work)
         self._working.update((volume.id, task) for volume in volumes)
         task.add_done_callback(ended)
+        return task
 
     def _idle(self, volumes: Sequence[Volume]) -> bool:
         return not any(volume.id in self._working for volume in volumes)
+
+    def _find_holder(self, volumes: Sequence[Volume], repositories: Iterable[str]) -> Holder | None:
+        """Return the work that keeps these volumes from their repositories."""
+        # With a free repository, a backup waits for its turn. The oldest of the others has one.
+        holders = (*self._locks.list_holders(repositories), *self._locks.list_backups())
+        return next((holder for holder in holders if holder.volume not in volumes), None)
 
     @asynccontextmanager
     async def _queued(
@@ -88,15 +96,9 @@ class VolumeWork:
         *locks: AbstractAsyncContextManager[object],
     ) -> AsyncGenerator[None]:
         """Hold the locks. Until all are acquired, the volumes count as waiting for other work on the repositories."""
-
-        def find_holder() -> Holder | None:
-            # With a free repository, a backup waits for its turn. The oldest of the others has one.
-            holders = (*self._locks.list_holders(repositories), *self._locks.list_backups())
-            return next((holder for holder in holders if holder.volume not in volumes), None)
-
         names = [volume.spec.name for volume in volumes]
         async with AsyncExitStack() as stack:
-            self._waiting.update(dict.fromkeys(names, find_holder))
+            self._waiting.update(dict.fromkeys(names, partial(self._find_holder, volumes, repositories)))
             try:
                 for lock in locks:
                     await stack.enter_async_context(lock)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
-from contextlib import aclosing
+from contextlib import aclosing, suppress
 from dataclasses import asdict, dataclass
 from functools import partial
 from typing import Any
@@ -14,7 +14,7 @@ from node_agent.commands.databases import BackupDumps, DatabaseCommands
 from node_agent.task_storage.storage import Storage
 from node_agent.threads import in_thread
 from node_agent.volumes import checkpoints, disk
-from node_agent.volumes.backup import BackupJob, Pace
+from node_agent.volumes.backup import BackupJob, Pace, Retention
 from node_agent.volumes.copy import TAR
 from node_agent.volumes.freeze import FreezeHooks
 from node_agent.volumes.moves import VolumeMoves
@@ -28,6 +28,7 @@ from pyswarm.objects import Task
 from pyswarm.plumbing.clock import SystemClock, rfc3339
 from pyswarm.plumbing.concurrency import unbroken
 from pyswarm.restic.repository import Repository, check_repository, is_missing
+from pyswarm.rules.backups.series import same_writer
 from pyswarm.rules.tasks.states import running
 from pyswarm.rules.volumes.generations import from_json
 
@@ -68,6 +69,7 @@ class VolumeCommands:
             **on(ask.LoadVolume, self._load),
             **on(ask.BackUpVolume, self._back_up),
             **on(ask.BackUpVolumes, self._back_up_group),
+            **on(ask.PruneBackups, self._prune_backups),
             **on(ask.ListBackups, self._list_backups),
             **on(ask.TransferProgress, self._progress),
             **on(ask.VerifyBackup, self._verify),
@@ -241,6 +243,7 @@ class VolumeCommands:
             BackupJob(
                 repository=_repository_of(volume, volume.name),
                 data=await in_thread(self._moves.data, volume.name),
+                round=request.round,
                 keep=volume.keep,
                 provisional=volume.provisional,
                 expects_repository=volume.expects_repository,
@@ -261,20 +264,33 @@ class VolumeCommands:
         pace = Pace(exchange if request.stepwise else None)
         with self._moves.backups.metering(*(volume.name for volume in volumes)) as meter:
             snapshots = await self._moves.backups.save(jobs, freeze, meter, pace)
-        done: ask.GroupBackedUp = {
+        errors: Mapping[str, str] = {}
+        # Prune last: the previous backups must stay until all volumes have a newer one. They have the last good dumps.
+        if not request.stepwise and not dumps.errors:
+            errors = (await self._moves.backups.prune(jobs))["errors"]
+        new = [job for job, volume in zip(jobs, volumes, strict=True) if volume.is_new]
+        return {
             "snapshots": snapshots,
             "freeze": sum(freezes),
-            "prune_error": "",
+            "prune_error": next(iter(errors.values()), ""),
             "dump_errors": dumps.errors,
+            "without_predecessor": [job.repository.volume for job in new if await self._is_first(job)],
         }
-        await pace.report(done)
-        await pace.wait()
-        try:  # Prune last: the previous backups must stay until all volumes have a newer one.
-            if not dumps.errors:  # the older backups have the last good dumps
-                done["remaining"] = await self._moves.backups.prune(*jobs, pace=pace)
-        except Invalid as error:
-            done["prune_error"] = str(error)
-        return done
+
+    async def _is_first(self, job: BackupJob) -> bool:
+        with suppress(Invalid):  # the backup is good all the same
+            backups = await self._moves.backups.list_in_round(job)
+            return all(same_writer(backup["series"], job.repository.series) for backup in backups)
+        return False
+
+    async def _prune_backups(self, request: ask.PruneBackups, exchange: Exchange) -> ask.BackupsPruned:
+        def read_retention(arguments: str) -> Retention:
+            volume = ask.read(ask.BackUpVolume, arguments)
+            repository = _repository_of(volume, volume.name)
+            return Retention(repository=repository, keep=volume.keep, log_retention=volume.log_retention)
+
+        groups = [list(map(read_retention, group)) for group in request.groups]
+        return await self._moves.backups.prune(*groups, pace=Pace(exchange))
 
     async def _list_backups(self, request: ask.ListBackups, exchange: Exchange) -> Sequence[ask.Backup]:
         repository = _repository_of(request, request.name)

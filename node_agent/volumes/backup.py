@@ -10,9 +10,9 @@ from __future__ import annotations
 import asyncio
 import json
 import re
-from collections.abc import AsyncGenerator, Awaitable, Callable, Generator, Mapping, Sequence
+from collections.abc import AsyncGenerator, Awaitable, Callable, Generator, Iterable, Mapping, Sequence
 from contextlib import AsyncExitStack, aclosing, asynccontextmanager, contextmanager
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime
 from pathlib import Path, PurePosixPath
 from typing import Any
@@ -24,7 +24,7 @@ from node_agent.volumes.copy import MIRROR, Freeze, VolumeSender, mirror
 from node_agent.volumes.programs import shell
 from node_agent.volumes.store import remove_tree
 from node_agent.volumes.trash import Trash
-from pyswarm.api.node_commands import Backup, Extracted, Transfer, Verified
+from pyswarm.api.node_commands import Backup, BackupsPruned, Extracted, Transfer, Verified
 from pyswarm.docker.time_parsing import parse_rfc3339
 from pyswarm.errors import Invalid, NotFound
 from pyswarm.plumbing.clock import RandomIds
@@ -50,6 +50,7 @@ from pyswarm.rules.volumes.backup_rules import choose_backup
 
 DUMPS = "dumps"
 """The directory beside a backup's `MIRROR` that has its database dumps, each under its service's name."""
+_HOST = ("--host", "pyswarm")
 _FULL_ID = re.compile("[0-9a-f]{64}")
 _SERIES = "pyswarm:series="
 """Prefix of the restic tag that holds a backup's series. The series identifies the volume that was backed up, which
@@ -81,13 +82,29 @@ cd "$1"
 """A script that prints a checksum of all names, types, owners, modes, link targets and file contents in a directory."""
 
 
+_Entry = Mapping[str, Any]  # Any: restic's JSON
+_Listing = Mapping[str, Sequence[_Entry]]
+"""A repository's snapshots of volumes, under each of their tags."""
+_Access = tuple[str, str]
+"""A repository's location and secret."""
+
+
 @dataclass(frozen=True, slots=True, kw_only=True)
-class BackupJob:
-    """The settings for backing up one volume. Volumes that are backed up together each have their own job."""
+class Retention:
+    """The settings for pruning one volume's backups."""
 
     repository: Repository
-    data: Path
     keep: Mapping[str, str] = field(default_factory=dict[str, str])
+    log_retention: float = 0.0
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class BackupJob(Retention):
+    """The settings for backing up one volume. Volumes that are backed up together each have their own job."""
+
+    data: Path
+    round: str = ""
+    """See `BackUpVolumes.round`. Without an id, each call of `save` is a round."""
     provisional: bool = False
     """Whether to mark this backup so that a restore of `latest` skips it. The mark is set only if the repository has
     backups of an earlier volume with the same name.
@@ -102,7 +119,18 @@ class BackupJob:
     write_dumps: Callable[[Path, Meter], Awaitable[None]] | None = None
     """Fills a directory with the backup's database dumps."""
     log_mark: str = ""
-    log_retention: float = 0.0
+
+
+_ListedGroup = Sequence[tuple[Retention, Sequence[Snapshot]]]
+"""The volumes of a group, each with the backups of its own series."""
+
+
+@dataclass(slots=True)
+class _Opened:
+    """A repository that this node has unlocked and checked in a round."""
+
+    round: str
+    listing: _Listing | None = None
 
 
 class Pace:
@@ -131,6 +159,7 @@ class VolumeBackups:
         self._root = root
         self._trash = trash
         self._meters: dict[str, Meter] = {}
+        self._opened: dict[_Access, _Opened] = {}
 
     def progress(self, name: str) -> Transfer | None:
         return meter.read() if (meter := self._meters.get(name)) else None
@@ -152,6 +181,8 @@ class VolumeBackups:
 
         The backups get the same timestamp, which identifies them as a group.
         """
+        round = RandomIds().new_id()
+        jobs = [replace(job, round=job.round or round) for job in jobs]
         meter, pace, timestamp = meter or Meter(), pace or Pace(), datetime.now(UTC)
 
         @asynccontextmanager
@@ -167,15 +198,7 @@ class VolumeBackups:
 
         async with self._scratch(len(jobs)) as directories:
             for job in jobs:
-                # Fail before pausing containers if the repository is unreachable.
-                await prepare_repository(
-                    job.repository,
-                    expected=job.expects_repository,
-                    cache=self._root.parent / "restic",
-                    command="pyswarm backup --new-repository"
-                    if job.shared
-                    else f"pyswarm volume backup --new-repository {job.repository.volume}",
-                )
+                await self._open(job)  # fail before pausing containers if the repository is unreachable
             for job, directory in zip(jobs, directories, strict=True):
                 if job.write_dumps:
                     await in_thread((directory / DUMPS).mkdir)
@@ -184,10 +207,40 @@ class VolumeBackups:
                 [(job.data, each) for job, each in zip(jobs, directories, strict=True)], paced_freeze
             )
             await pace.wait()
-            return [
-                await self._upload(job, each, timestamp, meter)
-                for job, each in zip(jobs, directories, strict=True)
-            ]
+            try:
+                return [
+                    await self._upload(job, each, timestamp, meter)
+                    for job, each in zip(jobs, directories, strict=True)
+                ]
+            except BaseException:  # the repository may be gone or damaged, or have a stale lock
+                self._close(jobs)
+                raise
+
+    async def _open(self, job: BackupJob) -> _Opened:
+        """Unlock and check the repository, or create it, unless the job's round has done so."""
+        opened = self._opened.get(_access(job.repository))
+        if opened is None or opened.round != job.round:
+            await prepare_repository(
+                job.repository,
+                expected=job.expects_repository,
+                cache=self._root.parent / "restic",
+                command="pyswarm backup --new-repository"
+                if job.shared
+                else f"pyswarm volume backup --new-repository {job.repository.volume}",
+            )
+            opened = self._opened[_access(job.repository)] = _Opened(job.round)
+        return opened
+
+    def _close(self, volumes: Iterable[Retention]) -> None:
+        for volume in volumes:
+            self._opened.pop(_access(volume.repository), None)
+
+    async def list_in_round(self, job: BackupJob) -> Sequence[Backup]:
+        """Like `list`, but the backups that were made in the job's round may be missing."""
+        opened = await self._open(job)
+        if opened.listing is None:
+            opened.listing = await self._list_snapshots(job.repository)
+        return _select_visible(opened.listing, job.repository)
 
     async def _mirror(self, volumes: Sequence[tuple[Path, Path]], freeze: Freeze) -> None:
         if not await asyncio.to_thread(disk.has_reflinks, self._root):
@@ -210,14 +263,15 @@ class VolumeBackups:
             tags += ["--tag", _MEMBER + member]
         if job.requested:
             tags += ["--tag", REQUESTED_TAG]
-        if job.provisional and _has_predecessor(await self.list(repository), repository.series):
+        if job.provisional and _has_predecessor(await self.list_in_round(job), repository.series):
             tags += ["--tag", _PROVISIONAL]
         # --force reads every file: a write through mmap can leave both size and mtime unchanged.
         options = (
             "--json",
             "--force",
             f"--time={timestamp:%Y-%m-%d %H:%M:%S.%f}",
-            *_selection(repository.volume, [repository.series]),
+            *_HOST,
+            f"--tag={repository.volume},{_SERIES}{repository.series}",
             *tags,
         )
         meter.phase = "uploading"
@@ -225,43 +279,63 @@ class VolumeBackups:
         output = await self._run(repository, directory, "backup", *options, *paths, meter=meter)
         return str(json.loads(output.strip().splitlines()[-1])["snapshot_id"])
 
-    async def prune(self, *jobs: BackupJob, pace: Pace | None = None) -> Mapping[str, Sequence[str]]:
-        """Delete the expired backups of a group's volumes, except those that the leader spares through `pace`. Returns
-        the ids that remain, by volume. Raises Invalid.
+    async def prune(self, *groups: Sequence[Retention], pace: Pace | None = None) -> BackupsPruned:
+        """Delete the groups' expired backups, except those that the leader spares through `pace`. restic lists and
+        prunes each repository once, and a failure there concerns only the groups that need it.
 
-        A moment that one volume keeps is kept for all, because they are restored together. Backups of other volumes
-        with the same names are not touched.
+        A moment that one volume keeps is kept for its whole group, because they are restored together. Backups of other
+        volumes with the same names are not touched.
         """
-        if not any(job.keep for job in jobs):
-            return {}
+        self._close(volume for group in groups for volume in group)
         pace, now = pace or Pace(), datetime.now(UTC).timestamp()
-        listed = [(job, await self._list_own(job.repository)) for job in jobs]
-        kept = {time for job, snapshots in listed for time in select_kept_times(snapshots, job.keep, now)}
-        for job, snapshots in listed:
-            kept |= select_log_bases(snapshots, job.log_retention, now)
+        listed, errors = await self._list_series([g for g in groups if any(volume.keep for volume in g)])
+        kept = [_select_kept(group, now) for group in listed]
+        wanted = _list_kept(listed, kept)
+        await pace.report({"wanted": wanted})
+        spared = {id[:8] for id in await pace.wait()}  # the leader has short ids
+        expired: dict[_Access, list[tuple[Repository, str]]] = {}
+        for group, times in zip(listed, kept, strict=True):
+            times.update(s.time for _, snapshots in group for s in snapshots if s.id[:8] in spared)
+            for volume, snapshots in group:
+                for snapshot in (s for s in snapshots if s.time not in times):
+                    expired.setdefault(_access(volume.repository), []).append(
+                        (volume.repository, snapshot.id)
+                    )
+        for entries in expired.values():
+            try:
+                await self._run(entries[0][0], self._root, *forget_arguments([id for _, id in entries]))
+            except Invalid as error:
+                errors |= {repository.volume: str(error) for repository, _ in entries}
+        remaining = {name: ids for name, ids in _list_kept(listed, kept).items() if name not in errors}
+        return {"wanted": wanted, "remaining": remaining, "errors": errors}
 
-        def list_kept() -> Mapping[str, Sequence[str]]:
-            return {job.repository.volume: [s.id for s in own if s.time in kept] for job, own in listed}
+    async def _list_series(
+        self, groups: Sequence[Sequence[Retention]]
+    ) -> tuple[Sequence[_ListedGroup], dict[str, str]]:
+        """Return the groups with their own backups, and by a volume's name why its group is not among them."""
+        listings, failures = dict[_Access, _Listing](), dict[_Access, str]()
+        for access, repository in {_access(v.repository): v.repository for g in groups for v in g}.items():
+            try:
+                listings[access] = await self._list_snapshots(repository)
+            except Invalid as error:
+                failures[access] = str(error)
+        listed, errors = list[_ListedGroup](), dict[str, str]()
+        for group in groups:
+            if cause := next(filter(None, (failures.get(_access(v.repository)) for v in group)), ""):
+                errors |= {volume.repository.volume: cause for volume in group}
+            else:
+                listed.append(
+                    [(v, _select_own(listings[_access(v.repository)], v.repository)) for v in group]
+                )
+        return listed, errors
 
-        await pace.report({"wanted": list_kept()})
-        spared = tuple(await pace.wait())
-        kept.update(s.time for _, snapshots in listed for s in snapshots if s.id.startswith(spared))
-        errors: list[Invalid] = []
-        for job, snapshots in listed:
-            if expired := [snapshot.id for snapshot in snapshots if snapshot.time not in kept]:
-                try:
-                    await self._run(job.repository, self._root, *forget_arguments(expired))
-                except Invalid as error:  # the next volume may have another destination
-                    errors.append(error)
-        if errors:
-            raise errors[0]
-        return list_kept()
-
-    async def _list_own(self, repository: Repository) -> Sequence[Snapshot]:
-        chosen = _selection(repository.volume, own_ids(repository.series))
-        output = await self._run(repository, Path("/"), "snapshots", "--no-lock", "--json", *chosen)
-        entries: Sequence[Mapping[str, Any]] = json.loads(output or "[]") or ()
-        return [Snapshot.parse(entry) for entry in entries]
+    async def _list_snapshots(self, repository: Repository, *selection: str) -> _Listing:
+        arguments = ("snapshots", "--no-lock", "--json", *_HOST, *selection)
+        listing: dict[str, list[_Entry]] = {}
+        for entry in json.loads(await self._run(repository, Path("/"), *arguments) or "[]") or ():
+            for tag in set(entry.get("tags") or ()):
+                listing.setdefault(tag, []).append(entry)
+        return listing
 
     async def archive(self, volumes: Mapping[str, Path], freeze: Freeze) -> AsyncGenerator[tuple[str, bytes]]:
         """Yield a tar archive of each volume in turn, all from one snapshot, as (volume name, chunk) pairs."""
@@ -403,11 +477,7 @@ class VolumeBackups:
     async def list(self, repository: Repository) -> Sequence[Backup]:
         """Return the backups of the volume named `repository.volume`, oldest first. They include the backups of any
         earlier volume that had the same name, unless it was outside this volume's stack."""
-        chosen = ("--host", "pyswarm", "--tag", repository.volume)
-        output = await self._run(repository, Path("/"), "snapshots", "--no-lock", "--json", *chosen)
-        snapshots: Sequence[Mapping[str, Any]] = json.loads(output or "[]") or ()
-        visible = (snapshot for snapshot in snapshots if _is_visible(snapshot, repository))
-        return sorted(map(_backup, visible), key=lambda backup: backup["time"])
+        return _select_visible(await self._list_snapshots(repository, "--tag", repository.volume), repository)
 
     @asynccontextmanager
     async def _scratch(self, count: int) -> AsyncGenerator[Sequence[Path]]:
@@ -443,8 +513,35 @@ def _is_visible(snapshot: Mapping[str, Any], repository: Repository) -> bool:
     return bool(series) and (same_writer(own, series) or descends_from(own, series))
 
 
-def _selection(volume: str, series: Sequence[str]) -> tuple[str, ...]:
-    return ("--host", "pyswarm", *(f"--tag={volume},{_SERIES}{id}" for id in series))
+def _access(repository: Repository) -> _Access:
+    return repository.to, repository.secret
+
+
+def _select_visible(listing: _Listing, repository: Repository) -> Sequence[Backup]:
+    visible = (entry for entry in listing.get(repository.volume, ()) if _is_visible(entry, repository))
+    return sorted(map(_backup, visible), key=lambda backup: backup["time"])
+
+
+def _select_own(listing: _Listing, repository: Repository) -> Sequence[Snapshot]:
+    tags = {_SERIES + id for id in own_ids(repository.series)}
+    return [Snapshot.parse(e) for e in listing.get(repository.volume, ()) if not tags.isdisjoint(e["tags"])]
+
+
+def _select_kept(group: _ListedGroup, now: float) -> set[float]:
+    """Return the times of the moments that any of the group's volumes keeps."""
+    kept: set[float] = set()
+    for volume, snapshots in group:
+        kept |= select_kept_times(snapshots, volume.keep, now)
+        kept |= select_log_bases(snapshots, volume.log_retention, now)
+    return kept
+
+
+def _list_kept(groups: Sequence[_ListedGroup], kept: Sequence[set[float]]) -> Mapping[str, Sequence[str]]:
+    return {
+        volume.repository.volume: [snapshot.id for snapshot in snapshots if snapshot.time in times]
+        for group, times in zip(groups, kept, strict=True)
+        for volume, snapshots in group
+    }
 
 
 def _has_predecessor(backups: Sequence[Backup], series: str) -> bool:

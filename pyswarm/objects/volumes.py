@@ -177,6 +177,8 @@ class VolumeBackups(Message):
     """The id of a backup that has later writes than the replica from which the last failover started."""
     tried_history: str = ""
     """The history of its database's log for which the last attempt was to be a base copy."""
+    has_no_predecessor: bool = False
+    """Whether the last backup was that of a new volume, and found no backup of another volume with this name."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

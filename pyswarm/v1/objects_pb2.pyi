@@ -2397,7 +2397,7 @@ class OtherData(_message.Message):
     def __init__(self, node_id: _Optional[str] = ..., is_newer: _Optional[bool] = ..., kept_in: _Optional[str] = ..., went_back_to: _Optional[float] = ...) -> None: ...
 
 class VolumeBackups(_message.Message):
-    __slots__ = ("at", "snapshot", "asked", "tried", "trouble", "reason", "series", "provisional_until", "freeze", "destination", "new_repository", "generation", "tried_generation", "ahead_of_failover", "tried_history")
+    __slots__ = ("at", "snapshot", "asked", "tried", "trouble", "reason", "series", "provisional_until", "freeze", "destination", "new_repository", "generation", "tried_generation", "ahead_of_failover", "tried_history", "has_no_predecessor")
     AT_FIELD_NUMBER: _ClassVar[int]
     SNAPSHOT_FIELD_NUMBER: _ClassVar[int]
     ASKED_FIELD_NUMBER: _ClassVar[int]
@@ -2413,6 +2413,7 @@ class VolumeBackups(_message.Message):
     TRIED_GENERATION_FIELD_NUMBER: _ClassVar[int]
     AHEAD_OF_FAILOVER_FIELD_NUMBER: _ClassVar[int]
     TRIED_HISTORY_FIELD_NUMBER: _ClassVar[int]
+    HAS_NO_PREDECESSOR_FIELD_NUMBER: _ClassVar[int]
     at: float
     snapshot: str
     asked: float
@@ -2428,7 +2429,8 @@ class VolumeBackups(_message.Message):
     tried_generation: str
     ahead_of_failover: str
     tried_history: str
-    def __init__(self, at: _Optional[float] = ..., snapshot: _Optional[str] = ..., asked: _Optional[float] = ..., tried: _Optional[float] = ..., trouble: _Optional[str] = ..., reason: _Optional[_Union[Reason, _Mapping]] = ..., series: _Optional[str] = ..., provisional_until: _Optional[float] = ..., freeze: _Optional[float] = ..., destination: _Optional[str] = ..., new_repository: _Optional[bool] = ..., generation: _Optional[str] = ..., tried_generation: _Optional[str] = ..., ahead_of_failover: _Optional[str] = ..., tried_history: _Optional[str] = ...) -> None: ...
+    has_no_predecessor: bool
+    def __init__(self, at: _Optional[float] = ..., snapshot: _Optional[str] = ..., asked: _Optional[float] = ..., tried: _Optional[float] = ..., trouble: _Optional[str] = ..., reason: _Optional[_Union[Reason, _Mapping]] = ..., series: _Optional[str] = ..., provisional_until: _Optional[float] = ..., freeze: _Optional[float] = ..., destination: _Optional[str] = ..., new_repository: _Optional[bool] = ..., generation: _Optional[str] = ..., tried_generation: _Optional[str] = ..., ahead_of_failover: _Optional[str] = ..., tried_history: _Optional[str] = ..., has_no_predecessor: _Optional[bool] = ...) -> None: ...
 
 class LogState(_message.Message):
     __slots__ = ("history", "since", "generation", "epoch", "destination", "position", "at", "is_flowing", "gap_from", "reason")

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import os
+import re
 from contextlib import nullcontext
 from dataclasses import replace
 
@@ -99,9 +100,9 @@ async def test_a_refused_deletion_ends_pruning_at_once(server, job, tmp_path):
     for _ in range(2):
         await backups.save([job], nullcontext)
     before = set(server.objects)
-    with pytest.raises(Invalid, match=r"^the destination refuses deletions: [^;]*403[^;]*$"):
-        async with asyncio.timeout(30):
-            await backups.prune(replace(job, keep={"last": "1"}))
+    async with asyncio.timeout(30):
+        pruned = await backups.prune([replace(job, keep={"last": "1"})])
+    assert re.fullmatch(r"the destination refuses deletions: [^;]*403[^;]*", pruned["errors"]["data"])
     assert set(server.objects) == before
 
 

@@ -43,7 +43,7 @@ async def test_a_volume_has_its_own_series_in_a_repository_that_must_stay(tmp_pa
     await save("A")
     await save("A/x", expects_repository=True)
     assert await backups.load(original, "latest", tmp_path / "back") == "A"
-    await backups.prune(await save("A+x"))
+    await backups.prune([await save("A+x")])
     await save("A", provisional=True)
     listed = await backups.list(original)
     assert [(each["series"], each["provisional"]) for each in listed] == [

@@ -66,7 +66,7 @@ class Restic:
         repository = replace(self.repository, series=volume)
         job = BackupJob(repository=repository, data=self.data, keep={"last": "1"}, expects_repository=True)
         await self.agent.save([job], nullcontext)
-        await self.agent.prune(job)
+        assert not (await self.agent.prune([job]))["errors"]
         listed = await run_restic(repository, self.key.parent, self.data, "snapshots", "--json")
         return {snapshot["id"] for snapshot in json.loads(listed)}
 

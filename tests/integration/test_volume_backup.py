@@ -31,7 +31,7 @@ async def _save(backups, repository, data, still, keep, provisional=False) -> st
         repository=repository, data=data, keep=keep, provisional=provisional, expects_repository=False
     )
     (snapshot,) = await backups.save([job], still)
-    await backups.prune(job)
+    assert not (await backups.prune([job]))["errors"]
     return snapshot
 
 
@@ -211,6 +211,6 @@ async def test_a_group_keeps_the_same_moments_and_a_requested_backup_displaces_n
     with_wal, _ = await backups.save([rows, wal], nullcontext)
     (scheduled,) = await backups.save([rows], nullcontext)
     (requested,) = await backups.save([replace(rows, requested=True)], nullcontext)
-    await backups.prune(rows, wal)
+    await backups.prune([rows, wal])
     kept = [backup["id"][:8] for backup in await backups.list(repository)]
     assert kept == [with_wal[:8], scheduled[:8], requested[:8]]

@@ -50,6 +50,8 @@ class BackUpVolume(NodeRequest[BackedUp]):
     """Makes the backup a base copy of a database's log. See `pyswarm.rules.backups.retention.LogMark`."""
     log_retention: float = 0.0
     """Seconds for which the base copies that the log needs are kept, whatever `keep` says."""
+    is_new: bool = False
+    """Find out whether another volume of this name has backups. See `GroupBackedUp.without_predecessor`."""
 
 
 class GroupBackedUp(TypedDict):
@@ -63,10 +65,8 @@ class GroupBackedUp(TypedDict):
     """By a service's name, why its dump is missing. No old backup was removed then."""
     at: NotRequired[float]
     """The Unix time at which the freeze ended."""
-    wanted: NotRequired[Mapping[str, Sequence[str]]]
-    """Before pruning: by a volume's name, the ids of the backups that its settings keep."""
-    remaining: NotRequired[Mapping[str, Sequence[str]]]
-    """After pruning: by a volume's name, the ids of all backups in its series."""
+    without_predecessor: NotRequired[Sequence[str]]
+    """The names of the new volumes whose repositories have no backups of another volume with that name."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -77,8 +77,30 @@ class BackUpVolumes(NodeRequest[GroupBackedUp]):
     volumes: tuple[str, ...]
     """One entry per volume: the arguments of a `BackUpVolume` command, as JSON."""
     stepwise: bool = False
-    """Before freezing, uploading, listing and deleting, send the known part of the result as JSON, and wait for a
-    message. Each is a JSON list, and the last has the ids of further backups to keep."""
+    """Before freezing and before uploading, send the known part of the result as JSON, and wait for a message. Leave
+    the pruning to `PruneBackups`."""
+    round: str = ""
+    """The commands with the same id share one unlocking, check and listing of each repository."""
+
+
+class BackupsPruned(TypedDict):
+    """Each field is by a volume's name."""
+
+    wanted: Mapping[str, Sequence[str]]
+    """The ids of the backups that its settings keep."""
+    remaining: Mapping[str, Sequence[str]]
+    """The ids of all backups in its series afterwards."""
+    errors: Mapping[str, str]
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class PruneBackups(NodeRequest[BackupsPruned]):
+    """Delete expired backups. First send `wanted` as JSON, and wait for a JSON list with the ids of further backups to
+    keep."""
+
+    verb = "volume.backup-prune"
+    groups: tuple[Sequence[str], ...]
+    """Each has the `volumes` of a `BackUpVolumes` command."""
 
 
 class Backup(TypedDict):

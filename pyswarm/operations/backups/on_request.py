@@ -3,16 +3,16 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from itertools import takewhile
 from typing import TYPE_CHECKING
 
 from pyswarm.api.node_commands import ListBackups
-from pyswarm.errors import Conflict, PyswarmError
+from pyswarm.errors import Conflict, NotFound, PyswarmError
 from pyswarm.identity.stack_names import stack_of
-from pyswarm.objects import ImageBackup, Volume
+from pyswarm.objects import ImageBackup, Node, NodeState, Volume
 from pyswarm.operations.backups import events
 from pyswarm.operations.backups.events import Notice, OnEvent
 from pyswarm.operations.backups.progress import follow_group
@@ -64,9 +64,18 @@ async def back_up_volume(
     volume = await client.back_up(
         volume, take_over=take_over, new_repository=new_repository, whole_stack=whole_stack
     )
-    requested = volume.backups.asked
+    return await _await_backup(client, volume, on_event)
+
+
+async def _await_backup(
+    client: Client, volume: Volume, on_event: OnEvent, *checks: Callable[[Client, Volume], Awaitable[None]]
+) -> Volume:
+    """Wait for the backup that the volume's record asks for. Meanwhile, `checks` may end the wait with an error."""
+    requested, volume = volume.backups.asked, await client.get(Volume, volume.id)
     async with run_concurrently(follow_group(client, [volume], on_event)):
         while volume.backups.tried < requested:
+            for check in checks:
+                await check(client, volume)
             await client.wait_for_change(("type", "volume"))
             volume = await client.get(Volume, volume.id)
     failure = backup_failure(volume.backups)
@@ -75,6 +84,14 @@ async def back_up_volume(
     elif failure is not None:
         raise Conflict(f"volume {volume.spec.name} was not backed up: {failure.text}")
     return volume
+
+
+async def _require_backups(client: Client, volume: Volume) -> None:
+    """Raise Conflict if a backup that waits for its turn cannot get one."""
+    if backup_settings(volume, (await client.cluster()).spec) is None:
+        raise Conflict(f"volume {volume.spec.name} was not backed up: its backups were turned off")
+    if not volume.node_id or (await client.get(Node, volume.node_id)).status.state == NodeState.DOWN:
+        raise Conflict(f"volume {volume.spec.name} was not backed up: no reachable node has its data")
 
 
 async def back_up_cluster(
@@ -113,52 +130,73 @@ async def back_up_cluster(
 async def _back_up_volumes(
     client: Client, cluster: ClusterSpec, clock: Clock, on_event: OnEvent
 ) -> tuple[list[Volume], list[str]]:
-    """Back up one stack after another, and return the saved volumes and the failures."""
+    """Ask for every stack's backup before waiting for any, so that they share a round. Return the saved volumes and
+    the failures."""
     pending = {
         volume.id: volume
         for volume in sorted(await client.volumes(), key=lambda volume: volume.spec.name)
         if volume.node_id and backup_settings(volume, cluster) is not None
     }
     saved, failures = list[Volume](), list[str]()
-    while pending:
-        first = pending.pop(next(iter(pending)))
-        error = None
-        try:
-            await back_up_volume(client, first, on_event, whole_stack=True)
-        except PyswarmError as failure:
-            error = failure
-        volumes = {volume.id: volume for volume in await client.volumes()}
-        after = volumes.get(first.id, first)
+
+    async def conclude(first: Volume, related: Sequence[Volume], error: PyswarmError | None) -> None:
+        """Report on a request, and on the related volumes that it has covered."""
+        before = {volume.id: volume for volume in (first, *related)}
+        after, *current = [await _read_again(client, volume) for volume in before.values()]
         was_tried = after.backups.tried > first.backups.tried
-        others = [v for v in volumes.values() if was_tried and v.id in pending and _same_run(v, after)]
+        # The volumes of one run have the same time for their attempts.
+        others = [
+            v for v in current if was_tried and v.id in pending and v.backups.tried == after.backups.tried
+        ]
         done = [volume for volume in ([] if error else [after]) + others if _was_saved(volume)]
+        alike = await _failed_with(client, after, others, list(pending.values())) if error else []
         if error:
-            alike = await _failed_with(
-                client, after, others, [v for v in volumes.values() if v.id in pending]
-            )
             names = ", ".join(map(display_name, alike))
             failures.append(f"{error}. The same applies to {names}" if alike else str(error))
-        else:
-            alike = []
-        failures += (
+        failures.extend(
             f"volume {volume.spec.name} was not backed up: {backup_failure(volume.backups)}"
             for volume in others
             if volume not in (*done, *alike)
         )
         if done:
-            saved += done
+            saved.extend(done)
             on_event(events.VolumesBackedUp(tuple(done)))
         for volume in done:
-            await _warn_of_predecessor(client, pending.get(volume.id, first), clock.now(), on_event)
+            if not volume.backups.has_no_predecessor:
+                await _warn_of_predecessor(client, before[volume.id], clock.now(), on_event)
         for volume in (*others, *alike):
             pending.pop(volume.id, None)
+
+    while pending:  # again for the volumes that no request has covered
+        requests: list[tuple[Volume, Sequence[Volume], Volume]] = []
+        for first, *related in group_by(pending.values(), _find_run_key).values():
+            if pending.pop(first.id, None):
+                try:
+                    requests.append((first, related, await client.back_up(first, whole_stack=True)))
+                except PyswarmError as error:
+                    await conclude(first, related, error)
+        for first, related, asked in requests:
+            failure = None
+            try:
+                await _await_backup(client, asked, on_event, _require_backups)
+            except PyswarmError as error:
+                failure = error
+            await conclude(first, related, failure)
     return saved, failures
 
 
-def _same_run(volume: Volume, other: Volume) -> bool:
-    """Return whether the leader last backed these volumes up together, which gives their attempts the same time."""
-    is_related = volume.node_id == other.node_id or stack_of(volume) == stack_of(other) != ""
-    return is_related and volume.backups.tried == other.backups.tried
+def _find_run_key(volume: Volume) -> tuple[str, ...]:
+    """Return what the volumes that one request probably covers have in common."""
+    if stack := stack_of(volume):
+        return (stack,)
+    services = ((volume.node_id, each.service, each.replica) for each in volume.memberships)
+    return min(services, default=("", volume.id))
+
+
+async def _read_again(client: Client, volume: Volume) -> Volume:
+    with suppress(NotFound):
+        return await client.get(Volume, volume.id)
+    return volume
 
 
 def _was_saved(volume: Volume) -> bool:

@@ -284,6 +284,10 @@ class VolumeCommands:
         ids = [self._back_up(**json.loads(volume)) for volume in volumes]
         return {"snapshots": ids, "freeze": 0.1, "prune_error": "", "at": VirtualClock().now()}
 
+    def backup_prune(self, groups):
+        """Simulated repositories keep every backup."""
+        return {"wanted": {}, "remaining": {}, "errors": {}}
+
     def _back_up(self, name, to, series="", provisional=False, group=(), **_) -> str:
         self._snapshots(name, to)
         snapshots, rows = self._storage.snapshots, self.disk.get(name, ())

@@ -235,7 +235,7 @@ ADMIN_VERBS = """
     logs.forget
     node.doctor node.judge node.probe node.program node.reboot node.repair node.settings node.take node.upgrade
     path.copy path.digest path.probe path.waive-disk preview.forget task.commit task.gone
-    volume.trash-removed
+    volume.trash-removed volume.backup-prune
     volume.backup volume.backup-group volume.digest volume.discard volume.keep-replica volume.load volume.measure
     volume.receive volume.restore volume.save volume.send volume.settle volume.settle-group volume.snapshot
     volume.checkpoint volume.clone volume.space log.ls log.release log.ship

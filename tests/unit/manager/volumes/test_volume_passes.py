@@ -6,6 +6,7 @@ import asyncio
 from collections.abc import AsyncIterator, Sequence
 from contextlib import nullcontext
 from dataclasses import replace
+from unittest.mock import AsyncMock
 
 import pytest
 
@@ -219,6 +220,57 @@ async def test_backups_to_the_same_place_take_turns() -> None:
         for _ in "abc":
             await made.acquire()
     assert most == 1
+
+
+@pytest.mark.parametrize("is_one_stack", [False, True])
+async def test_nodes_upload_at_the_same_time(monkeypatch, is_one_stack) -> None:
+    keeper, controller, _ = _assemble(BackupScheduler)
+    uploading = asyncio.Barrier(3)
+
+    async def advance(part) -> None:
+        if "at" in part.report:
+            await uploading.wait()
+        part.report["at"] = 1.0
+
+    monkeypatch.setattr("manager.volumes.backup_steps.Part.prepare", AsyncMock())
+    monkeypatch.setattr("manager.volumes.backup_steps.Part.advance", advance)
+    monkeypatch.setattr("manager.volumes.backup_attempts.Attempt.begin_moments", lambda *_: ())
+    objects = _due_volumes({"a": "n1", "b": "n2"}, {STACK_LABEL: "shop"} if is_one_stack else {})
+    async with asyncio.timeout(5), run_concurrently(controller.run(), keeper.run()):
+        await controller.submit(lambda tx: [tx.put(each) for each in objects])
+        assert await uploading.wait() in range(3)
+
+
+def _due_volumes(homes, labels) -> list[object]:
+    backup = BackupSpec(to="/backups", secret="key", every=3600.0)
+    return [
+        *(Node(id=id, status=NodeStatus(state=NodeState.READY)) for id in set(homes.values())),
+        Secret(id="s", spec=SecretSpec(name="key", data=b"RESTIC_PASSWORD=1")),
+        *(
+            Volume(id=name, spec=VolumeSpec(name=name, backup=backup, labels=labels), node_id=home)
+            for name, home in homes.items()
+        ),
+    ]
+
+
+async def test_a_waiting_backup_serves_a_later_request_and_outlasts_the_move_of_another(monkeypatch) -> None:
+    keeper, controller, _ = _assemble(BackupScheduler)
+    sent = asyncio.Queue()
+
+    async def prepare(part, commands, broker, request):
+        sent.put_nowait((request.round, read(BackUpVolume, request.volumes[0])))
+        await asyncio.Event().wait()
+
+    monkeypatch.setattr("manager.volumes.backup_steps.Part.prepare", prepare)
+    *objects, a, b = _due_volumes({"a": "n1", "b": "n1"}, {})
+    async with asyncio.timeout(5), run_concurrently(controller.run(), keeper.run()):
+        await controller.submit(lambda tx: [tx.put(each) for each in (*objects, a, b)])
+        round, first = await sent.get()
+        await controller.submit(lambda tx: tx.put(replace(b, backups=VolumeBackups(asked=tx.now))))
+        await controller.submit(lambda tx: tx.put(replace(a, move=VolumeMove(to="n2", group="a"))))
+        same_round, second = await sent.get()
+    assert (first.name, first.requested, second.name, second.requested) == ("a", False, "b", True)
+    assert round == same_round
 
 
 @pytest.mark.parametrize(("uploads_image", "keep"), [(False, {"last": "1"}), (True, {})])

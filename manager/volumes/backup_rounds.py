@@ -1,0 +1,89 @@
+"""Decides which backup runs share a round, and when each may start. Does no I/O.
+
+Every start of restic costs half a second, and a check or a listing reads about all volumes. So runs with the same
+repositories share a round: each node unlocks and checks them before its first run, and prunes them at the end."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Sequence
+from dataclasses import dataclass, field
+
+from manager.core.state import View
+from manager.mounts.backup_series import destination_of
+from manager.volumes.backup_attempts import Outcome
+from manager.volumes.backup_runs import BackupRun
+from manager.volumes.backup_steps import Part
+from pyswarm.previous_release import backs_up_at_once
+
+ADMISSION_TIME = 300.0
+"""Seconds for which a round starts runs. This bounds the age of its checks, and gives other work a turn."""
+MAX_RUNS = 8
+"""How many runs of a round work at once. Each restic reads the locks of all others."""
+
+
+@dataclass(frozen=True, slots=True)
+class RoundKey:
+    """What the runs of a round have in common."""
+
+    repositories: frozenset[str]
+    only: str = ""
+    """The id of a volume whose run needs the repositories for itself, because a node prunes without being told."""
+
+    @classmethod
+    def of(cls, view: View, run: BackupRun) -> RoundKey:
+        repositories = frozenset(destination_of(view, volume) for volume in run.volumes)
+        return cls(repositories, run.volumes[0].id if list_old_nodes(view, run) else "")
+
+
+@dataclass(eq=False)
+class Round:
+    id: str
+    key: RoundKey
+    admits_until: float | None = None
+    """A monotonic time; None until the round has its repositories."""
+    has_queue: bool = False
+    """Whether a run is waiting only for a busy node."""
+    closed: asyncio.Event = field(default_factory=asyncio.Event)
+    """Set once no further run will start."""
+    runs: dict[asyncio.Task[None], BackupRun] = field(default_factory=dict["asyncio.Task[None]", BackupRun])
+    """Those that have not ended."""
+    started: set[str] = field(default_factory=set[str])
+    """The ids of the volumes that have had their turn."""
+    opened: set[tuple[str, str]] = field(default_factory=set[tuple[str, str]])
+    """The pairs of a node and a repository that it has checked."""
+    opening: asyncio.Lock = field(default_factory=asyncio.Lock)
+    """Two processes that create a repository at the same time corrupt it."""
+    to_prune: list[Part] = field(default_factory=list[Part])
+    last: Outcome | None = None
+    """The last run's outcome. It is stored together with that of the pruning, so that a waiting client sees both."""
+
+    def is_open(self, now: float) -> bool:
+        return self.admits_until is not None and now < self.admits_until and not self.closed.is_set()
+
+    def admits(self, run: BackupRun, now: float) -> bool:
+        return self.is_open(now) and self.started.isdisjoint(volume.id for volume in run.volumes)
+
+    def has_room(self, run: BackupRun) -> bool:
+        """A node takes part in one run at a time, so that it needs room for only that run's temporary copies."""
+        return len(self.runs) < MAX_RUNS and all(run.nodes.isdisjoint(r.nodes) for r in self.runs.values())
+
+    def add(self, run: BackupRun, task: asyncio.Task[None]) -> None:
+        self.runs[task] = run
+        self.started.update(volume.id for volume in run.volumes)
+        task.add_done_callback(self.runs.pop)
+
+
+def list_old_nodes(view: View, run: BackupRun) -> set[str]:
+    """Return the ids of the run's nodes that freeze, upload and prune as soon as they are asked."""
+    return {id for id in run.nodes if (node := view.node(id)) and backs_up_at_once(node)}
+
+
+def in_turn(runs: Sequence[BackupRun]) -> list[BackupRun]:
+    """Return the runs that users wait for, and then those whose last attempts are oldest."""
+
+    def rank(run: BackupRun) -> tuple[bool, float, str]:
+        tried = 0.0 if run.is_requested else min(volume.backups.tried for volume in run.volumes)
+        return not run.is_requested, tried, min(volume.spec.name for volume in run.volumes)
+
+    return sorted(runs, key=rank)
