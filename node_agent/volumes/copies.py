@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import json
+import threading
 from collections.abc import Collection, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import asdict, dataclass, replace
@@ -43,6 +44,8 @@ class Writer:
     task_id: str = ""
     at: float = 0.0
     """The time when the task mounted the volume or, once the task has stopped, when it released the volume."""
+    open_ids: tuple[str, ...] = ()
+    """The replica's tasks that still have the volume, oldest first. An update has two."""
 
 
 def stored_data(directory: Path) -> StoredData | None:
@@ -88,6 +91,7 @@ class VolumeCopies:
         """By volume: the time of the last measurement, and the bytes on disk."""
         self._measuring: dict[str, asyncio.Task[None]] = {}
         self._background = Background()
+        self._writer_lock = threading.Lock()
 
     async def close(self) -> None:
         """Cancel the running size measurements."""
@@ -114,20 +118,29 @@ class VolumeCopies:
         """
         for mark in (self._root / volume / each for volume in names for each in (RECEIVED, COPIED)):
             mark.unlink(missing_ok=True)
-        name = f"{task.service_name}.{task.slot or task.node_id}"
-        self._write(names, Writer(name=name, task_id=task.id, at=self._clock.now()))
+        replica = f"{task.service_name}.{task.slot or task.node_id}"
+        with self._writer_lock:
+            for name in names:
+                last = self.writer(name)
+                others = (id for id in last.open_ids if id != task.id and last.name == replica)
+                self._write(name, Writer(name=replica, task_id=task.id, open_ids=(*others, task.id)))
 
     def record_released(self, names: Collection[str], task_id: str) -> None:
-        """Record that the task has stopped writing to these volumes."""
-        for name in names:
-            writer = self.writer(name)
-            if writer.task_id == task_id:
-                self._write((name,), replace(writer, at=self._clock.now()))
+        """Record that the task has stopped writing to these volumes. After a failed update, the old task is their
+        writer again."""
+        with self._writer_lock:
+            for name in names:
+                writer = self.writer(name)
+                if task_id in (writer.task_id, *writer.open_ids):
+                    others = tuple(id for id in writer.open_ids if id != task_id)
+                    self._write(
+                        name, replace(writer, task_id=others[-1] if others else task_id, open_ids=others)
+                    )
 
-    def _write(self, names: Collection[str], writer: Writer) -> None:
-        for name in names:
-            with suppress(FileNotFoundError):  # removed meanwhile
-                durable.write(self._root / name / WRITER, json.dumps(asdict(writer)).encode())
+    def _write(self, name: str, writer: Writer) -> None:
+        record = asdict(replace(writer, at=self._clock.now()))
+        with suppress(FileNotFoundError):  # removed meanwhile
+            durable.write(self._root / name / WRITER, json.dumps(record).encode())
 
     def writer(self, name: str) -> Writer:
         """Return the task that last mounted the volume for writing, or an empty `Writer` if that is unknown."""

@@ -275,3 +275,16 @@ async def test_data_from_a_failed_pass_never_replaces_the_volume(tmp_path: Path)
     other.write("written here")
     assert await other.moves.settle("data", {}, 2.0) == ""
     assert other.file().read_text() == "written here"
+
+
+def test_the_old_task_is_the_writer_again_after_a_failed_update(tmp_path: Path) -> None:
+    host = Host(tmp_path / "n1")
+    host.write("old")
+    for attempt in ("bad", "retry"):
+        host.copies.record_acquired(["data"], Task(id=attempt))
+    host.copies.record_released(["data"], "retry")
+    host.copies.record_released(["data"], "bad")
+    assert host.copies.writer("data").task_id == "t"
+    host.copies.record_acquired(["data"], Task(id="new"))
+    host.copies.record_released(["data"], "t")
+    assert host.copies.writer("data").task_id == "new"
