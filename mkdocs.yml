@@ -184,3 +184,4 @@ nav:
           - adr/0340-migrations.md
           - adr/0350-stack-recovery.md
           - adr/0351-postgresql-log.md
+          - adr/0360-shared-volume-updates.md

@@ -168,6 +168,7 @@ def update(said: model.UpdateConfig | None, extra: model.Pyswarm | None) -> Upda
         max_failure_ratio=said.max_failure_ratio,
         order=cast(Literal["stop-first", "start-first"], said.order or "stop-first"),
         progress_deadline=deadline,
+        explicit_order=said.order == "start-first",
     )
 
 

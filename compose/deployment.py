@@ -146,6 +146,7 @@ async def planned(
         plan_stack,
         presume_versions,
         versions_in,
+        with_pauses,
         with_retries,
         without_needed_secrets,
     )
@@ -182,6 +183,7 @@ async def planned(
     retried = {name for name, each in services.items() if each.retry}
     migrating = {name for name, each in services.items() if each.migrates}
     plan = with_retries(plan, migrating, "its pre_deploy command runs on the replaced data")
+    plan = with_pauses(plan, {name: each.pause for name, each in services.items()})
     plan = replace(with_retries(plan, retried), dns_records=answer.dns_records)
     at_risk = tuple(risk.text for risk in select_questions(answer.all_risks))
     return Planned(plan, warnings, refused, at_risk, name_refusing(answer.all_risks), answer.checkpoint)

@@ -111,6 +111,8 @@ class Change:
     """The reason why the object is replaced or kept unchanged."""
     unknown: tuple[str, ...] = ()
     """Fields that could not be compared, because a secret's data never leaves the managers."""
+    pause: str = ""
+    """Why a service has no running task during its update; "" if it keeps one."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -199,8 +201,21 @@ def with_retries(
         retried = change.kind == "service" and change.name in services
         return replace(change, action="update", reason=reason) if retried else change
 
-    waves = tuple(tuple(map(marked, wave)) for wave in plan.waves)
-    return replace(plan, waves=waves, changes=tuple(map(marked, plan.changes)))
+    return _map_changes(plan, marked)
+
+
+def with_pauses(plan: StackPlan, pauses: Mapping[str, str]) -> StackPlan:
+    """Return the plan with each service's `pause`, given by its name."""
+
+    def marked(change: Change) -> Change:
+        return replace(change, pause=pauses.get(change.name, "")) if change.kind == "service" else change
+
+    return _map_changes(plan, marked)
+
+
+def _map_changes(plan: StackPlan, convert: Callable[[Change], Change]) -> StackPlan:
+    waves = tuple(tuple(map(convert, wave)) for wave in plan.waves)
+    return replace(plan, waves=waves, changes=tuple(map(convert, plan.changes)))
 
 
 def without_needed_secrets(plan: StackPlan, removed: Collection[str]) -> StackPlan:
@@ -517,6 +532,7 @@ def render_text(plan: StackPlan, *, unchanged: bool = False) -> str:
         reason = f" ({change.reason})" if change.reason else ""
         lines.append(f"{_SIGNS[change.action]} {change.kind} {change.name}{reason}")
         lines += [f"    {text}" for text in sentences(change.fields)]
+        lines += [f"    pauses: {change.pause}"] if change.pause else []
     for records in plan.dns_records:
         action, reason = _dns_action(records)
         if action != "unchanged" or unchanged:
@@ -555,6 +571,7 @@ def render_json(plan: StackPlan) -> str:
                 "fields": [{"path": item.path, "old": item.old, "new": item.new} for item in change.fields],
                 "sentences": sentences(change.fields),
                 "unknown": list(change.unknown),
+                **({"pause": change.pause} if change.pause else {}),
             }
             for change in wave
         ]

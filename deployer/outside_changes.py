@@ -100,7 +100,7 @@ async def change_domains(
     def changed(spec: ServiceSpec) -> ServiceSpec:
         follows = {name: is_unset(name, "order") for name in ("update", "rollback")}
         for name in (name for name in follows if follows[name] and spec.domains):
-            config = replace(update_config(getattr(spec, name)), order="stop-first")
+            config = replace(update_config(getattr(spec, name)), order="stop-first", explicit_order=False)
             spec = replace(spec, **{name: None if is_unset(name) and config == UpdateConfig() else config})
         return overlapping_updates(replace(spec, domains=tuple(change(spec.domains))), **follows)
 

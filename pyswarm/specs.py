@@ -512,6 +512,9 @@ class UpdateConfig(Message):
     progress_deadline: float | None = None
     """Seconds without a task becoming RUNNING after which the update counts as failed; None means 600,
     0 waits without limit."""
+    explicit_order: bool = False
+    """Whether the user has asked for `start-first`, which is also the default for services with domains. Only then do
+    a replica's old and new task share its volumes."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -812,7 +815,7 @@ def overlapping_updates(spec: ServiceSpec, *, update: bool, rollback: bool) -> S
         return spec
     chosen = {"update": (update, spec.update), "rollback": (rollback, spec.rollback)}
     changes = {
-        name: replace(update_config(config), order="start-first")
+        name: replace(update_config(config), order="start-first", explicit_order=False)
         for name, (wanted, config) in chosen.items()
         if wanted
     }

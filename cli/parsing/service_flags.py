@@ -594,6 +594,8 @@ def _update(config: UpdateConfig | None, flags: Flags, kind: str) -> UpdateConfi
     ratio = changed.get("max_failure_ratio", 0.0)
     if not 0 <= ratio <= 1:
         raise Invalid(f"--{kind}-max-failure-ratio {ratio} must be between 0 and 1")
+    if "order" in changed:
+        changed = {**changed, "explicit_order": changed["order"] == "start-first"}
     return replace(config or UpdateConfig(monitor=5.0), **changed)
 
 

@@ -106,5 +106,5 @@ def stops_first(bind: Bind, decision: Decision) -> str:
     for service, mount in bind.uses:
         starts_first = service.update is not None and service.update.order == "start-first"
         if starts_first and service.mode.replicas == 1 and not mount.read_only:
-            return f"{service.name} updates stop-first, because it may write to {bind.path}: add `:ro` if it does not"
+            return f"{service.name} updates stop-first when {bind.path} changes: add `:ro` if it does not write there"
     return ""

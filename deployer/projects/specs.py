@@ -154,7 +154,7 @@ def _local(
     if mounted := [tagged(mount.source) for mount in container.mounts if mount.type == "image"]:
         labels[MOUNTED_IMAGES_LABEL] = ",".join(images.get(reference, "") for reference in mounted)
     is_named = service.container_name and spec.cron is None
-    order = spec.update.order if spec.update is not None else "stop-first"
+    update = spec.update or UpdateConfig()
     ports = tuple(replace(port, publish_mode="host") for port in spec.endpoint.ports)
     return replace(
         spec,
@@ -177,7 +177,11 @@ def _local(
         ),
         mode=_mode(spec),
         update=UpdateConfig(
-            parallelism=0, monitor=0.0, failure_action="continue", order=_order(order, ports)
+            parallelism=0,
+            monitor=0.0,
+            failure_action="continue",
+            order=_order(update.order, ports),
+            explicit_order=update.explicit_order,
         ),
         rollback=None,
         endpoint=replace(spec.endpoint, ports=ports),

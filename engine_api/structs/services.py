@@ -153,14 +153,18 @@ def _read_update(value: object, base: UpdateConfig | None, where: str) -> Update
     body = as_object(value, where)
     actions = ("pause", "continue", "rollback")
     monitor = seconds(body.get("Monitor"), f"{where}.Monitor")
+    base = base or UpdateConfig()
+    order = as_choice(body.get("Order"), f"{where}.Order", ("stop-first", "start-first"), "stop-first")
     return replace(
-        base or UpdateConfig(),
+        base,
         parallelism=as_int(body.get("Parallelism"), f"{where}.Parallelism"),
         delay=seconds(body.get("Delay"), f"{where}.Delay"),
         failure_action=as_choice(body.get("FailureAction"), f"{where}.FailureAction", actions, "pause"),
         monitor=monitor or None,
         max_failure_ratio=as_number(body.get("MaxFailureRatio") or 0, f"{where}.MaxFailureRatio"),
-        order=as_choice(body.get("Order"), f"{where}.Order", ("stop-first", "start-first"), "stop-first"),
+        order=order,
+        # Docker's clients send the whole spec back, so an order that stays the same is no choice of their user.
+        explicit_order=base.explicit_order if order == base.order else order == "start-first",
         **read_extras(UpdateConfig, body, _UPDATE_EXTRA, where),
     )
 

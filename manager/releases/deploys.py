@@ -31,6 +31,7 @@ from manager.releases import (
 from manager.releases.scope import Baseline
 from manager.releases.views import RevisionProgress, RevisionScope, updated, views
 from manager.secrets.collector import versions
+from manager.services.pauses import with_pause
 from manager.stacks import changes as stack_changes
 from manager.stacks import leftovers
 from manager.stacks import notes as lasting_notes
@@ -176,6 +177,8 @@ def _stage(tx: Transaction, factory: ObjectFactory, request: DeployRequest, befo
     content, response = _deployed(tx.view, factory, request, response)
     commands = pre_deploy.due(tx.changes[mark:], content.services, tx.view, request.services)
     response = pre_deploy.with_due_actions(tx.view, response)
+    if request.dry_run:
+        response = replace(response, actions=tuple(with_pause(tx, action) for action in response.actions))
     response = _with_warnings(response, _check_leftovers(request, before, commands))
     unreachable = list(filter(may_be_cut_off, tx.view.nodes()))
     tasks = (task for node in unreachable for task in tx.view.tasks_of_node(node.id))

@@ -8,10 +8,10 @@ from dataclasses import replace
 from manager.core.effects import Draft, count, quote_name
 from manager.core.staged import Staged, list_removed_services
 from manager.core.state import View
+from manager.services.pauses import explain_pause
 from pyswarm.identity.mentions import about
 from pyswarm.objects import Service
 from pyswarm.rules.services.change_sentences import summarize_service
-from pyswarm.rules.services.rollouts import update_settings
 from pyswarm.rules.services.scaling_notes import note_on_scaling
 from pyswarm.rules.tasks.states import is_job, live
 from pyswarm.rules.tasks.up_to_date import Matcher
@@ -42,7 +42,7 @@ def describe_updates(staged: Staged) -> Iterator[Draft]:
                 yield Draft("pauses", about(note, service))
         yield from _describe_settings(before, service)
         if old != new and not new.stopped:
-            yield from _describe_replacement(staged.view, before, service)
+            yield from _describe_replacement(staged.view, before, service, staged.tx.now)
 
 
 def _describe_settings(before: Service, service: Service) -> Iterator[Draft]:
@@ -65,8 +65,8 @@ def _only_settings(old: ServiceSpec, new: ServiceSpec) -> ServiceSpec:
     return replace(new, task=task, mode=old.mode, stopped=old.stopped, domains=domains)
 
 
-def _describe_replacement(view: View, before: Service, service: Service) -> Iterator[Draft]:
-    name, settings = quote_name(service), update_settings(service)
+def _describe_replacement(view: View, before: Service, service: Service, now: float) -> Iterator[Draft]:
+    name = quote_name(service)
     if is_job(service):
         if (
             before.job_status
@@ -77,15 +77,11 @@ def _describe_replacement(view: View, before: Service, service: Service) -> Iter
         return
     tasks, matcher = list(filter(live, view.tasks_of_service(service.id))), Matcher(view, service)
     outdated = sum(not matcher.clean(task) for task in tasks)
-    keeps_serving = (
-        settings.order == "start-first" or outdated < len(tasks) or 0 < settings.parallelism < outdated
-    )
-    if outdated and keeps_serving:
-        yield Draft("changes", phrase("A rolling update replaces {} of {}", count(outdated, "task"), name))
+    if why := explain_pause(view, service, now):
+        replaced = count(outdated, "task")
+        yield Draft("pauses", phrase("Service {}, while an update replaces its {}: {}", name, replaced, why))
     elif outdated:
-        yield Draft(
-            "pauses", phrase("Service {}, while an update replaces its {}", name, count(outdated, "task"))
-        )
+        yield Draft("changes", phrase("A rolling update replaces {} of {}", count(outdated, "task"), name))
     elif not tasks and before.spec.task != service.spec.task:
         yield Draft("stays", phrase("Service {} has no task to replace", name))
 

@@ -158,6 +158,8 @@ def _same_for_planning(one: Service, other: Service) -> bool:
         and one.replicas == other.replicas
         and one.held_until == other.held_until
         and one.pending_delete == other.pending_delete
+        # A database that is found during an update ends the sharing of its volume.
+        and (one.contents == other.contents or not updating(other))
     )
 
 

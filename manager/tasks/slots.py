@@ -13,7 +13,7 @@ from itertools import takewhile
 from typing import Literal
 
 from manager.core.state import Key, Plan, View
-from manager.mounts import replica_volumes, shared_volumes
+from manager.mounts import overlaps, replica_volumes, shared_volumes
 from manager.mounts.volume_affinity import exclusive_volume
 from manager.scheduler.usage import Usage, volumes_of
 from manager.tasks import first_start, pre_start, resumption
@@ -145,12 +145,26 @@ class ServiceContext:
         """The name of a volume that only one of the service's tasks may use at a time; "" if there is none."""
         return exclusive_volume(self.view, self.service)
 
+    @cached_property
+    def _overlap_obstacle(self) -> Reason | None:
+        serving = (
+            task for task in self.view.tasks_of_service(self.service.id) if live(task) and running(task)
+        )
+        return overlaps.find_obstacle(self.view, self.service, serving)
+
+    def find_volume_obstacle(self, new: Task | None = None, old: Task | None = None) -> Reason | None:
+        """Return why the service's volumes keep an update's tasks from running side by side: these two, or any."""
+        if not self.exclusive_volume:
+            return None
+        if not overlaps.is_requested(self.service):
+            return overlaps.describe_exclusive(self.view, self.service)
+        return self._overlap_obstacle or (overlaps.find_task_obstacle(new, old) if new and old else None)
+
     @property
     def starts_first(self) -> bool:
-        """Whether an update starts new tasks before it stops the old ones."""
-        return (
-            rollout_config(self.service).order == "start-first" or self.canary is not None
-        ) and not self.exclusive_volume
+        """Whether an update starts new tasks before it stops the old ones. See `blocked_by` for the exceptions."""
+        wants_to = rollout_config(self.service).order == "start-first" or self.canary is not None
+        return wants_to and not self.find_volume_obstacle()
 
     @property
     def moves_start_first(self) -> bool:
@@ -373,9 +387,10 @@ def _choose_tasks_before_switch(
         # The old task first wrote to an anonymous volume during a start-first update. The update replaces it again, in
         # stop-first order, with a task that inherits the volume.
         return old
-    if context.exclusive_volume and released and _share_volume(slot.live):
-        # The service was scaled to one during a start-first update, so only one task may use its volume. A prepared
-        # new task may already be writing. Any other gives way, and the update tries again in stop-first order.
+    may_not_overlap = any(context.find_volume_obstacle(task, other) for task in released for other in old)
+    if may_not_overlap and _share_volume(slot.live):
+        # During a start-first update, the service was scaled to one, or a database was found. A prepared new task may
+        # already be writing. Any other gives way, and the update tries again.
         prepared = any(task.status.state >= TaskState.READY for task in released)
         return old if old and not prepared else new
     # No data is at risk, so the old task serves until a new one runs. The slot is never left empty.
@@ -680,9 +695,10 @@ def blocked_by(context: ServiceContext, slot: Slot, task: Task) -> list[Task]:
     """Return the running tasks that a stop-first update or drain has to stop before `task` may start."""
     if task.rollout == "moving":
         return [] if context.moves_start_first else [old for old in slot.live if old.leaving_since]
-    if context.starts_first or not context.clean(task):
+    if (context.starts_first and not context.exclusive_volume) or not context.clean(task):
         return []
-    return [old for old in slot.live if running(old) and not context.clean(old)]
+    outdated = [old for old in slot.live if running(old) and not context.clean(old)]
+    return [old for old in outdated if not context.starts_first or context.find_volume_obstacle(task, old)]
 
 
 def _may_have_to_wait(context: ServiceContext, slot: Slot, task: Task) -> bool:

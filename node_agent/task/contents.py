@@ -43,6 +43,19 @@ async def watch(assigned: AssignedTask, image: ImageConfig | None, context: Node
             mounts = [mount for mount in mounts if not _is_remote(mount)]
 
 
+async def look_for_database(assigned: AssignedTask, image: ImageConfig, context: NodeContext) -> bool | None:
+    """Return `TaskStatus.found_database` for a prepared task."""
+    if assigned.task.rollout not in ("replacing", "failed"):
+        return None
+    task = replace(assigned.task, status=replace(assigned.status, image_volumes=tuple(image.volumes)))
+    declared = expand_container(task, context.node).mounts
+    mounts = inspected_mounts(declared, image.volumes)
+    findings = [await context.storage.inspect(task, mount) for mount in mounts]
+    if any(finding and finding.database for finding in findings):
+        return True
+    return None if None in findings else False
+
+
 async def _wait(
     assigned: AssignedTask,
     report: Callable[[Iterable[Mount]], Awaitable[None]],

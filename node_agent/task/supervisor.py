@@ -201,12 +201,14 @@ class Supervisor:
     async def _prepare(self) -> None:
         self.assigned.set_status(TaskState.PREPARING, message="preparing")
         image = await self.container.prepare()
+        found_database = await contents.look_for_database(self.assigned, image, self._context)
         self.assigned.set_status(
             TaskState.READY,
             message="prepared",
             image_id=image.id,
             image_volumes=tuple(image.volumes),
             image_ports=image.tcp_ports,
+            found_database=found_database,
         )
 
     async def _wait_for_start(self) -> None:

@@ -330,6 +330,8 @@ class DeployAction(Message):
     does not do that."""
     migrates: bool = False
     """For a service: its spec is unchanged, and the deploy runs its `pre_deploy` command because data was replaced."""
+    pause: str = ""
+    """For a service, in a dry run: why it has no running task during its update; "" if it keeps one."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

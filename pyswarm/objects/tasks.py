@@ -175,6 +175,9 @@ class TaskStatus(Message):
     """What the writable mounts hold, as far as the node has looked."""
     killed_after: float | None = None
     """The grace period that a stopped task outlasted, or 0 if it exited in time."""
+    found_database: bool | None = None
+    """Whether a writable mount held a database when the node prepared this task for an update. None if the node has
+    not looked, or could not read a mount."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

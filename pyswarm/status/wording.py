@@ -442,6 +442,10 @@ TEXT: dict[str, Template] = {
     Code.NO_CAPACITY: "waiting for a place: {cause}",
     Code.STOP_FIRST: " (stop-first: {cause})",  # appended to the update's message
     Code.VOLUME_EXCLUSIVE: _volume_exclusive,
+    Code.VOLUME_GETS_FILES: "the update writes project files into its volume",
+    Code.VOLUME_HOLDS_DATABASE: "its volume holds a database",
+    Code.VOLUME_IN_CANARY: "a canary release does not share its volume",
+    Code.VOLUME_UNCHECKED: "its node cannot tell whether its volume holds a database",
     # Volumes.
     Code.COPIES_MISSING: _copies_missing,
     Code.COPY_FAILED: "{detail}",

@@ -294,7 +294,7 @@ class DeployRequest(_message.Message):
     def __init__(self, stack: _Optional[str] = ..., services: _Optional[_Iterable[_Union[_objects_pb2.ServiceSpec, _Mapping]]] = ..., networks: _Optional[_Iterable[_Union[_objects_pb2.NetworkSpec, _Mapping]]] = ..., volumes: _Optional[_Iterable[_Union[_objects_pb2.VolumeSpec, _Mapping]]] = ..., secrets: _Optional[_Iterable[_Union[_objects_pb2.SecretSpec, _Mapping]]] = ..., configs: _Optional[_Iterable[_Union[_objects_pb2.ConfigSpec, _Mapping]]] = ..., prune: _Optional[bool] = ..., dry_run: _Optional[bool] = ..., resolve_image: _Optional[str] = ..., built_images: _Optional[_Iterable[str]] = ..., release: _Optional[_Union[Release, _Mapping]] = ..., skips_builds: _Optional[bool] = ..., previews: _Optional[_Union[_objects_pb2.PreviewSettings, _Mapping]] = ..., preview: _Optional[_Union[PreviewRequest, _Mapping]] = ..., accepted_risks: _Optional[_Union[_objects_pb2.StringList, _Mapping]] = ..., unbuilt_images: _Optional[_Iterable[str]] = ..., without_start: _Optional[bool] = ...) -> None: ...
 
 class DeployAction(_message.Message):
-    __slots__ = ("kind", "name", "id", "action", "image", "retry", "recreates", "migrates")
+    __slots__ = ("kind", "name", "id", "action", "image", "retry", "recreates", "migrates", "pause")
     KIND_FIELD_NUMBER: _ClassVar[int]
     NAME_FIELD_NUMBER: _ClassVar[int]
     ID_FIELD_NUMBER: _ClassVar[int]
@@ -303,6 +303,7 @@ class DeployAction(_message.Message):
     RETRY_FIELD_NUMBER: _ClassVar[int]
     RECREATES_FIELD_NUMBER: _ClassVar[int]
     MIGRATES_FIELD_NUMBER: _ClassVar[int]
+    PAUSE_FIELD_NUMBER: _ClassVar[int]
     kind: str
     name: str
     id: str
@@ -311,7 +312,8 @@ class DeployAction(_message.Message):
     retry: bool
     recreates: bool
     migrates: bool
-    def __init__(self, kind: _Optional[str] = ..., name: _Optional[str] = ..., id: _Optional[str] = ..., action: _Optional[str] = ..., image: _Optional[str] = ..., retry: _Optional[bool] = ..., recreates: _Optional[bool] = ..., migrates: _Optional[bool] = ...) -> None: ...
+    pause: str
+    def __init__(self, kind: _Optional[str] = ..., name: _Optional[str] = ..., id: _Optional[str] = ..., action: _Optional[str] = ..., image: _Optional[str] = ..., retry: _Optional[bool] = ..., recreates: _Optional[bool] = ..., migrates: _Optional[bool] = ..., pause: _Optional[str] = ...) -> None: ...
 
 class DeployResponse(_message.Message):
     __slots__ = ("actions", "warnings", "revision", "stack_revision", "keeps_revisions", "restored", "dns_records", "left_data", "image_warnings", "added_writers", "openings", "kept_protection", "notes", "known_notes", "other_risks", "plain_warnings", "undone_changes", "completed", "checkpoint")

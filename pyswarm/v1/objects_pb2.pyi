@@ -578,7 +578,7 @@ class ServiceMode(_message.Message):
     def __init__(self, kind: _Optional[str] = ..., replicas: _Optional[int] = ..., max_concurrent: _Optional[int] = ..., total_completions: _Optional[int] = ...) -> None: ...
 
 class UpdateConfig(_message.Message):
-    __slots__ = ("parallelism", "delay", "failure_action", "monitor", "max_failure_ratio", "order", "progress_deadline")
+    __slots__ = ("parallelism", "delay", "failure_action", "monitor", "max_failure_ratio", "order", "progress_deadline", "explicit_order")
     PARALLELISM_FIELD_NUMBER: _ClassVar[int]
     DELAY_FIELD_NUMBER: _ClassVar[int]
     FAILURE_ACTION_FIELD_NUMBER: _ClassVar[int]
@@ -586,6 +586,7 @@ class UpdateConfig(_message.Message):
     MAX_FAILURE_RATIO_FIELD_NUMBER: _ClassVar[int]
     ORDER_FIELD_NUMBER: _ClassVar[int]
     PROGRESS_DEADLINE_FIELD_NUMBER: _ClassVar[int]
+    EXPLICIT_ORDER_FIELD_NUMBER: _ClassVar[int]
     parallelism: int
     delay: float
     failure_action: str
@@ -593,7 +594,8 @@ class UpdateConfig(_message.Message):
     max_failure_ratio: float
     order: str
     progress_deadline: float
-    def __init__(self, parallelism: _Optional[int] = ..., delay: _Optional[float] = ..., failure_action: _Optional[str] = ..., monitor: _Optional[float] = ..., max_failure_ratio: _Optional[float] = ..., order: _Optional[str] = ..., progress_deadline: _Optional[float] = ...) -> None: ...
+    explicit_order: bool
+    def __init__(self, parallelism: _Optional[int] = ..., delay: _Optional[float] = ..., failure_action: _Optional[str] = ..., monitor: _Optional[float] = ..., max_failure_ratio: _Optional[float] = ..., order: _Optional[str] = ..., progress_deadline: _Optional[float] = ..., explicit_order: _Optional[bool] = ...) -> None: ...
 
 class PortConfig(_message.Message):
     __slots__ = ("target_port", "published_port", "protocol", "publish_mode", "name", "host_ip", "app_protocol", "slot")
@@ -1733,7 +1735,7 @@ class RouteAnswer(_message.Message):
     def __init__(self, address: _Optional[str] = ..., status: _Optional[int] = ...) -> None: ...
 
 class TaskStatus(_message.Message):
-    __slots__ = ("state", "timestamp", "message", "err", "container_id", "pid", "exit_code", "oom_killed", "health", "ports", "started_at", "finished_at", "running_since", "offline_restarts", "paused", "image_id", "reason", "image_volumes", "image_ports", "preflight", "previous_exit_code", "written_volumes", "changed_files", "lost_at", "failed_check", "database_paths", "image_transfer", "hooks", "awaits_post_start", "listening_ports", "listening_since", "missed_ports", "answers", "answers_for", "memory_kills", "memory_killed_at", "contents", "killed_after")
+    __slots__ = ("state", "timestamp", "message", "err", "container_id", "pid", "exit_code", "oom_killed", "health", "ports", "started_at", "finished_at", "running_since", "offline_restarts", "paused", "image_id", "reason", "image_volumes", "image_ports", "preflight", "previous_exit_code", "written_volumes", "changed_files", "lost_at", "failed_check", "database_paths", "image_transfer", "hooks", "awaits_post_start", "listening_ports", "listening_since", "missed_ports", "answers", "answers_for", "memory_kills", "memory_killed_at", "contents", "killed_after", "found_database")
     STATE_FIELD_NUMBER: _ClassVar[int]
     TIMESTAMP_FIELD_NUMBER: _ClassVar[int]
     MESSAGE_FIELD_NUMBER: _ClassVar[int]
@@ -1772,6 +1774,7 @@ class TaskStatus(_message.Message):
     MEMORY_KILLED_AT_FIELD_NUMBER: _ClassVar[int]
     CONTENTS_FIELD_NUMBER: _ClassVar[int]
     KILLED_AFTER_FIELD_NUMBER: _ClassVar[int]
+    FOUND_DATABASE_FIELD_NUMBER: _ClassVar[int]
     state: TaskState
     timestamp: float
     message: str
@@ -1810,7 +1813,8 @@ class TaskStatus(_message.Message):
     memory_killed_at: _containers.RepeatedScalarFieldContainer[float]
     contents: _containers.RepeatedCompositeFieldContainer[MountContent]
     killed_after: float
-    def __init__(self, state: _Optional[_Union[TaskState, str]] = ..., timestamp: _Optional[float] = ..., message: _Optional[str] = ..., err: _Optional[str] = ..., container_id: _Optional[str] = ..., pid: _Optional[int] = ..., exit_code: _Optional[int] = ..., oom_killed: _Optional[bool] = ..., health: _Optional[str] = ..., ports: _Optional[_Iterable[_Union[PortConfig, _Mapping]]] = ..., started_at: _Optional[float] = ..., finished_at: _Optional[float] = ..., running_since: _Optional[float] = ..., offline_restarts: _Optional[int] = ..., paused: _Optional[bool] = ..., image_id: _Optional[str] = ..., reason: _Optional[_Union[Reason, _Mapping]] = ..., image_volumes: _Optional[_Iterable[str]] = ..., image_ports: _Optional[_Iterable[int]] = ..., preflight: _Optional[_Union[PreflightResult, _Mapping]] = ..., previous_exit_code: _Optional[int] = ..., written_volumes: _Optional[_Iterable[str]] = ..., changed_files: _Optional[_Iterable[str]] = ..., lost_at: _Optional[float] = ..., failed_check: _Optional[_Union[Reason, _Mapping]] = ..., database_paths: _Optional[_Iterable[str]] = ..., image_transfer: _Optional[str] = ..., hooks: _Optional[_Iterable[_Union[HookResult, _Mapping]]] = ..., awaits_post_start: _Optional[bool] = ..., listening_ports: _Optional[_Union[IntList, _Mapping]] = ..., listening_since: _Optional[float] = ..., missed_ports: _Optional[_Iterable[int]] = ..., answers: _Optional[_Iterable[_Union[RouteAnswer, _Mapping]]] = ..., answers_for: _Optional[float] = ..., memory_kills: _Optional[int] = ..., memory_killed_at: _Optional[_Iterable[float]] = ..., contents: _Optional[_Iterable[_Union[MountContent, _Mapping]]] = ..., killed_after: _Optional[float] = ...) -> None: ...
+    found_database: bool
+    def __init__(self, state: _Optional[_Union[TaskState, str]] = ..., timestamp: _Optional[float] = ..., message: _Optional[str] = ..., err: _Optional[str] = ..., container_id: _Optional[str] = ..., pid: _Optional[int] = ..., exit_code: _Optional[int] = ..., oom_killed: _Optional[bool] = ..., health: _Optional[str] = ..., ports: _Optional[_Iterable[_Union[PortConfig, _Mapping]]] = ..., started_at: _Optional[float] = ..., finished_at: _Optional[float] = ..., running_since: _Optional[float] = ..., offline_restarts: _Optional[int] = ..., paused: _Optional[bool] = ..., image_id: _Optional[str] = ..., reason: _Optional[_Union[Reason, _Mapping]] = ..., image_volumes: _Optional[_Iterable[str]] = ..., image_ports: _Optional[_Iterable[int]] = ..., preflight: _Optional[_Union[PreflightResult, _Mapping]] = ..., previous_exit_code: _Optional[int] = ..., written_volumes: _Optional[_Iterable[str]] = ..., changed_files: _Optional[_Iterable[str]] = ..., lost_at: _Optional[float] = ..., failed_check: _Optional[_Union[Reason, _Mapping]] = ..., database_paths: _Optional[_Iterable[str]] = ..., image_transfer: _Optional[str] = ..., hooks: _Optional[_Iterable[_Union[HookResult, _Mapping]]] = ..., awaits_post_start: _Optional[bool] = ..., listening_ports: _Optional[_Union[IntList, _Mapping]] = ..., listening_since: _Optional[float] = ..., missed_ports: _Optional[_Iterable[int]] = ..., answers: _Optional[_Iterable[_Union[RouteAnswer, _Mapping]]] = ..., answers_for: _Optional[float] = ..., memory_kills: _Optional[int] = ..., memory_killed_at: _Optional[_Iterable[float]] = ..., contents: _Optional[_Iterable[_Union[MountContent, _Mapping]]] = ..., killed_after: _Optional[float] = ..., found_database: _Optional[bool] = ...) -> None: ...
 
 class Trial(_message.Message):
     __slots__ = ("failing_since", "served_routes", "rejection", "awaits_visitors", "same_version")

@@ -175,6 +175,12 @@ class Visitor(threading.Thread):
             connection.request("GET", "/")
             return connection.getresponse().read().decode().strip()
 
+    def is_answered(self) -> bool:
+        try:
+            return self.ask() == "1"
+        except (OSError, http.client.HTTPException):
+            return False
+
     def run(self) -> None:
         while not self._over.wait(0.01):
             try:
@@ -202,14 +208,7 @@ def test_a_start_first_update_fails_no_request(cluster: Cluster) -> None:
         command=("sh", "-c", SERVER),
     )
     visitor = Visitor(port)
-
-    def answers() -> bool:
-        try:
-            return visitor.ask() == "1"
-        except (OSError, http.client.HTTPException):
-            return False
-
-    until(answers, "the service answers")
+    until(visitor.is_answered, "the service answers")
     visitor.start()
     try:
         cluster.cli("service", "update", "--env-add", "VERSION=2", "web")
@@ -218,6 +217,49 @@ def test_a_start_first_update_fails_no_request(cluster: Cluster) -> None:
         visitor.end()
     assert visitor.failures == []
     assert set(visitor.answers) == {"1", "2"}
+
+
+def test_start_first_shares_a_volume_unless_it_holds_sqlite(cluster: Cluster) -> None:
+    port = 25000 + os.getpid() % 1000
+    create(
+        cluster,
+        "web",
+        *(
+            "--publish",
+            f"{port}:80",
+            "--mount",
+            "source=overlap-uploads,target=/uploads",
+            "--env",
+            "VERSION=1",
+        ),
+        *("--update-order", "start-first", "--update-failure-action", "rollback"),
+        *("--health-cmd", "wget -qO- http://127.0.0.1/", "--health-interval", "200ms"),
+        *("--health-start-period", "5m", "--health-start-interval", "200ms"),
+        command=("sh", "-c", f"[ $VERSION = bad ] && exit 3; touch /uploads/$VERSION; {SERVER}"),
+    )
+    visitor = Visitor(port)
+    until(visitor.is_answered, "the service answers")
+    visitor.start()
+    try:
+        cluster.cli("service", "update", "--env-add", "VERSION=2", "web")
+        until(lambda: visitor.answers[-5:] == ["2"] * 5, "the new version answers")
+        (good,) = cluster.running("web")
+        assert cluster.run_cli("service", "update", "--env-add", "VERSION=bad", "web").returncode == 1
+        until(lambda: update_state(cluster, "web") == "rollback_completed", "the bad version is rolled back")
+    finally:
+        visitor.end()
+    assert visitor.failures == []
+    assert [task.id for task in cluster.running("web")] == [good.id]
+
+    # The running task's mounts are inspected so rarely by now that the managers hardly know of this file.
+    cluster.cli(
+        "exec", "web", "sh", "-c", r"test -f /uploads/1 && printf 'SQLite format 3\0' > /uploads/app.db"
+    )
+    cluster.cli("service", "update", "--env-add", "VERSION=3", "web")
+    (new,) = cluster.running("web")
+    (old,) = (task for task in cluster.tasks("web") if task.id == good.id)
+    assert 0 < old.status.finished_at <= new.status.started_at
+    assert "its volume holds a database" in cluster.service("web").update_status.stop_first.text
 
 
 SLOW_API = """

@@ -104,6 +104,8 @@ class Stage:
     """The cluster of one scenario, which begins with the commands in `lines`."""
 
     def __init__(self, *lines: str) -> None:
+        self.found_database: bool | None = None
+        """What the nodes report about each task that they prepare."""
         self.now = START
         self.use: dict[str, TaskUse] = {}
         self.proxies: dict[str, ProxyReport] = {}
@@ -229,6 +231,8 @@ class Stage:
     def _report(self, tx: Transaction, task: Task, state: TaskState) -> None:
         error = _ERRORS.get(state)
         status = replace(task.status, state=state, timestamp=self.now, reason=error, err=str(error or ""))
+        if state == TaskState.READY:
+            status = replace(status, found_database=self.found_database)
         if state == TaskState.RUNNING:
             status = replace(status, running_since=self.now, started_at=self.now)
         if state == TaskState.STARTING:
@@ -681,6 +685,8 @@ def _restart(policy: RestartPolicy, name: str, value: str) -> RestartPolicy:
 def _update(config: UpdateConfig, name: str, value: str) -> UpdateConfig:
     if name in ("failure_action", "order"):
         return replace(config, **{name: value})  # type: ignore[arg-type]
+    if name == "explicit_order":
+        return replace(config, order=value, explicit_order=True)  # type: ignore[arg-type]
     if name == "parallelism":
         return replace(config, parallelism=int(value))
     return replace(config, **{name: seconds(value)})  # type: ignore[arg-type]

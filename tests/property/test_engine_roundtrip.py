@@ -178,7 +178,7 @@ update = st.builds(
     max_failure_ratio=st.sampled_from([0.0, 0.25, 1.0]),
     order=st.sampled_from(["stop-first", "start-first"]),
     progress_deadline=st.sampled_from([None, 0.0, 90.5]),
-)
+).map(lambda config: replace(config, explicit_order=config.order == "start-first"))
 task = st.builds(
     TaskSpec,
     container=container,

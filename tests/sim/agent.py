@@ -108,6 +108,8 @@ class Agent:
         self._fail = fail
         self.started: Callable[[Task, str], None] = lambda task, node_id: None
         """Called for each container that starts."""
+        self.finds_database: Callable[[Task], bool | None] = lambda task: None
+        """Looks into the volumes of each task that is prepared."""
         self.completed: Callable[[str], None] = lambda task_id: None
         """Called for each container that exits with 0."""
         self.partitioned = False
@@ -376,7 +378,7 @@ class Agent:
             self._update_status(local, state=TaskState.REJECTED, reason=error, err=error.text)
             return
         local.prepared = True
-        self._update_status(local, state=TaskState.READY)
+        self._update_status(local, state=TaskState.READY, found_database=self.finds_database(local.task))
 
     async def _start(self, local: LocalTask, image: str) -> None:
         now = self._clock.now()

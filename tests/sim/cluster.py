@@ -330,6 +330,7 @@ class SimCluster:
         await self.submit(lambda tx: tx.put(Node(id=id, description=description)))
         agent = self._new_agent(id, description)
         agent.started = self.disks.start
+        agent.finds_database = self.disks.holds_database
         agent.completed = self.server.completed.add
         self.agents[id] = agent
         agent.start()

@@ -5,8 +5,17 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field
 
-from pyswarm.objects import Task, Volume
-from tests.sim.invariants import MOVED_LABEL, Violated, World, requested_node, show, volume_name, wanted
+from pyswarm.objects import Service, Task, Volume
+from tests.sim.invariants import (
+    MOVED_LABEL,
+    Violated,
+    World,
+    asks_for_overlap,
+    requested_node,
+    show,
+    volume_name,
+    wanted,
+)
 
 
 @dataclass(slots=True)
@@ -20,6 +29,12 @@ class Disks:
     """The nodes that have the newest data."""
     requested: dict[str, str] = field(default_factory=dict[str, str])
     """The node that a user last assigned each volume to."""
+    databases: dict[str, float] = field(default_factory=dict[str, float])
+    """Since when each of these volumes has held a database."""
+
+    def holds_database(self, task: Task, *, before: float = float("inf")) -> bool:
+        names = (volume_name(task, mount) for mount in task.spec.container.mounts)
+        return any(name in self.databases and self.databases[name] < before for name in names)
 
     def start(self, task: Task, node_id: str) -> None:
         """Check that a starting container has its volumes' newest data, and that no other task writes to them in its
@@ -73,6 +88,17 @@ class Disks:
         before = service.previous_spec if task.spec_version < service.spec_version else None
         if max(service.replicas, before.mode.replicas if before else 0) > 1 and not task.slot_volumes:
             return
+        # Nobody can know of a database that is created while the task starts.
+        if _may_overlap(service, task) and not self.holds_database(task, before=task.meta.created_at):
+            return
         for other in self.running().get(node_id, ()):
             if (other.service_id, other.slot) == (task.service_id, task.slot) and other.id != task.id:
                 raise Violated(f"{show(task)} writes to its volume at the same time as {show(other)}")
+
+
+def _may_overlap(service: Service, task: Task) -> bool:
+    """Whether the user has asked for two writers on one node. An outdated task was told to start by an earlier update
+    or rollback."""
+    if task.spec_version == service.spec_version:
+        return asks_for_overlap(service)
+    return any(config and config.explicit_order for config in (service.spec.update, service.spec.rollback))

@@ -10,7 +10,7 @@ from dataclasses import dataclass, field, replace
 from typing import TypeVar
 
 from pyswarm.objects import Node
-from tests.sim import clock, drains
+from tests.sim import clock, drains, uploads
 from tests.sim.cluster import SimCluster
 from tests.sim.faults import STEPS
 from tests.sim.invariants import Violated, check_converged
@@ -58,10 +58,16 @@ def play(seed: int, steps: int = STEPS_PER_HISTORY) -> Outcome:
     async def history() -> None:
         try:
             await sim.start()
+            choices = STEPS
             if seed in drains.SEEDS:
                 await asyncio.sleep(2.0)
                 await drains.deploy_slow_service(sim)
-            await take_steps(sim, drains.STEPS if seed in drains.SEEDS else STEPS, steps)
+                choices = drains.STEPS
+            elif seed in uploads.SEEDS:
+                await asyncio.sleep(2.0)
+                await uploads.deploy_apps(sim)
+                choices = uploads.STEPS
+            await take_steps(sim, choices, steps)
             await run_with_lasting_faults(sim)
             await converge(sim)
         finally:

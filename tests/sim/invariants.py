@@ -733,8 +733,19 @@ def check_stop_first_fallback(service: Service, old: Task, before: World, after:
     if not any(_has_exclusive_volume(service, world) for world in (before, after)):
         nodes = _nodes_with_room(service, old, before, after)
         require(not nodes, f"start-first stopped {{}} although its successor had room on {nodes}", old)
+    if asks_for_overlap(service):
+        successors = (t for t in after.tasks.values() if slot_of(t) == slot_of(old) and live(t))
+        could_join = any(t.node_id == old.node_id and t.status.found_database is False for t in successors)
+        require(not could_join, "start-first stopped {} although its successor could share its volume", old)
     reported = service.update_status is not None and service.update_status.stop_first is not None
     require(reported, "start-first stopped {} first, and the update's status does not say why", old)
+
+
+def asks_for_overlap(service: Service) -> bool:
+    """Whether the user has chosen start-first for the service's present update or rollback."""
+    rolls_back = service.update_status is not None and service.update_status.state.startswith("rollback")
+    config = _or_defaults(service.spec.rollback if rolls_back else service.spec.update)
+    return config.order == "start-first" and config.explicit_order
 
 
 def _has_exclusive_volume(service: Service, world: World) -> bool:

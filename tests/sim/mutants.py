@@ -15,7 +15,7 @@ from unittest.mock import patch
 from manager.core import controller as controller_module
 from manager.core.state import Reconciler, State, View
 from manager.dispatcher import records
-from manager.mounts import volume_affinity
+from manager.mounts import overlaps, volume_affinity
 from manager.networks.allocator import allocator
 from manager.nodes import eviction
 from manager.scheduler import filters, scheduler
@@ -163,6 +163,9 @@ MUTANTS: dict[str, Bug] = {
     "an update ignores its parallelism": _set(update, "_in_flight", _always(None)),
     "start-first stops the old task at once": _set(replacement, "begin", _replace_at_once),
     "start-first falls back to stop-first for a shared volume": _set(slots, "exclusive_volume", _any_volume),
+    "two tasks share a volume unasked": _set(overlaps, "is_requested", _always(True)),
+    "two tasks share a database": _set(overlaps, "find_task_obstacle", _always(None)),
+    "an explicit start-first is ignored for a volume": _set(overlaps, "is_requested", _always(False)),
     "start-first falls back to stop-first although a node has room": _both(
         _set(update, "_unplaced_successor", _starting_successor),
         _set(update, "CapacityCheck", _NoRoomForTwo),
@@ -232,6 +235,9 @@ KNOWN_SEEDS: dict[str, int] = {
     "an update ignores its parallelism": 6,
     "start-first stops the old task at once": 0,
     "start-first falls back to stop-first for a shared volume": 25,
+    "two tasks share a volume unasked": 10_000_001,
+    "two tasks share a database": 10_000_004,
+    "an explicit start-first is ignored for a volume": 10_000_000,
     "start-first falls back to stop-first although a node has room": 19,
     "stop-first stops the old task before the new one has its image": 6,
     "an update makes room before the new task has its image": 0,

@@ -10,18 +10,18 @@ from collections.abc import Iterator
 
 import pytest
 
-from tests.sim import drains
+from tests.sim import drains, uploads
 from tests.sim.history import play
 from tests.sim.mutants import KNOWN_SEEDS, MUTANTS, find_failure
 from tests.sim.pool import Pool
 
-BATCHES = (*range(100, 500, 50), drains.SEEDS[100])
+BATCHES = (*range(100, 500, 50), drains.SEEDS[100], uploads.SEEDS[100])
 """The first seeds of batches of 50 histories, in addition to the few in the fast tests. `make sim` runs more."""
 MUTANTS_PER_TEST = 6
 """The number of bugs that one test searches for. All at once would exceed a test's time limit on a busy machine."""
 
 
-@pytest.mark.parametrize("first", [*range(0, 9, 3), drains.SEEDS[0]])
+@pytest.mark.parametrize("first", [*range(0, 9, 3), drains.SEEDS[0], uploads.SEEDS[0]])
 def test_histories_keep_the_invariants(first: int) -> None:
     for seed in range(first, first + 3):
         outcome = play(seed)

@@ -18,7 +18,7 @@ export function waves(plan) {
   return h("ol", { class: "waves" }, found.map((wave, i) => h("li", { key: `wave ${i}` }, found.length > 1 && h("h3", {}, i ? "Then" : "First"), h("ul", {}, wave.map(change)))));
 }
 
-function change({ action, kind, name, reason, sentences, addresses = [] }) {
+function change({ action, kind, name, reason, sentences, pause, addresses = [] }) {
   const [sign, state] = SIGNS[action];
   return h(
     "li",
@@ -27,6 +27,7 @@ function change({ action, kind, name, reason, sentences, addresses = [] }) {
     addresses.length > 0 && h("p", { class: "small break" }, addresses.join(", ")),
     reason && h("p", { class: "muted small" }, withCode(reason)),
     sentences.map((text) => h("p", { class: "sentence break" }, text)),
+    pause && h("p", { class: "muted small" }, withCode(`Pauses: ${pause}`)),
   );
 }
 

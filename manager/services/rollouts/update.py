@@ -653,16 +653,20 @@ def _switch_over(context: ServiceContext, slots: Sequence[Slot]) -> None:
 
 
 def _stop_for(context: ServiceContext, slot: Slot, successor: Task, old: Sequence[Task]) -> None:
-    _record_exclusive_volume(context)  # an anonymous volume may have been written since the update began
+    # Since the update began, an anonymous volume may have been written, or a database found.
+    _record_exclusive_volume(context, successor, old[-1])
     replacement.stop_for(context, slot, successor, old)
 
 
-def _record_exclusive_volume(context: ServiceContext) -> None:
+def _record_exclusive_volume(
+    context: ServiceContext, new: Task | None = None, old: Task | None = None
+) -> None:
     """Record in the update's status that `order: start-first` is overridden, if the service has a volume that old and
     new tasks cannot share. Such an update stops the old tasks first."""
-    if rollout_config(context.service).order == "start-first" and context.exclusive_volume:
-        volume = "" if context.service.spec.volumes_per_slot else context.exclusive_volume
-        _record_stop_first(context, reason(Code.VOLUME_EXCLUSIVE, volume=volume))
+    if rollout_config(context.service).order == "start-first" and (
+        obstacle := context.find_volume_obstacle(new, old)
+    ):
+        _record_stop_first(context, obstacle)
 
 
 def _free_capacity(context: ServiceContext, slots: Sequence[Slot]) -> bool:

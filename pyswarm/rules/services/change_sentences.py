@@ -104,6 +104,10 @@ def is_implied(change: FieldChange, changes: Sequence[FieldChange]) -> bool:
         return any(other is not change and other.parts[:2] == change.parts[:2] for other in changes)
     if _steps(change)[0] not in ("update", "rollback"):
         return False
+    if change.parts[1:] == ("explicit_order",):
+        return any(other.parts == (change.parts[0], "order") for other in changes)
+    if any(other.parts == (change.parts[0], "explicit_order") for other in changes):
+        return False
     # See `overlapping_updates`.
     is_order = change.parts[1:] == ("order",) or _given(change) == {"order": "start-first"}
     return is_order and any(_steps(other)[:-1] in (("domains",), ("mounts",)) for other in changes)
@@ -113,7 +117,8 @@ def _given(change: FieldChange) -> dict[str, Any]:
     """Return the fields of an added or removed object, without defaults."""
     whole: Any = change.old if change.new is None else change.new
     fields: dict[str, Any] = whole if isinstance(whole, dict) else {}  # pyright: ignore[reportUnknownVariableType]
-    return {key: value for key, value in fields.items() if key not in change.defaults}
+    # A file states `explicit_order` by having an order.
+    return {key: value for key, value in fields.items() if key not in (*change.defaults, "explicit_order")}
 
 
 def _sentence(change: FieldChange, values: bool) -> str:
@@ -122,6 +127,8 @@ def _sentence(change: FieldChange, values: bool) -> str:
         return f"scale from {change.old} to {change.new} {'replica' if change.new == 1 else 'replicas'}"
     if first == "stopped":
         return STOP if change.new else "start it"
+    if first in ("update", "rollback") and rest == ["explicit_order"]:
+        return f"{'let' if change.new else 'no longer let'} {_name(first, ['order'])} apply to volumes"
     if first in _ITEMS and len(rest) == 1:
         return _item_sentence(change, values)
     if rest[1:] == ["bundle"]:

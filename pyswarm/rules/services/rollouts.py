@@ -11,10 +11,11 @@ from pyswarm.specs import UpdateConfig, update_config
 
 def rollout_config(service: Service) -> UpdateConfig:
     """Return the rollback settings during a rollback, and otherwise the update settings."""
-    status = service.update_status
-    if status is not None and status.state.startswith("rollback"):
-        return update_config(service.spec.rollback)
-    return update_settings(service)
+    return update_config(service.spec.rollback) if rolls_back(service) else update_settings(service)
+
+
+def rolls_back(service: Service) -> bool:
+    return service.update_status is not None and service.update_status.state.startswith("rollback")
 
 
 def update_settings(service: Service) -> UpdateConfig:

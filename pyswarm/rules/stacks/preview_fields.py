@@ -14,7 +14,8 @@ KEPT: Mapping[type, str] = {
     specs.ServiceSpec: "name labels task mode update rollback endpoint depends_on volumes_per_slot "
     "volumes_move_after rebalance stopped pre_deploy asked standalone domains",
     specs.ServiceMode: "kind replicas max_concurrent total_completions",
-    specs.UpdateConfig: "parallelism delay failure_action monitor max_failure_ratio order progress_deadline",
+    specs.UpdateConfig: "parallelism delay failure_action monitor max_failure_ratio order progress_deadline "
+    "explicit_order",
     specs.EndpointSpec: "mode",
     specs.Dependency: "service condition restart required",
     specs.Route: "host path port protocol strip_prefix redirect tls https_redirect max_body_size timeout "

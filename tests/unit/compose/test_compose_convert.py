@@ -111,6 +111,7 @@ services:
         monitor=60.0,
         max_failure_ratio=0.3,
         order="start-first",
+        explicit_order=True,
     )
     assert service.rollback == UpdateConfig(failure_action="continue")
     resources = service.task.resources

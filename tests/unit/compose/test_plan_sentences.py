@@ -47,6 +47,16 @@ def service(directory, lines):
         ("mem_limit: 64m", "mem_limit: 1g", "change resources.limits.memory from 64MiB to 1GiB"),
         ("", "deploy: {update_config: {order: start-first}}", "set update_config to order: start-first"),
         (
+            "deploy: {update_config: {order: stop-first}}",
+            "deploy: {update_config: {order: start-first}}",
+            "change update_config.order from stop-first to start-first",
+        ),
+        (
+            "x-pyswarm: {domains: [a.test]}",
+            "x-pyswarm: {domains: [a.test]}, deploy: {update_config: {order: start-first}}",
+            "let update_config.order apply to volumes",
+        ),
+        (
             "",
             "healthcheck: {test: [CMD, ok], interval: 5s}",
             "set healthcheck to test: (hidden), interval: 5",

@@ -92,3 +92,28 @@ def test_another_projects_file_in_a_parent_directory_is_refused(swarm, tmp_path,
     )
     assert len(images(swarm)) == 1
     assert f"Using {tmp_path / 'compose.yml'}" in swarm("stack", "deploy", "-d", "blog").stderr
+
+
+def test_the_plan_names_the_order_that_avoids_a_pause_until_the_user_has_written_it(swarm, tmp_path):
+    def write(*settings):
+        web = ", ".join(("image: app", "x-pyswarm: {domains: [a.localhost]}", *settings))
+        (tmp_path / "compose.yml").write_text(f"services: {{web: {{{web}}}}}\nvolumes: {{uploads: }}")
+
+    def update():
+        return swarm.objects(lambda view: view.service_named("shop_web").spec.update)
+
+    write()
+    swarm("stack", "deploy", "-d", "shop")
+    swarm.wait_for(lambda view: next(iter(view.tasks()), None))
+    write("volumes: [uploads:/uploads]")
+    plan = swarm("stack", "plan", "shop")
+    assert "    pauses: it has a volume; `update_config: {order: start-first}` avoids that" in plan.stdout
+    assert "start-first" not in plan.stderr
+    assert '"pause": "it has a volume' in swarm("stack", "plan", "--format", "json", "shop").stdout
+    write("volumes: [uploads:/uploads]", "deploy: {update_config: {order: start-first}}")
+    assert "pauses" not in swarm("stack", "plan", "shop").stdout
+
+    swarm("service", "update", "-d", "--mount-add", "source=later,target=/later", "shop_web")
+    assert (update().order, update().explicit_order) == ("start-first", False)
+    swarm("service", "update", "-d", "--update-order", "start-first", "shop_web")
+    assert update().explicit_order
