@@ -46,6 +46,7 @@ ROUTINES = (
     Routine("drain", servers.drain_and_reboot),
     Routine("reboot-all", servers.reboot_all),
     Routine("attachments", in_projects(recovery.add_attachments, ["shop"])),
+    Routine("no-pause", releases.update_without_pause, needs=["attachments"]),
     Routine("undo-release", in_projects(recovery.undo_release, ["shop"]), needs=["attachments"]),
     Routine("refresh-staging", in_projects(recovery.refresh_staging, ["shop"]), needs=["attachments"]),
     Routine("database-apart", in_projects(recovery.move_database_apart, ["shop"]), needs=["attachments"]),

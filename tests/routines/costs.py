@@ -33,6 +33,8 @@ class Allowance:
     """How often each replica of a service may restart."""
     any_request_fails: bool = False
     """Otherwise only the requests that need a service with data may fail, and only if it was rightly restarted."""
+    no_request_fails: bool = False
+    """Not even those."""
     writes_lost_since: float | None = None
     warnings: list[str] = field(default_factory=list)
     """A pattern for each warning or note that may be printed."""
@@ -97,6 +99,8 @@ class Cost:
                 yield Fault("risk", f"a command accepts, or is refused for, {risk}")
 
     def _may_fail(self, traffic: Traffic) -> bool:
+        if self.allowance.no_request_fails:
+            return False
         rightly_restarted = self.restarts.keys() & self.allowance.restarts.keys()
         return self.allowance.any_request_fails or not rightly_restarted.isdisjoint(traffic.needs)
 

@@ -67,6 +67,34 @@ def _deploy_and_roll_back(project: Project) -> None:
     project.run("cp -a ../good/. . && rm -r ../good")
 
 
+def update_without_pause(team: Team) -> None:
+    team.is_accident = True  # the bad release may raise an alarm
+    in_projects(_update_without_pause, ["shop"])(team)
+
+
+def _update_without_pause(project: Project) -> None:
+    """One replica with uploads gets a good and a bad release, and no request may fail."""
+    app = project.app
+    project.allowed.no_request_fails = True
+    with app.editing() as file:
+        usual_settings = file["services"]["web"]["deploy"]
+        file["services"]["web"]["deploy"] = {"replicas": 1}
+    project.deploy()
+
+    version = app.prepare_release()
+    with app.editing() as file:
+        file["services"]["web"]["deploy"]["update_config"] = {"order": "start-first"}
+    project.deploy()
+    _check_version(project, version)
+
+    _deploy_and_roll_back(project)
+    assert not project.lab.browser.call(app.broken_attachments())
+    project.may_warn("several tasks can write to volume shop_uploads")
+    with app.editing() as file:
+        file["services"]["web"]["deploy"] = usual_settings
+    project.deploy()
+
+
 def roll_back_past_migration(team: Team) -> None:
     team.is_accident = True  # the first rollback fails
     in_projects(_roll_back_past_migration, ["shop"])(team)
