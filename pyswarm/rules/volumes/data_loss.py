@@ -71,8 +71,8 @@ def anonymous_volume_warning(spec: ServiceSpec, tasks: Iterable[Task]) -> Reason
     if keeps_anonymous_volumes(spec):
         text = (
             f"service {spec.name}: once a replica writes to its anonymous volume at {paths}, it stays with that "
-            "volume and by default updates stop-first. For data such as uploads, mount a named volume there. Only if every "
-            "update may discard the files, set `x-pyswarm: {keep_anonymous_volumes: false}`"
+            "volume and by default updates stop-first. For data such as uploads, mount a named volume there. "
+            "Only if every update may discard the files, set `x-pyswarm: {keep_anonymous_volumes: false}`"
         )
         return lasting_note(NoteCode.ANONYMOUS_VOLUME_KEPT, text, service=spec.name, paths=paths)
     text = (
