@@ -276,7 +276,7 @@ def exclusive_volume(view: View, service: Service) -> str:
     A volume qualifies if the service has a single replica and writes to it, or if each replica has its own volume
     (`volumes_per_slot`, or an inherited volume). A volume that several replicas already share does not qualify.
     A database server's files always do, and for those in a bind mount the result is the node's path.
-    `manager.mounts.overlaps` has the one exception."""
+    `manager.tasks.overlaps` has the one exception."""
     spec = service.spec
     if databases := database_sources(service):
         return databases[0]

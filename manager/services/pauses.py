@@ -6,8 +6,8 @@ from dataclasses import replace
 
 from manager.core.planner import Transaction
 from manager.core.state import View
-from manager.mounts import overlaps
 from manager.services.rollouts.capacity import CapacityCheck
+from manager.tasks import overlaps
 from manager.tasks.slots import ServiceContext, group
 from pyswarm import previous_release
 from pyswarm.api import DeployAction

@@ -13,10 +13,10 @@ from itertools import takewhile
 from typing import Literal
 
 from manager.core.state import Key, Plan, View
-from manager.mounts import overlaps, replica_volumes, shared_volumes
+from manager.mounts import replica_volumes, shared_volumes
 from manager.mounts.volume_affinity import exclusive_volume
 from manager.scheduler.usage import Usage, volumes_of
-from manager.tasks import first_start, pre_start, resumption
+from manager.tasks import first_start, overlaps, pre_start, resumption
 from manager.tasks.awaited_ports import PortEvidence
 from manager.tasks.depends import dependency_ids, find_pause, unmet
 from manager.tasks.records import new_task, node_lost, paused
