@@ -1010,8 +1010,9 @@ class Client:
         """Stream whole log lines. Each ends with a newline, except a task's unterminated last line and lines over 1
         MiB."""
         from pyswarm.logs.batches import unpacked  # imported lazily: most commands do not need it
+        from pyswarm.logs.ordering import in_batches, in_order, whole
 
-        return whole_lines(unpacked(self.log_batches(request)))
+        return unpacked(in_batches(whole(in_order(self.log_batches(replace(request, overlapping=True))))))
 
     def log_batches(self, request: api.LogsRequest) -> AsyncIterator[api.LogMessage]:
         """Stream logs with many lines per message (`LogMessage.lines`), which is faster than one line per message."""
@@ -1063,27 +1064,6 @@ async def ending(
                     on_replayed()
             elif event.action != "replaying":
                 yield event
-
-
-async def whole_lines(messages: AsyncIterator[api.LogMessage]) -> AsyncIterator[api.LogMessage]:
-    """Reassemble log lines from fragments, because a container's output is logged in the pieces in which it was read. A
-    line gets the timestamp of its first fragment."""
-    from pyswarm.logs.batches import LONGEST_LINE
-
-    fragments: dict[tuple[str, str], api.LogMessage] = {}
-    async for message in messages:
-        if message.warning or message.mark:
-            yield message
-            continue
-        key = (message.task_id, message.stream)
-        if key in fragments:
-            message = replace(fragments[key], data=fragments.pop(key).data + message.data)
-        if message.data.endswith(b"\n") or len(message.data) > LONGEST_LINE:
-            yield message
-        else:
-            fragments[key] = message
-    for message in fragments.values():
-        yield message
 
 
 def _build_variable_change(

@@ -12,12 +12,12 @@ from cli.app import connected, current_app, works_locally
 from cli.completers import complete
 from cli.lazy import GoCommand
 from cli.project import SERVICE, TASK, current_project, given_project, name_argument, short_names
-from pyswarm.api import LogSearch
+from pyswarm.api import LogMessage, LogSearch
 from pyswarm.errors import Invalid, NoSuchObject
 from pyswarm.logs.levels import LEVELS
 from pyswarm.logs.search import MAX_CONTEXT, Search
 from pyswarm.logs.time_options import with_times
-from pyswarm.remote.log_lines import Prefix, ShortPrefix, format_lines, log_sources
+from pyswarm.remote.log_lines import Prefix, ShortPrefix, label_lines, log_sources, print_lines
 
 if TYPE_CHECKING:
     from pyswarm.client import Client
@@ -104,7 +104,7 @@ async def show_logs(
 ) -> None:
     """Print the logs of the named services, tasks and stacks, or of all services if `names` is empty."""
     from engine_api.containers.replicas import run_ids
-    from pyswarm.remote.resuming import log_batches
+    from pyswarm.remote.resuming import log_parts
 
     del details  # pyswarm's log driver records no details, like Docker's json-file driver without labels.
     search = _parse_search(grep, level, before_context, after_context, around)
@@ -129,13 +129,11 @@ async def show_logs(
                 await client.tasks([("service", service.id) for service in services]) if services else ()
             )
             prefix = ShortPrefix(services, [*tasks, *replicas], nodes)
-    async for message, lines in log_batches(client, request):
-        if message.warning:
-            click.echo(f"warning: {message.warning}", err=True)
-        for stream, text in format_lines(lines, prefix.of(message) if prefix and lines else "", timestamps):
-            out = sys.stderr.buffer if stream == b"stderr" else sys.stdout.buffer
-            out.write(text)
-            out.flush()
+    async for part in log_parts(client, request):
+        if not isinstance(part, LogMessage):
+            print_lines(part, label_lines(part, prefix.of if prefix else None, timestamps=timestamps))
+        elif part.warning:
+            click.echo(f"warning: {part.warning}", err=True)
 
 
 def _parse_search(

@@ -30,6 +30,7 @@ from deployer.projects.steps import Start
 from deployer.projects.stopping import signal_tasks
 from pyswarm.api import LogMessage, LogsRequest
 from pyswarm.docker.container_state import began
+from pyswarm.logs.ordering import lines_of
 from pyswarm.objects import Service, alive
 from pyswarm.plumbing.concurrency import run_concurrently, until_first
 from pyswarm.rules.tasks.restarts import followed
@@ -175,15 +176,14 @@ class Foreground:
                 if result.output and (task.id, result) not in self._printed_hooks:
                     self._printed_hooks.add((task.id, result))
                     nanos = int(self._scope.clock.now() * 1e9)
-                    self._printer.write(
-                        LogMessage(
-                            task_id=task.id,
-                            service_id=task.service_id,
-                            slot=task.slot,
-                            nanos=nanos,
-                            data=result.output.encode(),
-                        )
+                    output = LogMessage(
+                        task_id=task.id,
+                        service_id=task.service_id,
+                        slot=task.slot,
+                        nanos=nanos,
+                        data=result.output.encode(),
                     )
+                    self._printer.write(lines_of(output))
 
     def _report_exits(self) -> bool:
         """Report the containers that exited since the last check, and return whether all watched ones have."""

@@ -5,7 +5,6 @@ from __future__ import annotations
 
 import asyncio
 import math
-import sys
 from collections.abc import Callable, Collection, Sequence
 from contextlib import suppress
 from dataclasses import replace
@@ -22,12 +21,13 @@ from deployer.projects.observed import Observed
 from deployer.projects.scope import Scope
 from pyswarm.api import LogMessage, LogsRequest
 from pyswarm.errors import NoSuchObject, Unavailable
+from pyswarm.logs.ordering import Part
 from pyswarm.logs.position import Position
 from pyswarm.logs.time_options import with_times
 from pyswarm.objects import Service, alive
-from pyswarm.plumbing.clock import rfc3339_nanos
 from pyswarm.plumbing.concurrency import end, first_result, until_first
-from pyswarm.remote.resuming import log_lines
+from pyswarm.remote.log_lines import label_lines, print_lines
+from pyswarm.remote.resuming import log_parts
 
 if TYPE_CHECKING:
     from pyswarm.client import Client
@@ -73,55 +73,49 @@ class Printer:
     def _name(self, service_id: str, slot: int) -> str:
         return self._names.get(service_id, service_id).replace("%d", str(slot or 1))
 
-    def write(self, message: LogMessage) -> None:
-        if message.warning:
-            warn(f"warning: {message.warning}")
-            return
-        head = ""
-        if self._prefix:
-            head = f"{self._name(message.service_id, message.slot).ljust(self._width)}  | "
-            if self._colours:
-                head = f"{self._colour.get(message.service_id, '')}{head}{RESET}"
-        if self._timestamps:
-            head += f"{rfc3339_nanos(message.nanos)} "
-        out = (sys.stderr if self._split_streams and message.stream == "stderr" else sys.stdout).buffer
-        for line in message.data.removesuffix(b"\n").split(b"\n"):
-            out.write(head.encode() + line + b"\n")
-        out.flush()
+    def _label(self, source: LogMessage) -> str:
+        label = f"{self._name(source.service_id, source.slot).ljust(self._width)}  | "
+        return f"{self._colour.get(source.service_id, '')}{label}{RESET}" if self._colours else label
+
+    def write(self, part: Part) -> None:
+        if not isinstance(part, LogMessage):
+            label = self._label if self._prefix else None
+            texts = label_lines(part, label, timestamps=self._timestamps, label_first=True)
+            print_lines(part, texts, split_streams=self._split_streams)
+        elif part.warning:
+            warn(f"warning: {part.warning}")
 
 
 class LogFollower:
     """Follows the logs of some services, and resumes if the manager becomes unavailable."""
 
-    def __init__(self, client: Client, request: LogsRequest, write: Callable[[LogMessage], None]) -> None:
+    def __init__(self, client: Client, request: LogsRequest, write: Callable[[Part], None]) -> None:
         self._client, self._request, self._write = client, request, write
-        self._lines = 0
+        self._parts = 0
 
     async def follow(self) -> None:
         """Write log lines until cancelled."""
         position = Position(self._request)
         while True:
-            async for message in log_lines(
-                self._client, self._request, position=position, retry_for=math.inf
-            ):
-                self._lines += 1
-                self._write(message)
+            async for part in log_parts(self._client, self._request, position=position, retry_for=math.inf):
+                self._parts += 1
+                self._write(part)
             await asyncio.sleep(QUIET)
 
     async def drain(self, timeout: float = 3.0) -> None:
         """Wait until no more lines arrive, for at most `timeout` seconds."""
         for _ in range(int(timeout / QUIET)):
-            before = self._lines
+            before = self._parts
             await asyncio.sleep(QUIET)
-            if self._lines == before:
+            if self._parts == before:
                 return
 
 
 async def _print_lines(
     client: Client, request: LogsRequest, printer: Printer, position: Position | None = None
 ) -> None:
-    async for message in log_lines(client, request, position=position):
-        printer.write(message)
+    async for part in log_parts(client, request, position=position):
+        printer.write(part)
 
 
 def _may_write(observed: Observed, service_ids: Collection[str]) -> bool:

@@ -10,7 +10,7 @@ from dataclasses import replace
 
 from aiohttp import web
 
-from engine_api.containers.logs_stats import find, followed, live, log_fragments
+from engine_api.containers.logs_stats import find, live, log_fragments
 from engine_api.containers.view import Container
 from engine_api.containers.watch import changes, follows
 from engine_api.events.local_events import publish_container_event
@@ -20,6 +20,8 @@ from pyswarm.api import ExecStart, LogsRequest
 from pyswarm.api.node_commands import Resize
 from pyswarm.client import Client
 from pyswarm.errors import Conflict, NotFound, PyswarmError, Unavailable
+from pyswarm.logs.batches import unpacked
+from pyswarm.logs.ordering import in_batches, whole
 from pyswarm.objects import Task, TaskState, terminal
 from pyswarm.plumbing.concurrency import run_concurrently, until_first
 from pyswarm.remote import node_client
@@ -171,8 +173,9 @@ async def _resume_from_logs(
     """Continue the output from the container's logs after a leader change has cut the connection to the process."""
     known = Counter(attached_client.sent)
     now = await find(client, container.id)
-    async with aclosing(followed(client, now, replace(_logs_of(now), follow=True, since=since))) as messages:
-        async for message in messages:
+    fragments = log_fragments(client, now, replace(_logs_of(now), follow=True, since=since))
+    async with aclosing(in_batches(whole(fragments))) as batches:
+        async for message in unpacked(batches):
             new = message.data[known[message.stream] :]
             known[message.stream] -= len(message.data) - len(new)
             if new:
@@ -193,8 +196,9 @@ async def _replay_logs(client: Client, container: Container, peer: TerminalUser)
 
 async def _follow_logs(client: Client, container: Container, peer: TerminalUser) -> None:
     """Send the client the container's stored and new output, until its process exits."""
-    async with aclosing(log_fragments(client, container, _logs_of(container), or_restart=True)) as messages:
-        async for message in messages:
+    fragments = log_fragments(client, container, _logs_of(container), or_restart=True)
+    async with aclosing(in_batches(fragments)) as batches:
+        async for message in unpacked(batches):
             await peer.write(message.stream, message.data)
 
 

@@ -18,22 +18,24 @@ from engine_api.containers.followers import following
 from engine_api.containers.view import Container
 from engine_api.containers.watch import wait_for_exit
 from engine_api.events.local_events import publish_container_event
-from engine_api.http.frames import framed, media_type
+from engine_api.http.frames import media_type
 from engine_api.http.request import Call, Route, error_response, json_response, start_stream
 from engine_api.routes import logs
 from engine_api.structs.fields import Json
 from pyswarm.api import LogMessage, LogsRequest
 from pyswarm.api.node_commands import Changes, InspectImage, Stats, Top
-from pyswarm.client import Client, whole_lines
+from pyswarm.client import Client
 from pyswarm.docker.container_state import LIVE
 from pyswarm.errors import Conflict, Invalid, NotFound, PyswarmError
 from pyswarm.identity.container_ids import SHORT_ID_LENGTH
 from pyswarm.identity.workloads import RUN, workload_of
 from pyswarm.images.references import parse, tagged
+from pyswarm.logs.ordering import Part, whole
 from pyswarm.logs.position import Position
 from pyswarm.objects import ContainerStats, Node, Service, Task, UsageCounters
 from pyswarm.plumbing.concurrency import run_concurrently, until_first
 from pyswarm.remote import node_client, resuming
+from pyswarm.remote.log_lines import Label
 from pyswarm.rules.tasks.states import last_made
 
 PAUSE = 1.0
@@ -201,45 +203,39 @@ async def _logs(call: Call, container: Container) -> web.StreamResponse:
         )
     terminal_ = container.spec.container.tty
     response = await start_stream(call, media_type(call.request.path, terminal=terminal_))
-    async with aclosing(followed(call.client, container, request)) as messages:
-        async for message in messages:
-            data = logs.line(
-                message, timestamps=call.flag("timestamps"), details=details if call.flag("details") else None
-            )
-            await response.write(data if terminal_ else framed(message.stream, data))
+    label: Label | None = (lambda _: details) if call.flag("details") else None
+    async with aclosing(whole(log_fragments(call.client, container, request))) as parts:
+        async for part in parts:
+            if not isinstance(part, LogMessage):
+                await response.write(
+                    logs.encode(part, timestamps=call.flag("timestamps"), details=label, tty=terminal_)
+                )
     await response.write_eof()
     return response
 
 
-async def followed(client: Client, container: Container, request: LogsRequest) -> AsyncGenerator[LogMessage]:
-    """Yield the existing and new log lines until the container exits, including its final output."""
-    async with aclosing(log_fragments(client, container, request)) as pieces:
-        async for line in whole_lines(pieces):
-            yield line
-
-
 async def log_fragments(
     client: Client, container: Container, request: LogsRequest, *, or_restart: bool = False
-) -> AsyncGenerator[LogMessage]:
+) -> AsyncGenerator[Part]:
     """Yield a container's existing and new log output until the container exits. The output comes in fragments that are
     not yet joined into lines, so that a last line without a newline is not lost. `or_restart` is as in
     `wait_for_exit`."""
-    read = partial(resuming.log_lines, client, whole=False, position=Position(request))
-    parts = (
+    read = partial(resuming.log_parts, client, whole=False, position=Position(request))
+    readings = (
         [_lines_until_exit(client, container, read(replace(request, follow=True)), or_restart=or_restart)]
         if container.running
         else []
     )
-    for part in (*parts, read(replace(request, follow=False))):
-        async with aclosing(part):
-            async for message in part:
-                if not message.warning:
-                    yield message
+    for reading in (*readings, read(replace(request, follow=False))):
+        async with aclosing(reading):
+            async for part in reading:
+                if not isinstance(part, LogMessage):
+                    yield part
 
 
 async def _lines_until_exit(
-    client: Client, container: Container, lines: AsyncGenerator[LogMessage], *, or_restart: bool
-) -> AsyncGenerator[LogMessage]:
+    client: Client, container: Container, lines: AsyncGenerator[Part], *, or_restart: bool
+) -> AsyncGenerator[Part]:
     exited = wait_for_exit(client, container, or_restart=or_restart)
     async with run_concurrently(exited) as (ended,), aclosing(lines):
         while True:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Mapping
+from collections.abc import AsyncIterator, Mapping, Sequence
 from contextlib import aclosing
 from urllib.parse import quote_plus
 
@@ -12,10 +12,11 @@ from engine_api.http.frames import HEAD, OUTPUTS, framed, media_type
 from engine_api.http.request import Call, start_stream
 from pyswarm.api import LogMessage, LogsRequest
 from pyswarm.errors import Invalid, PyswarmError
-from pyswarm.logs.batches import LONGEST_LINE
+from pyswarm.logs.batches import STREAM, TAG
+from pyswarm.logs.ordering import Line, whole
 from pyswarm.logs.time_options import with_times
-from pyswarm.plumbing.clock import rfc3339_nanos
 from pyswarm.remote import resuming
+from pyswarm.remote.log_lines import Label, label_lines
 from pyswarm.specs import TaskSpec
 
 INCOMPLETE = "warning: incomplete log stream. some logs could not be retrieved for the following reasons: "
@@ -82,81 +83,27 @@ async def stream(
 async def _output_chunks(
     call: Call, wanted: LogsRequest, warnings: list[str], *, tty: bool, runs: bool, container_details: str
 ) -> AsyncIterator[bytes]:
-    """Yield the data to send to the client, one or many lines at a time."""
-    timestamps, details = call.flag("timestamps"), call.flag("details")
-    if not (timestamps or details or wanted.follow):
-        lines, task = Lines(tty), ""
-        async for message in call.client.log_batches(wanted):
-            if message.warning:
-                warnings.append(message.warning)
-                continue
-            if runs and message.task_id != task:
-                yield lines.rest()
-                lines, task = Lines(tty), message.task_id
-            yield lines.frame(message)
-        yield lines.rest()
-        return
-    async with aclosing(resuming.log_lines(call.client, wanted)) as messages:
-        async for message in messages:
-            if message.warning:
-                warnings.append(message.warning)
-            else:
-                data = line(
-                    message,
-                    timestamps=timestamps,
-                    details=(container_details if runs else context(message)) if details else None,
-                )
-                yield data if tty else framed(message.stream, data)
+    """Yield the data to send to the client, many lines at a time."""
+    label: Label = (lambda _: container_details) if runs else context
+    timestamps, details = call.flag("timestamps"), label if call.flag("details") else None
+    pieces = resuming.log_parts(call.client, wanted, whole=False)
+    async with aclosing(whole(pieces, in_turn=runs)) as parts:
+        async for part in parts:
+            if not isinstance(part, LogMessage):
+                yield encode(part, timestamps=timestamps, details=details, tty=tty)
+            elif part.warning:
+                warnings.append(part.warning)
 
 
-class Lines:
-    """Joins log fragments into whole lines, and wraps them in Docker's stream frames unless the container has a
-    terminal. Timestamps are left out. See `pyswarm.client.whole_lines`."""
-
-    def __init__(self, tty: bool) -> None:
-        self._tty = tty
-        self._partial: dict[tuple[str, str], bytes] = {}
-
-    def frame(self, message: LogMessage) -> bytes:
-        if not message.lines:
-            return self._add_fragment(message.task_id, message.stream, message.data)
-        # A long log passes millions of lines through here, so the work per line is kept minimal.
-        parts: list[bytes] = []
-        add, partial, tty = parts.append, self._partial, self._tty
-        for line in message.lines.split(b"\n"):
-            fields = line.split(b" ", 3)
-            if len(fields) < 4 or fields[1] not in OUTPUTS:
-                continue
-            _, stream, tag, text = fields
-            if partial or tag != b"F":
-                data = text if tag[:1] == b"P" else text + b"\n"
-                add(self._add_fragment(message.task_id, stream.decode(), data))
-                continue
-            if not tty:
-                add(HEAD.pack(OUTPUTS[stream], len(text) + 1))
-            add(text)
-            add(b"\n")
-        return b"".join(parts)
-
-    def _add_fragment(self, task_id: str, stream: str, data: bytes) -> bytes:
-        """Return the whole log line if this fragment completes one, or nothing if the line continues."""
-        data = self._partial.pop((task_id, stream), b"") + data
-        if data[-1:] == b"\n" or len(data) > LONGEST_LINE:
-            return data if self._tty else framed(stream, data)
-        self._partial[task_id, stream] = data
-        return b""
-
-    def rest(self) -> bytes:
-        """Return the lines that were never completed."""
-        return b"".join(
-            data if self._tty else framed(stream, data) for (_, stream), data in self._partial.items()
-        )
-
-
-def line(message: LogMessage, *, timestamps: bool, details: str | None) -> bytes:
-    """Return a line, prefixed with its timestamp and details if they were requested."""
-    head = f"{rfc3339_nanos(message.nanos)} " if timestamps else ""
-    return (head if details is None else f"{head}{details} ").encode() + message.data
+def encode(lines: Sequence[Line], *, timestamps: bool, details: Label | None, tty: bool) -> bytes:
+    """Return lines as Docker sends them: each in a frame of its own, unless the container has a terminal."""
+    texts = label_lines(lines, details and (lambda source: f"{details(source)} "), timestamps=timestamps)
+    pieces: list[bytes] = []
+    for (_, _, line), text in zip(lines, texts, strict=True):
+        ending = b"" if line[TAG] == b"P" else b"\n"
+        head = b"" if tty else HEAD.pack(OUTPUTS[line[STREAM]], len(text) + len(ending))
+        pieces += (head, text, ending)
+    return b"".join(pieces)
 
 
 def context(message: LogMessage) -> str:

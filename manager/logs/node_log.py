@@ -14,9 +14,6 @@ from pyswarm.logs.following import LIVE, MAX_QUEUED_BATCHES, Log
 from pyswarm.objects import Task
 from pyswarm.plumbing.clock import Clock
 
-MAX_QUEUED_LINES = 1_000
-"""The number of single lines that are buffered for a slow client."""
-
 
 class NodeAway(Exception):
     """A node that was to be followed has not begun to answer, so it can be asked again."""
@@ -34,10 +31,9 @@ async def read_node(
     so that the client resumes the request. Raises NodeAway if a node that is to be followed does not answer at all."""
     names = _Names(part, recorded)
     request = replace(request, services=tuple(names.services), tasks=tuple(names.tasks), nodes=(), stacks=())
-    depth = MAX_QUEUED_BATCHES if request.batches else MAX_QUEUED_LINES
     awaits_end, has_answered = request.kept, False
     try:
-        async with broker.ask(part.node_id, Demand(id="", logs=request), depth) as conversation:
+        async with broker.ask(part.node_id, Demand(id="", logs=request), MAX_QUEUED_BATCHES) as conversation:
             async for answer in conversation.answers():
                 has_answered = True
                 if answer.log is not None and answer.log.mark == "end":

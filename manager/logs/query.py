@@ -22,8 +22,8 @@ from manager.logs.node_log import NodeAway, labelled, read_node
 from manager.logs.selection import NodePart, Selection, check, select, selected_tasks
 from pyswarm.api import LogMessage, LogsRequest, StoredFailure
 from pyswarm.identity.stack_names import stack_of
-from pyswarm.logs.batches import merged
 from pyswarm.logs.following import LIVE, Log, interleaved, until_live
+from pyswarm.logs.ordering import Part, in_batches, in_order, merged
 from pyswarm.logs.retention import MAX_AGE
 from pyswarm.logs.tails import Tails, replica_of
 from pyswarm.objects import Service, Task
@@ -54,10 +54,7 @@ class LogQuery:
         """Yield the lines, which may be in batches and not searched yet, and the warnings. Raises NotFound if a service
         or task does not exist."""
         selection = await self._controller.read(self._select)
-        needs_batches = (
-            self._request.kept or self._request.search is not None
-        )  # to be cut to a tail, or searched
-        request = replace(self._request, batches=True) if needs_batches else self._request
+        request = replace(self._request, batches=True, leader_sorts=self._past_ends())
         async with aclosing(self._answer(request, selection)) as answer:
             async for message in answer:
                 yield message
@@ -89,9 +86,10 @@ class LogQuery:
                 for part in selection.parts
             ]
             stored = [_stored_lines(failure, request) for failure in self._stored]
-            past = await stack.enter_async_context(aclosing(merged([*stored, *map(until_live, nodes)])))
-            async for message in self._trimmed(past, tails):
-                yield message
+            past = merged([*stored, *map(until_live, nodes)])
+            async with aclosing(self._trimmed(past, tails, overlapping=self._client_sorts())) as trimmed:
+                async for message in trimmed:
+                    yield message
             for service in selection.services:
                 if self._misses(service.logs_lost_at * 1e9, tails.reach(service.id)):
                     yield gaps.lost(service.spec.name, service.logs_lost_at)
@@ -107,17 +105,27 @@ class LogQuery:
 
     # ------------------------------------------------------------------------------------ the past
 
+    def _past_ends(self) -> bool:
+        """Return whether the answer shows where its past ends. Otherwise no line may be held back for sorting."""
+        return self._request.kept or not self._request.follow
+
+    def _client_sorts(self) -> bool:
+        return self._request.batches and self._request.overlapping and self._past_ends()
+
     def _new_tails(self) -> Tails:
         return Tails(self._request.tail if self._request.kept else -1)
 
-    async def _trimmed(self, past: AsyncGenerator[LogMessage], tails: Tails) -> Log:
+    async def _trimmed(self, past: Log, tails: Tails, *, overlapping: bool = False) -> Log:
         """Yield what the tails leave of the lines, and then one warning for each service that lacks some."""
+        if tails.is_limited or not overlapping:
+            past = in_batches(_cut_to(tails, in_order(past)), overlapping=overlapping)
         cuts: list[LogMessage] = []
-        async for message in past:
-            if message.mark == "cut":
-                cuts.append(message)
-            elif rest := tails.cut(message):
-                yield rest
+        async with aclosing(past):
+            async for message in past:
+                if message.mark == "cut":
+                    cuts.append(message)
+                else:
+                    yield message
         latest = {
             cut.service_id: cut
             for cut in sorted(cuts, key=lambda cut: cut.nanos)
@@ -180,6 +188,7 @@ class LogQuery:
 
     async def _of_late_node(self, part: NodePart, request: LogsRequest, recorded: Collection[str]) -> Log:
         """Ask a node that was away until it answers. Its past is too late to be merged, and gets tails of its own."""
+        request = replace(request, leader_sorts=False)
         while self._time_left() != 0 and await within(
             self._time_left(), self._broker.wait_connected(part.node_id)
         ):
@@ -199,7 +208,7 @@ class LogQuery:
         """Yield the whole logs of the tasks that start, until `until`. Raises Unavailable when the term ends."""
         changed = asyncio.Event()
         with self._controller.on_change(lambda change: isinstance(change.after, Task), changed.set):
-            request, is_last = replace(self._request, tail=-1), False
+            request, is_last = replace(self._request, tail=-1, batches=True, leader_sorts=False), False
             while True:
                 changed.clear()
                 for part in await self._controller.read(self._new_parts):
@@ -219,6 +228,12 @@ class LogQuery:
 
     def _time_left(self) -> float | None:
         return max(0.0, self._request.until - self._controller.clock.now()) if self._request.until else None
+
+
+async def _cut_to(tails: Tails, parts: AsyncGenerator[Part]) -> AsyncGenerator[Part]:
+    async with aclosing(parts):
+        async for part in parts:
+            yield part if isinstance(part, LogMessage) else tails.cut(part)
 
 
 async def _stored_lines(failure: StoredFailure, request: LogsRequest) -> Log:

@@ -14,8 +14,9 @@ from node_agent.logs.kept_logs import KeptLogs
 from node_agent.logs.log_files import Locate, Logs, Point, Reading, opened
 from node_agent.threads import in_thread
 from pyswarm.api import LogMessage, LogSearch, LogsRequest
-from pyswarm.logs.batches import merged, time_of, unpacked
+from pyswarm.logs.batches import time_of, unpacked
 from pyswarm.logs.following import LIVE, interleaved, until_live
+from pyswarm.logs.ordering import merged, without_overlap
 from pyswarm.logs.search import searched
 from pyswarm.logs.tails import LineStarts
 from pyswarm.objects import Task, terminal
@@ -85,7 +86,8 @@ class LogAnswers:
                 await stack.enter_async_context(aclosing(self._read(chain, request.search)))
                 for chain in _chains(logs)
             ]
-            async with aclosing(merged([until_live(source) for source in sources])) as past:
+            batches = merged([until_live(source) for source in sources])
+            async with aclosing(batches if request.leader_sorts else without_overlap(batches)) as past:
                 async for message in past:
                     yield message
             for message in await in_thread(self._cuts, logs, request.services) if request.kept else ():

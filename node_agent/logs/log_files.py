@@ -18,13 +18,13 @@ from pathlib import Path
 
 from node_agent.interfaces import LogLine, LogSelection, Paths
 from node_agent.logs import log_format, rotation
-from node_agent.logs.exact_times import SPLIT_NANOS, LineTimes, with_time
+from node_agent.logs.exact_times import SPLIT_NANOS, LineTimes
 from node_agent.logs.log_format import Parser, end_at, last_time, lines_backward, tail_start, time_at
 from node_agent.logs.rotation import Limits, held, numbered
 from node_agent.threads import entered, in_thread
 from pyswarm.errors import Unavailable
 from pyswarm.host import inotify
-from pyswarm.logs.batches import time_of
+from pyswarm.logs.batches import STREAM, time_of
 from pyswarm.plumbing.clock import Clock, SystemClock
 from pyswarm.plumbing.concurrency import within
 
@@ -334,7 +334,7 @@ class _LineFilter:
         match again, so the filter keeps reading.
         """
         self._in_order = files.written() > wanted.until
-        self._streams = wanted.streams
+        self._streams = {name.encode() for name in wanted.streams}
         self._first, self._last = round(wanted.since * 1e9), round(wanted.until * 1e9)
         self._times = LineTimes() if wanted.exact else None
         self._resumed = self._first - _FLOAT_ERROR
@@ -345,17 +345,23 @@ class _LineFilter:
         self.done = False
         """Whether all remaining lines are newer than `until`."""
         self._changes_times = wanted.exact is not None and not wanted.exact.bounds_only
-        if wanted.exact:  # a line's time must not depend on where the tail starts
-            self._select(files.previous_group())
+        if self._times:  # a line's time must not depend on where the tail starts
+            self._select(self._times.spread(files.previous_group()))
 
     def of(self, batch: bytes) -> bytes:
-        if len(self._streams) == 2 and not self._changes_times and self._is_within_bounds(batch):
+        is_within_bounds = self._is_within_bounds(batch)
+        if is_within_bounds and len(self._streams) == 2 and not self._changes_times:
             return batch
-        return b"\n".join(self._select(batch.split(b"\n")))
+        lines = batch.split(b"\n")
+        if self._times and (self._changes_times or not is_within_bounds):
+            lines = self._times.spread(lines)
+        if is_within_bounds:
+            return b"\n".join([line for line in lines if line[STREAM] in self._streams])
+        return b"\n".join(self._select(lines))
 
     def _is_within_bounds(self, batch: bytes) -> bool:
         """Return whether all lines are so far from the bounds that none needs a decision of its own."""
-        if not (self._first or self._last):
+        if not (self._first or self._last or self._resumed > 0):
             return True
         lines = batch.split(b"\n")
         times = [time_of(line) for line in (lines[0], lines[-1], min(lines), max(lines))]
@@ -369,15 +375,15 @@ class _LineFilter:
             line = self._parser.parse(text)
             if line is None:
                 continue
-            nanos, start = self._times.assign(line) if self._times else (line.nanos, line.nanos)
-            if line.stream not in self._streams or start < self._first or nanos < self._resumed:
+            start = self._times.start_of(line) if self._times else line.nanos
+            if text[STREAM] not in self._streams or start < self._first or line.nanos < self._resumed:
                 continue
             if self._last and start > self._last:
                 if not self._in_order:
                     continue
                 self.done = True
                 break
-            found.append(text if nanos == line.nanos else with_time(text, nanos))
+            found.append(text)
         return found
 
 

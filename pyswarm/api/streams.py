@@ -64,6 +64,10 @@ class LogsRequest(Message):
     not asked for."""
     search: LogSearch | None = None
     """Applies to the lines that the other fields select, so also after `tail`."""
+    overlapping: bool = False
+    """With `batches`: whether the caller sorts the lines of batches that overlap in time (`LogMessage.horizon`)."""
+    leader_sorts: bool = False
+    """The same, from the leader to a node. A leader of 0.9.0 would pass `overlapping` on without knowing it."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -95,6 +99,9 @@ class LogMessage(Message):
     """In the mark `task`, for a request with a `tail`: the number of past lines that will follow."""
     searched: bool = False
     """Whether `LogsRequest.search` has selected these lines. If not, the receiver applies it."""
+    horizon: int = 0
+    """With `LogsRequest.overlapping`: no later message has a line before this Unix time in nanoseconds, but it may have
+    lines before this batch's last. 0 means that this message follows all earlier ones, and precedes all later ones."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -3,13 +3,10 @@ line. Individual lines are parsed only by readers that need them."""
 
 from __future__ import annotations
 
-import asyncio
 import contextlib
-import heapq
 import time
-from bisect import bisect_right
 from collections.abc import AsyncGenerator, AsyncIterator, Iterator, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, replace
 from datetime import datetime
 from functools import lru_cache
 from typing import cast
@@ -18,6 +15,9 @@ from pyswarm.api import LogMessage
 
 TIME, STREAM, TAG, TEXT = slice(0, 35), slice(36, 42), slice(43, 44), slice(45, None)
 """The fields of a line, whose widths are fixed."""
+UTC_TIME, ZONE = slice(0, 29), slice(29, 35)
+"""The parts of the time. The first is in UTC only if the zone is `+00:00`."""
+OUTPUTS = frozenset((b"stdout", b"stderr"))
 LONGEST_LINE = 1 << 20
 """Maximum number of bytes buffered while waiting for the end of a line."""
 
@@ -78,7 +78,7 @@ def time_of(line: bytes) -> int:
     return Moments().nanos(line[TIME]) or 0
 
 
-class _WholeLines:
+class WholeLines:
     """Joins the pieces of one task's lines. A line has the time of its first piece, and the place of its last."""
 
     def __init__(self) -> None:
@@ -100,7 +100,7 @@ class _WholeLines:
                     break
             end = batch.find(b"\n", offset)
             end = len(batch) if end < 0 else end
-            lines += self._join(batch[offset:end])
+            lines += self.join(batch[offset:end])
             offset = end + 1
         return lines
 
@@ -109,7 +109,12 @@ class _WholeLines:
         lines, self._unfinished = list(self._unfinished.values()), {}
         return lines
 
-    def _join(self, piece: bytes) -> list[bytes]:
+    @property
+    def is_inside_line(self) -> bool:
+        return bool(self._unfinished)
+
+    def join(self, piece: bytes) -> list[bytes]:
+        """Return the line that a piece completes, if any."""
         if start := self._unfinished.pop(piece[STREAM], None):
             piece = b"".join((start[: TAG.start], piece[TAG], start[TAG.stop :], piece[TEXT]))
         if piece[TAG] != b"P" or len(piece) - TEXT.start > LONGEST_LINE:
@@ -122,14 +127,14 @@ async def whole_batches(
     messages: AsyncIterator[LogMessage],
 ) -> AsyncGenerator[tuple[LogMessage, list[bytes]]]:
     """Yield each message with the whole lines that it completes, and in the end those that were left unfinished."""
-    logs: dict[str, tuple[LogMessage, _WholeLines]] = {}
+    logs: dict[str, tuple[LogMessage, WholeLines]] = {}
     async with contextlib.aclosing(cast("AsyncGenerator[LogMessage]", messages)):
         async for message in messages:
             if not (message.lines or message.data):
                 yield message, []
                 continue
             if message.task_id not in logs:
-                logs[message.task_id] = replace(message, data=b"", lines=b""), _WholeLines()
+                logs[message.task_id] = replace(message, data=b"", lines=b""), WholeLines()
             yield message, logs[message.task_id][1].add(as_batch(message).lines)
     for source, log in logs.values():
         if lines := log.finish():
@@ -158,60 +163,3 @@ async def unpacked(messages: AsyncIterator[LogMessage]) -> AsyncIterator[LogMess
             nanos = parser.nanos(timestamp)
             if nanos is not None:
                 yield replace(message, nanos=nanos, stream=stream, data=data, lines=b"")
-
-
-@dataclass(slots=True)
-class _Run:
-    """A batch of log lines that is being merged with other logs by time. Its first lines may already have been
-    taken."""
-
-    message: LogMessage
-    lines: list[bytes] = field(init=False)
-    at: int = 0
-
-    def __post_init__(self) -> None:
-        self.lines = self.message.lines.split(b"\n") if self.message.lines else []
-
-    def taken(self, limit: int | None, parser: Moments) -> LogMessage:
-        """Remove and return the batch's lines up to the time `limit`, but at least one line. Without a limit, return
-        all lines."""
-        start, end = self.at, len(self.lines)
-        if limit is not None and end:
-            end = bisect_right(self.lines, limit, start + 1, key=lambda line: _nanos(line, parser))
-        self.at = end
-        if start == 0 and end == len(self.lines):
-            return self.message
-        nanos = _nanos(self.lines[start], parser)  # the next merge orders the piece by it
-        return replace(self.message, nanos=nanos, lines=b"\n".join(self.lines[start:end]))
-
-    def first(self, parser: Moments) -> int:
-        """Return the timestamp, in nanoseconds, of the first line that has not been taken from this batch yet."""
-        return _nanos(self.lines[self.at], parser) if self.at else self.message.nanos
-
-
-def _nanos(line: bytes, parser: Moments) -> int:
-    return parser.nanos(line.partition(b" ")[0]) or 0
-
-
-async def merged(sources: Sequence[AsyncGenerator[LogMessage]]) -> AsyncGenerator[LogMessage]:
-    """Merge several logs by time, splitting a batch where another log's lines fall inside it."""
-    if len(sources) == 1:
-        async with contextlib.aclosing(sources[0]) as messages:
-            async for message in messages:
-                yield message
-        return
-    parser = Moments()
-    async with contextlib.AsyncExitStack() as stack:
-        for source in sources:
-            await stack.enter_async_context(contextlib.aclosing(source))
-        # Query all sources concurrently, so that unresponsive ones cause one delay rather than one each.
-        heads = await asyncio.gather(*(anext(source, None) for source in sources))
-        heap = [(m.nanos, index, _Run(m)) for index, m in enumerate(heads) if m is not None]
-        heapq.heapify(heap)
-        while heap:
-            _, index, run = heapq.heappop(heap)
-            yield run.taken(heap[0][0] if heap else None, parser)
-            if run.at < len(run.lines):
-                heapq.heappush(heap, (run.first(parser), index, run))
-            elif (message := await anext(sources[index], None)) is not None:
-                heapq.heappush(heap, (message.nanos, index, _Run(message)))

@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 from collections import Counter
-from dataclasses import replace
 from typing import NamedTuple
 
 from pyswarm.api import LogMessage
-from pyswarm.logs.batches import batch
+from pyswarm.logs.batches import time_of
+from pyswarm.logs.ordering import Line
 
 Replica = tuple[str, int | str]
 """A service's id, and a slot or, for a global service, a node's id."""
@@ -63,25 +63,23 @@ class Tails:
         """The tasks and streams that are in the middle of a dropped line."""
         self._first_times: dict[Replica, int] = {}
 
+    @property
+    def is_limited(self) -> bool:
+        return self._length >= 0
+
     def announce(self, message: LogMessage) -> None:
         """Count the lines of a log. All logs must be announced before the first line passes."""
         self._announced[replica_of(message)] += message.line_count
 
-    def cut(self, message: LogMessage) -> LogMessage | None:
-        """Return what is left of a batch, if anything."""
-        if self._length < 0 or not message.lines:
-            return message
-        replica = replica_of(message)
-        if self._has_surplus(replica) or self._dropping:
-            pieces = [
-                each for each in message.lines.split(b"\n") if self._stays(replica, message.task_id, each)
-            ]
-            if not pieces:
-                return None
-            rest = batch(message.task_id, pieces)
-            message = replace(message, nanos=rest.nanos, lines=rest.lines)
-        self._first_times.setdefault(replica, message.nanos)
-        return message
+    def cut(self, lines: list[Line]) -> list[Line]:
+        """Return what is left of the next lines."""
+        if not self.is_limited:
+            return lines
+        rest = [line for line in lines if self._stays(line[1], line[2])]
+        for _, source, piece in rest:
+            if (replica := replica_of(source)) not in self._first_times:
+                self._first_times[replica] = time_of(piece)
+        return rest
 
     def reach(self, service_id: str, replica: Replica | None = None) -> float:
         """Return how far back the tail of a replica went, or those of all replicas of a service, in nanoseconds. A
@@ -98,8 +96,8 @@ class Tails:
     def _has_surplus(self, replica: Replica) -> bool:
         return self._announced[replica] - self._dropped[replica] > self._length
 
-    def _stays(self, replica: Replica, task_id: str, piece: bytes) -> bool:
-        position = self._starts.locate(task_id, piece)
+    def _stays(self, source: LogMessage, piece: bytes) -> bool:
+        replica, position = replica_of(source), self._starts.locate(source.task_id, piece)
         if position is None:
             return False
         if position.begins_line and self._has_surplus(replica):

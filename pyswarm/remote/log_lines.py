@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+import sys
+from collections.abc import Callable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from itertools import groupby
-from operator import itemgetter
 from typing import TYPE_CHECKING
 
 from pyswarm.api import LogMessage, LogsRequest
@@ -14,14 +14,17 @@ from pyswarm.docker import human
 from pyswarm.docker.names import did_you_mean
 from pyswarm.errors import Conflict, NoSuchObject, NotFound
 from pyswarm.identity.stack_names import member_key, stack_filter, stack_of
-from pyswarm.logs.batches import STREAM, TEXT, TIME, Moments
+from pyswarm.logs.batches import STREAM, TEXT
+from pyswarm.logs.ordering import Line
 from pyswarm.objects import Service, Task
-from pyswarm.plumbing.clock import rfc3339_nanos
 from pyswarm.remote.failures import past_failure
 from pyswarm.specs import keeps_logs
 
 if TYPE_CHECKING:
     from pyswarm.client import Client
+
+Label = Callable[[LogMessage], str]
+"""Returns the text to put before the lines of a message's task."""
 
 
 class Prefix:
@@ -69,17 +72,29 @@ class ShortPrefix:
         return f"{service}.{slot or self._nodes.get(node_id) or human.short(node_id)}"
 
 
-def format_lines(lines: Sequence[bytes], prefix: str, timestamps: bool) -> Iterator[tuple[bytes, bytes]]:
-    """Yield the name of a stream and the text to print, for each run of a batch's lines that went to the same one."""
-    head, parser = prefix.encode(), Moments()
-    for stream, run in groupby(lines, itemgetter(STREAM)):
-        if stream not in (b"stdout", b"stderr"):
-            continue  # a damaged line
-        if timestamps:
-            times = ((rfc3339_nanos(parser.nanos(line[TIME]) or 0).encode(), line) for line in run)
-            yield stream, b"".join(b"%s %s%s\n" % (time, head, line[TEXT]) for time, line in times)
-        else:
-            yield stream, head + (b"\n" + head).join(map(itemgetter(TEXT), run)) + b"\n"
+def label_lines(
+    lines: Sequence[Line], label: Label | None, *, timestamps: bool, label_first: bool = False
+) -> list[bytes]:
+    """Return the lines' texts without newlines, each after its time and its task's label, if those are wanted."""
+    sources = {source.task_id: source for _, source, _ in lines}
+    labels = {task_id: label(source).encode() if label else b"" for task_id, source in sources.items()}
+    if not timestamps:
+        return [labels[source.task_id] + line[TEXT] for _, source, line in lines]
+    if label_first:
+        return [b"%s%sZ %s" % (labels[source.task_id], time, line[TEXT]) for time, source, line in lines]
+    return [b"%sZ %s%s" % (time, labels[source.task_id], line[TEXT]) for time, source, line in lines]
+
+
+def print_lines(lines: Sequence[Line], texts: Sequence[bytes], *, split_streams: bool = True) -> None:
+    """Print a text for each line: with `split_streams` to the stream that it was written to, otherwise to stdout."""
+    streams = [line[STREAM] for _, _, line in lines] if split_streams else [b"stdout"] * len(lines)
+    start = 0
+    for stream, run in groupby(streams):
+        end = start + len(list(run))
+        out = sys.stderr.buffer if stream == b"stderr" else sys.stdout.buffer
+        out.write(b"\n".join(texts[start:end]) + b"\n")
+        out.flush()
+        start = end
 
 
 @dataclass(frozen=True, slots=True)

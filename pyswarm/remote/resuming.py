@@ -3,14 +3,15 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncGenerator, Awaitable, Callable, Sequence
+from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Sequence
 from contextlib import aclosing
 from dataclasses import replace
 from typing import TYPE_CHECKING, TypeVar, cast
 
 from pyswarm.api import EventMessage, LogMessage, LogsRequest
 from pyswarm.errors import Disconnected, Outage, Unavailable, reworded
-from pyswarm.logs.batches import unpacked, whole_batches
+from pyswarm.logs import ordering
+from pyswarm.logs.batches import unpacked
 from pyswarm.logs.position import Position
 from pyswarm.plumbing.clock import SystemClock
 
@@ -114,32 +115,34 @@ async def outlast_outages(
                 raise reworded(error, f"{error}: {advice}") from None
 
 
-async def log_lines(
+async def log_parts(
     client: Client,
     request: LogsRequest,
     *,
     whole: bool = True,
     position: Position | None = None,
     retry_for: float = RETRY_FOR,
-) -> AsyncGenerator[LogMessage]:
-    """Yield each log line exactly once. With `request.follow`, an interrupted stream is resumed where it stopped.
+) -> AsyncGenerator[ordering.Part]:
+    """Yield each log line exactly once, many at a time. A followed log that is interrupted resumes where it stopped.
 
     With `whole=False`, partial lines are yielded as they were written instead of being joined. Pass the `position` of
     an earlier call to skip the lines that it yielded.
     """
-    position, retries = position or Position(request), RetryWindow(retry_for)
+    if position is None and request.follow:
+        position = Position(request)
+    retries = RetryWindow(retry_for)
     opened_at, resumed = SystemClock().now(), False
     while True:
-        rest = replace(position.rest(), follow=request.follow)
+        rest = replace(position.rest() if position else request, follow=request.follow, overlapping=True)
         if resumed and rest.tail == 0:  # no line marks the position yet
             rest = replace(rest, tail=-1, since=max(rest.since, opened_at))
-        source = client.logs(rest) if whole else unpacked(client.log_batches(rest))
+        source = ordering.in_order(client.log_batches(rest))
         try:
-            async with aclosing(cast("AsyncGenerator[LogMessage]", source)) as messages:
-                async for message in messages:
+            async with aclosing(ordering.whole(source) if whole else source) as parts:
+                async for part in parts:
                     retries.reset()
-                    if position.is_new(message):
-                        yield message
+                    if new := position.select(part) if position else part:
+                        yield new
             return
         except Unavailable as error:
             if not request.follow:
@@ -148,9 +151,9 @@ async def log_lines(
             resumed = True
 
 
-def log_batches(client: Client, request: LogsRequest) -> AsyncGenerator[tuple[LogMessage, list[bytes]]]:
-    """Yield what `log_lines` does, in the form of `whole_batches`. Only a followed log needs a position."""
-    return whole_batches(log_lines(client, request) if request.follow else client.log_batches(request))
+def log_lines(client: Client, request: LogsRequest) -> AsyncIterator[LogMessage]:
+    """Yield what `log_parts` does, as one message for each line."""
+    return unpacked(ordering.in_batches(log_parts(client, request)))
 
 
 async def events(

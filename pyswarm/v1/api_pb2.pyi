@@ -1231,7 +1231,7 @@ class LogSearch(_message.Message):
     def __init__(self, pattern: _Optional[str] = ..., level: _Optional[str] = ..., before: _Optional[int] = ..., after: _Optional[int] = ...) -> None: ...
 
 class LogsRequest(_message.Message):
-    __slots__ = ("services", "tasks", "nodes", "follow", "tail", "since", "until", "stdout", "stderr", "tail_until", "batches", "exact", "stacks", "kept", "masked", "search")
+    __slots__ = ("services", "tasks", "nodes", "follow", "tail", "since", "until", "stdout", "stderr", "tail_until", "batches", "exact", "stacks", "kept", "masked", "search", "overlapping", "leader_sorts")
     SERVICES_FIELD_NUMBER: _ClassVar[int]
     TASKS_FIELD_NUMBER: _ClassVar[int]
     NODES_FIELD_NUMBER: _ClassVar[int]
@@ -1248,6 +1248,8 @@ class LogsRequest(_message.Message):
     KEPT_FIELD_NUMBER: _ClassVar[int]
     MASKED_FIELD_NUMBER: _ClassVar[int]
     SEARCH_FIELD_NUMBER: _ClassVar[int]
+    OVERLAPPING_FIELD_NUMBER: _ClassVar[int]
+    LEADER_SORTS_FIELD_NUMBER: _ClassVar[int]
     services: _containers.RepeatedScalarFieldContainer[str]
     tasks: _containers.RepeatedScalarFieldContainer[str]
     nodes: _containers.RepeatedScalarFieldContainer[str]
@@ -1264,10 +1266,12 @@ class LogsRequest(_message.Message):
     kept: bool
     masked: bool
     search: LogSearch
-    def __init__(self, services: _Optional[_Iterable[str]] = ..., tasks: _Optional[_Iterable[str]] = ..., nodes: _Optional[_Iterable[str]] = ..., follow: _Optional[bool] = ..., tail: _Optional[int] = ..., since: _Optional[float] = ..., until: _Optional[float] = ..., stdout: _Optional[bool] = ..., stderr: _Optional[bool] = ..., tail_until: _Optional[bool] = ..., batches: _Optional[bool] = ..., exact: _Optional[_Union[ExactTimes, _Mapping]] = ..., stacks: _Optional[_Iterable[str]] = ..., kept: _Optional[bool] = ..., masked: _Optional[bool] = ..., search: _Optional[_Union[LogSearch, _Mapping]] = ...) -> None: ...
+    overlapping: bool
+    leader_sorts: bool
+    def __init__(self, services: _Optional[_Iterable[str]] = ..., tasks: _Optional[_Iterable[str]] = ..., nodes: _Optional[_Iterable[str]] = ..., follow: _Optional[bool] = ..., tail: _Optional[int] = ..., since: _Optional[float] = ..., until: _Optional[float] = ..., stdout: _Optional[bool] = ..., stderr: _Optional[bool] = ..., tail_until: _Optional[bool] = ..., batches: _Optional[bool] = ..., exact: _Optional[_Union[ExactTimes, _Mapping]] = ..., stacks: _Optional[_Iterable[str]] = ..., kept: _Optional[bool] = ..., masked: _Optional[bool] = ..., search: _Optional[_Union[LogSearch, _Mapping]] = ..., overlapping: _Optional[bool] = ..., leader_sorts: _Optional[bool] = ...) -> None: ...
 
 class LogMessage(_message.Message):
-    __slots__ = ("task_id", "service_id", "service_name", "slot", "node_id", "nanos", "stream", "data", "warning", "lines", "mark", "line_count", "searched")
+    __slots__ = ("task_id", "service_id", "service_name", "slot", "node_id", "nanos", "stream", "data", "warning", "lines", "mark", "line_count", "searched", "horizon")
     TASK_ID_FIELD_NUMBER: _ClassVar[int]
     SERVICE_ID_FIELD_NUMBER: _ClassVar[int]
     SERVICE_NAME_FIELD_NUMBER: _ClassVar[int]
@@ -1281,6 +1285,7 @@ class LogMessage(_message.Message):
     MARK_FIELD_NUMBER: _ClassVar[int]
     LINE_COUNT_FIELD_NUMBER: _ClassVar[int]
     SEARCHED_FIELD_NUMBER: _ClassVar[int]
+    HORIZON_FIELD_NUMBER: _ClassVar[int]
     task_id: str
     service_id: str
     service_name: str
@@ -1294,7 +1299,8 @@ class LogMessage(_message.Message):
     mark: str
     line_count: int
     searched: bool
-    def __init__(self, task_id: _Optional[str] = ..., service_id: _Optional[str] = ..., service_name: _Optional[str] = ..., slot: _Optional[int] = ..., node_id: _Optional[str] = ..., nanos: _Optional[int] = ..., stream: _Optional[str] = ..., data: _Optional[bytes] = ..., warning: _Optional[str] = ..., lines: _Optional[bytes] = ..., mark: _Optional[str] = ..., line_count: _Optional[int] = ..., searched: _Optional[bool] = ...) -> None: ...
+    horizon: int
+    def __init__(self, task_id: _Optional[str] = ..., service_id: _Optional[str] = ..., service_name: _Optional[str] = ..., slot: _Optional[int] = ..., node_id: _Optional[str] = ..., nanos: _Optional[int] = ..., stream: _Optional[str] = ..., data: _Optional[bytes] = ..., warning: _Optional[str] = ..., lines: _Optional[bytes] = ..., mark: _Optional[str] = ..., line_count: _Optional[int] = ..., searched: _Optional[bool] = ..., horizon: _Optional[int] = ...) -> None: ...
 
 class ExecStart(_message.Message):
     __slots__ = ("task", "argv", "env", "user", "working_dir", "tty", "stdin", "privileged", "rows", "cols", "attach", "hang_up")

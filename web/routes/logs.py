@@ -15,15 +15,15 @@ from typing import TYPE_CHECKING
 
 from aiohttp import web
 
-from pyswarm.api import LogSearch, LogsRequest
+from pyswarm.api import LogMessage, LogSearch, LogsRequest
 from pyswarm.docker.expressions import literal
 from pyswarm.errors import Invalid
 from pyswarm.logs.batches import whole_batches
 from pyswarm.logs.search import Search
 from pyswarm.objects import Task
 from pyswarm.plumbing.concurrency import run_concurrently, together
-from pyswarm.remote.log_lines import Prefix, format_lines, log_sources
-from pyswarm.remote.resuming import log_batches
+from pyswarm.remote.log_lines import Prefix, label_lines, log_sources
+from pyswarm.remote.resuming import log_parts
 from pyswarm.remote.wait import last_lines
 from web.request import Call, Route, Socket, json_response
 from web.views.log_pages import half_a_page_after, read_back, search_back
@@ -159,10 +159,11 @@ async def file(call: Call) -> web.StreamResponse:
 
     async def blocks() -> AsyncGenerator[bytes]:
         block = bytearray()
-        async for message, lines in log_batches(client, wanted):
-            if message.warning:
-                block += f"warning: {message.warning}\n".encode()
-            block += b"".join(text for _, text in format_lines(lines, prefix.of(message), timestamps=True))
+        async for part in log_parts(client, wanted):
+            if not isinstance(part, LogMessage):
+                block += b"\n".join(label_lines(part, prefix.of, timestamps=True)) + b"\n"
+            elif part.warning:
+                block += f"warning: {part.warning}\n".encode()
             if len(block) > 64 * 1024:
                 yield bytes(block)
                 block.clear()

@@ -9,10 +9,11 @@ from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, NamedTuple
 
 from pyswarm.api import LogMessage, LogsRequest
-from pyswarm.logs.batches import TIME, Moments, whole_batches
+from pyswarm.logs.batches import TIME, Moments
 from pyswarm.logs.position import Mark
 from pyswarm.logs.tails import replica_of
 from pyswarm.plumbing.grouping import group_by
+from pyswarm.remote.resuming import log_parts
 from web.views.log_rows import Rows
 
 if TYPE_CHECKING:
@@ -46,14 +47,16 @@ class Page:
 async def _read(client: Client, request: LogsRequest, rows: Rows | None) -> AsyncGenerator[list[Line]]:
     """Yield the requested lines in batches, and give the warnings to `rows`."""
     parser = Moments()
-    async with aclosing(whole_batches(client.log_batches(request))) as batches:
-        async for message, lines in batches:
-            if rows:
-                rows.warn(message)
-            source = replace(message, lines=b"")
-            yield [
-                Line(nanos, source, line) for line in lines if (nanos := parser.nanos(line[TIME])) is not None
-            ]
+    async with aclosing(log_parts(client, request)) as parts:
+        async for part in parts:
+            if not isinstance(part, LogMessage):
+                yield [
+                    Line(nanos, source, line)
+                    for _, source, line in part
+                    if (nanos := parser.nanos(line[TIME])) is not None
+                ]
+            elif rows:
+                rows.warn(part)
 
 
 async def half_a_page_after(client: Client, wanted: LogsRequest, start: float) -> float:

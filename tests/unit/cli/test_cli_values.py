@@ -16,16 +16,16 @@ from cli.parsing.parameters import DURATION
 from cli.parsing.service_flags import BYTES
 from deployer.builds import context_archive
 from pyswarm.api import LogMessage
-from pyswarm.client import whole_lines
 from pyswarm.docker import human
 from pyswarm.docker.gotemplate import Struct
 from pyswarm.docker.time_parsing import duration, moment
 from pyswarm.errors import Invalid
 from pyswarm.images.dockerignore import excluded, ignored_by
-from pyswarm.logs.batches import as_batch
+from pyswarm.logs.ordering import lines_of
 from pyswarm.objects import TaskState
-from pyswarm.remote.log_lines import Prefix, format_lines
+from pyswarm.remote.log_lines import Prefix, label_lines
 from pyswarm.specs import GenericResource, NetworkAttachmentSpec, PortConfig, Ulimit
+from tests.unit.pyswarm.logs.log_parts import whole_lines
 
 
 @pytest.mark.parametrize(
@@ -246,8 +246,9 @@ def test_log_lines() -> None:
     )
     prefix = Prefix({"n" * 25: "alpha"}, resolve=True, task_ids=True, full=False, slots=10)
     assert prefix.of(message) == f"web.3.{'t' * 12}@alpha     | "
-    assert list(format_lines(as_batch(message).lines.split(b"\n"), "p| ", timestamps=True)) == [
-        (b"stdout", b"1970-01-01T00:00:01.500000000Z p| a\n1970-01-01T00:00:01.500000000Z p| b\n")
+    assert label_lines(lines_of(message), lambda _: "p| ", timestamps=True) == [
+        b"1970-01-01T00:00:01.500000000Z p| a",
+        b"1970-01-01T00:00:01.500000000Z p| b",
     ]
 
 

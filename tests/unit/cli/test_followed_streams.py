@@ -12,6 +12,7 @@ from pyswarm.objects import Cluster, Service
 from pyswarm.remote import resuming
 from pyswarm.specs import NetworkSpec, ServiceSpec
 from tests.unit.cli_manager import CliManager, ScriptedStreams
+from tests.unit.pyswarm.logs.log_parts import is_new
 from tests.unit.timing import DEADLINE
 
 pytestmark = pytest.mark.timeout(DEADLINE)
@@ -62,10 +63,10 @@ def test_tail_0_asks_for_the_lines_written_during_the_interruption(requests, man
 
 def test_lines_before_the_tail_are_not_sent_on_another_stream():
     position = Position(LogsRequest(tail=1))
-    assert position.is_new(line(5))
+    assert is_new(position, line(5))
     position.rest()
-    assert not position.is_new(line(4, "stderr"))
-    assert position.is_new(line(6, "stderr"))
+    assert not is_new(position, line(4, "stderr"))
+    assert is_new(position, line(6, "stderr"))
 
 
 @pytest.mark.parametrize("cut_after", [1, 2])

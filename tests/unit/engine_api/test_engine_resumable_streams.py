@@ -37,7 +37,7 @@ class Leaders:
     def events(self, filters: Sequence[tuple[str, str]], *, snapshot: bool) -> AsyncIterator[Any]:
         return self._term()
 
-    def logs(self, request: LogsRequest) -> AsyncIterator[Any]:
+    def log_batches(self, request: LogsRequest) -> AsyncIterator[Any]:
         self.asked.append(request)
         return self._term()
 
@@ -76,7 +76,7 @@ async def test_changes_during_a_leader_change_are_sent_by_the_next_leader() -> N
 
 async def test_followed_logs_resume_without_duplicate_lines() -> None:
     def line(nanos: int, data: bytes, task: str = "t") -> LogMessage:
-        return LogMessage(task_id=task, nanos=nanos * 10**9, data=data)
+        return LogMessage(task_id=task, nanos=nanos * 10**9, data=data + b"\n")
 
     before = [line(5, b"a"), line(5, b"b"), line(7, b"x", "u")]
     after = [
@@ -89,9 +89,11 @@ async def test_followed_logs_resume_without_duplicate_lines() -> None:
     ]
     leaders = Leaders([before, after])
     wanted = LogsRequest(follow=True, tail=5)
-    received = [each.data async for each in resuming.log_lines(cast("Client", leaders), wanted)]
+    received = [each.data.strip() async for each in resuming.log_lines(cast("Client", leaders), wanted)]
     assert received == [b"a", b"b", b"x", b"c", b"y"]
-    assert leaders.asked[1] == replace(wanted, tail=-1, since=pytest.approx(4.999999, abs=1e-8))
+    assert leaders.asked[1] == replace(
+        wanted, overlapping=True, tail=-1, since=pytest.approx(4.999999, abs=1e-8)
+    )
     with pytest.raises(Unavailable):
         [each async for each in resuming.log_lines(cast("Client", Leaders([before, after])), LogsRequest())]
 

@@ -15,6 +15,7 @@ import pytest
 from engine_api.http.frames import framed
 from engine_api.routes import logs
 from pyswarm.api import LogMessage
+from pyswarm.logs.ordering import lines_of
 from pyswarm.objects import (
     AllocatedPool,
     Cluster,
@@ -186,10 +187,10 @@ def test_a_log_line_has_the_prefix_that_dockers_client_parses() -> None:
     message = LogMessage(task_id="t", service_id="s", node_id="n", nanos=1_000_000_000, data=b"hello\n")
     ids = b"com.docker.swarm.node.id=n,com.docker.swarm.service.id=s,com.docker.swarm.task.id=t"
     assert (
-        logs.line(message, timestamps=True, details=logs.context(message))
+        logs.encode(lines_of(message), timestamps=True, details=logs.context, tty=True)
         == b"1970-01-01T00:00:01.000000000Z " + ids + b" hello\n"
     )
-    assert logs.line(message, timestamps=False, details=None) == b"hello\n"
+    assert logs.encode(lines_of(message), timestamps=False, details=None, tty=True) == b"hello\n"
     assert framed("stderr", b"hello\n") == b"\x02\0\0\0\0\0\0\x06hello\n"
 
 

@@ -30,6 +30,7 @@ from deployer.projects.anonymous_volumes import with_names
 from pyswarm.api import LogMessage
 from pyswarm.client import Client
 from pyswarm.errors import Invalid, NotFound
+from pyswarm.logs.ordering import lines_of
 from pyswarm.objects import Meta, Service, Task, TaskState, TaskStatus
 from pyswarm.plumbing.concurrency import run_concurrently
 from pyswarm.specs import Mount
@@ -259,9 +260,9 @@ def test_anonymous_volumes_stay_with_their_service(project: Project, specs: Stac
 def test_log_lines(project: Project, specs: StackSpecs, capfdbinary: pytest.CaptureFixture[bytes]) -> None:
     services = [_service(name, specs, project) for name in ("db", "web")]
     message = LogMessage(service_id="id-db", slot=1, data=b"one\ntwo\n", nanos=1)
-    Printer(services).write(message)
-    Printer(services, colours=True).write(replace(message, service_id="id-web", slot=2, data=b"x"))
-    Printer(services, prefix=False, timestamps=True).write(replace(message, data=b"y\n"))
+    Printer(services).write(lines_of(message))
+    Printer(services, colours=True).write(lines_of(replace(message, service_id="id-web", slot=2, data=b"x")))
+    Printer(services, prefix=False, timestamps=True).write(lines_of(replace(message, data=b"y\n")))
     out = capfdbinary.readouterr().out
     assert out == (
         b"db-1   | one\ndb-1   | two\n\x1b[33mweb-2  | \x1b[0mx\n1970-01-01T00:00:00.000000001Z y\n"

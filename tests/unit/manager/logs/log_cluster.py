@@ -14,15 +14,14 @@ from node_agent.logs.exact_times import with_time
 from node_agent.logs.kept_logs import KeptLogs
 from node_agent.logs.log_files import Logs
 from pyswarm.api import AnswerMessage, LogsRequest
-from pyswarm.client import whole_lines
 from pyswarm.identity.stack_names import stack_labels
-from pyswarm.logs.batches import unpacked
 from pyswarm.objects import Service, Task, TaskState, TaskStatus
 from pyswarm.plumbing.clock import SystemClock
 from pyswarm.plumbing.concurrency import Background
 from pyswarm.specs import ServiceSpec
 from pyswarm.transport.rpc import Peer
 from tests.unit.leader import leading, node
+from tests.unit.pyswarm.logs.log_parts import whole_lines
 
 SECOND = 10**9
 START = (int(time.time()) - 86_400) * SECOND
@@ -126,8 +125,8 @@ class LogCluster:
         await self.reap(id)
 
     def stream(self, peer=None, **fields):
-        request = LogsRequest(**{"kept": True, "batches": True, **fields})
-        return whole_lines(unpacked(self.leader.control.logs(request, peer or Peer("admin"))))
+        request = LogsRequest(**{"kept": True, "batches": True, "overlapping": True, **fields})
+        return whole_lines(self.leader.control.logs(request, peer or Peer("admin")))
 
     async def query(self, **fields):
         """Return the lines and the warnings."""

@@ -13,12 +13,13 @@ from node_agent.logs.exact_times import with_time
 from node_agent.logs.rotation import Limits, rotate
 from pyswarm.api import LogSearch, LogsRequest, SaveUserRequest
 from pyswarm.errors import NotFound, Unavailable
-from pyswarm.logs.batches import batch
+from pyswarm.logs.batches import batch, unpacked
 from pyswarm.logs.position import Position
 from pyswarm.logs.time_options import with_times
 from pyswarm.objects import Grant, Node, NodeState, NodeStatus, Service
 from pyswarm.transport.rpc import Peer
 from tests.unit.manager.logs.log_cluster import SECOND, START, Line, log_cluster, service
+from tests.unit.pyswarm.logs.log_parts import is_new
 
 WEB, WORKER, BLOG = service("shop_web"), service("shop_worker"), service("blog_web")
 
@@ -212,7 +213,7 @@ async def test_following_resumes_after_an_agent_restart_without_repeats_or_older
         async def follow_until(text):
             rest = position.rest()
             async for message in cluster.stream(follow=True, tail=rest.tail, since=rest.since):
-                if position.is_new(message) and not message.warning:
+                if is_new(position, message) and not message.warning:
                     seen.append(message.data.decode().strip())
                 if message.mark == "live":
                     await (cluster.nodes["n1"].connect() if text else cluster.nodes["n1"].disconnect())
@@ -347,3 +348,20 @@ async def test_a_query_opens_only_the_runs_that_it_needs(tmp_path, monkeypatch):
         opened.clear()
         assert await cluster.texts(tail=2) == (["48", "49"], [])
         assert len(opened) == 2
+
+
+async def test_closely_interleaved_replicas_travel_in_whole_batches(tmp_path):
+    async with log_cluster(tmp_path, WEB) as cluster:
+        for slot, node_id in enumerate(("n1", "n1", "n2")):
+            await cluster.start(f"t{slot}", WEB, node_id, slot + 1)
+        for number in range(90):
+            cluster.write(f"t{number % 3}", START + number, str(number))
+        for tail in (-1, 20):
+            request = LogsRequest(kept=True, batches=True, overlapping=True, tail=tail)
+            assert len([each async for each in cluster.leader.control.logs(request, Peer("admin"))]) == 3
+        expected = [str(number) for number in range(90)]
+        assert await cluster.texts(tail=20) == (expected[30:], [])
+        assert await cluster.texts() == (expected, [])
+        # A client of the previous release prints the messages as they come.
+        older = unpacked(cluster.leader.control.logs(LogsRequest(batches=True), Peer("admin")))
+        assert [each.data.decode().strip() async for each in older] == expected

@@ -6,10 +6,11 @@ import random
 from collections.abc import AsyncGenerator, Sequence
 
 from engine_api.http.frames import framed
-from engine_api.routes.logs import Lines
+from engine_api.routes.logs import encode
 from pyswarm.api import LogMessage
-from pyswarm.client import whole_lines
-from pyswarm.logs.batches import batch, merged, unpacked
+from pyswarm.logs.batches import batch, unpacked
+from pyswarm.logs.ordering import in_order, merged, whole, without_overlap
+from tests.unit.pyswarm.logs.log_parts import whole_lines
 
 SECOND = 1_767_323_045
 """2026-01-02T03:04:05Z"""
@@ -53,7 +54,12 @@ async def test_several_logs_are_merged_by_time() -> None:
             pieces = [times[start:end] for start, end in zip([0, *cuts], [*cuts, len(times)], strict=True)]
             messages = [batch(task, [written(n, f"{task}{n}") for n in piece]) for piece in pieces if piece]
             logs.append([each async for each in unpacked(source(messages))] if task == "c" else messages)
-        together = [each async for each in unpacked(merged([source(each) for each in logs]))]
+        together = [
+            each
+            async for each in unpacked(
+                without_overlap(merged([merged([source(each) for each in logs[:2]]), source(logs[2])]))
+            )
+        ]
         alone = [each for one in logs async for each in unpacked(source(one))]
         assert [each.nanos for each in together] == sorted(each.nanos for each in alone)
         assert sorted(together, key=_task_and_time) == sorted(alone, key=_task_and_time)
@@ -66,9 +72,9 @@ async def test_a_batch_gives_the_same_frames_as_single_lines() -> None:
         batch("t", lines[2:]),
         batch("t", [written(4, "never ended", tag="P")]),
     ]
-    shown = Lines(tty=False)
-    frames = b"".join([shown.frame(each) for each in messages]) + shown.rest()
-    single = [framed(each.stream, each.data) async for each in whole_lines(unpacked(source(messages)))]
+    parts = whole(in_order(source(messages)))
+    frames = b"".join([encode(part, timestamps=False, details=None, tty=False) async for part in parts])
+    single = [framed(each.stream, each.data) async for each in whole_lines(source(messages))]
     assert sorted(single) == sorted(
         [
             framed("stdout", b"one\n"),
@@ -78,3 +84,10 @@ async def test_a_batch_gives_the_same_frames_as_single_lines() -> None:
         ]
     )
     assert frames == b"".join(single)
+
+
+async def test_a_task_keeps_its_order_when_its_clock_is_set_back() -> None:
+    back = [batch("a", [written(n, f"a{n}") for n in piece]) for piece in ((1, 50, 2), (3, 4))]
+    other = [batch("b", [written(n, f"b{n}") for n in (0, 60)])]
+    lines = whole_lines(merged([source(back), source(other)]))
+    assert b"".join([each.data async for each in lines]).split() == b"b0 a1 a50 a2 a3 a4 b60".split()

@@ -14,6 +14,7 @@ from pyswarm.logs.following import LIVE
 from pyswarm.logs.levels import LEVELS, level_of
 from pyswarm.logs.position import Position
 from pyswarm.logs.search import Search, plain
+from tests.unit.pyswarm.logs.log_parts import is_new
 
 _, *_PARTS = re.split(rb"=== (.*)\n", Path(__file__).with_name("tracebacks.txt").read_bytes())
 TRACEBACKS = {name.decode(): text.splitlines() for name, text in zip(_PARTS[::2], _PARTS[1::2], strict=True)}
@@ -129,7 +130,7 @@ async def test_a_follower_without_a_match_resumes_after_the_searched_lines():
     position = Position(LogsRequest(tail=10))
     past = [LogMessage(lines=record(b"other", nanos=5 * 10**9)), LIVE]
     async for message in Search(LogSearch(pattern="match")).apply(stream_of(past)):
-        assert not position.is_new(message)
+        assert not is_new(position, message)
     assert (position.rest().tail, round(position.rest().since)) == (-1, 5)
 
 
