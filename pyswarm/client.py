@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import os
 from collections.abc import AsyncGenerator, AsyncIterator, Callable, Iterable, Mapping, Sequence
-from contextlib import aclosing, asynccontextmanager, suppress
+from contextlib import aclosing, asynccontextmanager, nullcontext, suppress
 from copy import copy
 from dataclasses import replace
 from pathlib import Path
@@ -977,6 +977,7 @@ class Client:
         since: float = 0.0,
         until: float = 0.0,
         records: bool = False,
+        earliest: float = 0.0,
     ) -> AsyncIterator[api.EventMessage]:
         """Stream changes to objects as they are committed. With `snapshot`, the stream starts with the existing
         objects, followed by a `synced` event. See EventsRequest for the other arguments."""
@@ -990,8 +991,10 @@ class Client:
             since=since,
             until=until,
             records=records,
+            earliest=earliest,
+            batches=True,
         )
-        return self._stub.stream(methods.EVENTS, request)
+        return _single_events(self._stub.stream(methods.EVENTS, request))
 
     async def wait_for_change(self, *filters: tuple[str, str]) -> None:
         """Wait until objects that match these event filters may have changed. See `ChangeNotifier`."""
@@ -1034,6 +1037,13 @@ class Client:
         return self._stub.duplex(methods.COMMAND, inputs)
 
 
+async def _single_events(messages: AsyncIterator[api.EventMessage]) -> AsyncGenerator[api.EventMessage]:
+    async with aclosing(cast("AsyncGenerator[EventMessage]", messages)):
+        async for message in messages:
+            for event in message.past or (message,):
+                yield event
+
+
 async def ending(
     events: AsyncIterator[api.EventMessage],
     end: float,
@@ -1052,9 +1062,9 @@ async def ending(
     is_replaying = past
     async with aclosing(cast("AsyncGenerator[EventMessage]", events)) as stream:
         while True:
-            left = max(end - now(), 0.0) if end and not is_replaying else None
+            has_deadline = end and not is_replaying
             try:
-                async with asyncio.timeout(left):
+                async with asyncio.timeout(max(end - now(), 0.0)) if has_deadline else nullcontext():
                     event = await anext(stream)
             except (TimeoutError, StopAsyncIteration):
                 return

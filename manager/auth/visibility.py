@@ -101,9 +101,8 @@ class _Filter:
                 nodes, volumes = map(self.message, message.nodes), map(self.message, message.volumes)
                 return replace(message, nodes=tuple(nodes), volumes=tuple(volumes))
             case EventMessage():
-                return replace(
-                    message, object=self.message(message.object), found=self.message(message.found)
-                )
+                box, found = self.message(message.object), self.message(message.found)
+                return replace(message, object=box, found=found, past=tuple(map(self.message, message.past)))
             case InfoResponse():
                 return replace(message, cluster=self.message(message.cluster))
             case _:

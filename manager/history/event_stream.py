@@ -54,6 +54,8 @@ EVENT_QUEUE = 2_000
 again."""
 REPLAY_BATCH = 32
 """The number of past commits sent to a subscriber per read of the cluster state."""
+EVENTS_PER_MESSAGE = 16
+"""Past events are sent together. So many of the largest objects that the store takes still fit into a message."""
 Commit = tuple[int, float, tuple[Changed, ...]]
 """One committed transaction: its store revision, its Unix time and the changed objects."""
 Entry = tuple[int, float, tuple[Changed, ...] | EventMessage]
@@ -147,7 +149,7 @@ class Events:
             )
             self._subscribers.add(queue)
             if request.after:
-                replay[:] = (entry for entry in self._history if entry[0] > request.after)
+                replay[:] = (entry for entry in self._history if _is_wanted(request, *entry[:2]))
             if not request.snapshot:
                 return []
             return self._existing(
@@ -179,7 +181,8 @@ class Events:
                 async for message in self._replay_stored(request, first_in_memory, select):
                     yield message
             while replay:
-                for message in await self._controller.read_latest(passed(*replay[:REPLAY_BATCH])):
+                past = await self._controller.read_latest(passed(*replay[:REPLAY_BATCH]))
+                for message in _as_messages(request, past):
                     yield message
                 del replay[:REPLAY_BATCH]
             if request.marked:
@@ -201,9 +204,13 @@ class Events:
     ) -> AsyncIterator[EventMessage]:
         last_signal = self._clock.monotonic()
         async for batch in self._stored.read(request.since, request.until or math.inf, before[0] + 1):
-            for event in await self._controller.read(partial(select, batch)):
-                if event.revision > request.after and (event.revision, event.time) < before:
-                    yield event
+            wanted = [
+                event
+                for event in batch
+                if _is_wanted(request, event.revision, event.time) and (event.revision, event.time) < before
+            ]
+            for message in _as_messages(request, await self._controller.read(partial(select, wanted))):
+                yield message
             if request.marked and self._clock.monotonic() - last_signal > 1:
                 last_signal = self._clock.monotonic()
                 yield EventMessage(action="replaying")
@@ -257,6 +264,17 @@ class Events:
             for o in found
         ]
         return [*messages, synced]
+
+
+def _is_wanted(request: EventsRequest, revision: int, time: float) -> bool:
+    return revision > request.after and time >= request.earliest
+
+
+def _as_messages(request: EventsRequest, past: list[EventMessage]) -> list[EventMessage]:
+    if not request.batches:
+        return past
+    starts = range(0, len(past), EVENTS_PER_MESSAGE)
+    return [EventMessage(action="replaying", past=tuple(past[at : at + EVENTS_PER_MESSAGE])) for at in starts]
 
 
 def event_kinds(wanted: set[str], filters: Sequence[Filter]) -> list[Kind]:

@@ -29,6 +29,8 @@ PAUSE = 0.1
 MAX_PER_BATCH = {"action": 10_000, "command": 10_000, "failure": 1_000, "change": 2_000, "step": 500}
 """The most changes of each class in a batch, which bounds the work during a very large rollout."""
 MAX_PER_TASK_OWNER = 200
+MIN_READ = 128
+"""Small batches are read together until they have this many events."""
 
 Describe = Callable[[Changed, int, float], list[EventMessage]]
 """Returns the events of a change, given its revision and time."""
@@ -105,19 +107,20 @@ class EventHistory:
         return [_abridged(event, changed) for event in self._describe(changed, revision, time)]
 
     async def read(self, since: float, until: float, before: float) -> AsyncIterator[list[EventMessage]]:
-        """Yield the batches that overlap a period, without the events from the revision `before` on."""
+        """Yield the events of the batches that overlap a period, except those from the revision `before` on."""
         records = await self._archive.records("actions", since) + await self._archive.records("events", since)
         records = [record for record in records if _start(record)[0] < before and _start(record)[1] <= until]
         name = ""
         batch: list[tuple[int, EventMessage]] = []
         async for record, data in self._archive.read(sorted(records, key=_start)):
-            if record.name != name and batch:
+            if record.name != name and len(batch) >= MIN_READ:
                 yield _in_order(batch, before)
                 batch = []
             name, stored = record.name, from_bytes(StoredEvents, data)
             batch += zip(stored.positions, stored.events, strict=True)
             batch += zip(stored.record_positions, stored.record_events, strict=True)
-            await asyncio.sleep(0)
+            if len(batch) >= MIN_READ:
+                await asyncio.sleep(0)
         if batch:
             yield _in_order(batch, before)
 

@@ -425,6 +425,10 @@ class EventsRequest(Message):
     records: bool = False
     """Also send users' changes to the managers' other records, such as variables and git connections. These events have
     no `object`."""
+    earliest: float = 0.0
+    """Leave out the past events before this Unix time. Otherwise some come, which show what the later ones changed."""
+    batches: bool = False
+    """Whether the caller accepts several past events in one message (`EventMessage.past`)."""
 
 
 CommandAction = Literal["exec", "attach", "copy-from", "copy-to", "rm", "prune"]
@@ -451,6 +455,8 @@ class EventMessage(Message):
     """In the event of a record (see `EventsRequest.records`): the record's stack, if it has one."""
     node: str = ""
     """In the event of a user's command on a node: the node's id. Such events are sent with those of records."""
+    past: tuple[EventMessage, ...] = ()
+    """With `EventsRequest.batches`: a `replaying` event can stand for these past events."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -18,6 +18,11 @@ class Mark(NamedTuple):
     nanos: int = 0
     number: int = 0
 
+    def next(self, nanos: int) -> Mark:
+        """Return the position of the log line that follows this one. `nanos` is the timestamp of that
+        following line."""
+        return Mark(nanos, self.number + 1 if nanos == self.nanos else 1)
+
     @property
     def since(self) -> float:
         """Return the `since` time, in seconds, for a logs request that must include this line.

@@ -266,26 +266,30 @@ async def until_cut(
 
 
 async def together(items: AsyncIterator[A], most: int, pause: float = 0.0) -> AsyncGenerator[list[A]]:
-    """Yield `items` in batches of up to `most`. After a batch's first item arrives, wait `pause` seconds for more.
+    """Yield `items` in batches of up to `most`. After a batch's first item, wait up to `pause` seconds for more.
 
     If the consumer is slow, reading from `items` pauses too (backpressure)."""
     queue: asyncio.Queue[A] = asyncio.Queue(most)
-    finished = asyncio.Event()
+    finished, is_due = asyncio.Event(), asyncio.Event()
 
     async def read() -> None:
         try:
             async for item in items:
                 await queue.put(item)
+                if queue.full():
+                    is_due.set()
         finally:
             finished.set()
+            is_due.set()
 
     async with run_concurrently(read(), finished.wait()) as (reader, end):
         while not (finished.is_set() and queue.empty()):
             async with run_concurrently(queue.get()) as (first,):
                 await asyncio.wait((first, end), return_when=asyncio.FIRST_COMPLETED)
                 found = [first.result()] if first.done() else []
-            if found and pause and not finished.is_set():
-                await asyncio.sleep(pause)
+            if found and pause and not finished.is_set() and queue.qsize() + 1 < most:
+                is_due.clear()
+                await within(pause, is_due.wait())
             while not queue.empty() and len(found) < most:
                 found.append(queue.get_nowait())
             if found:

@@ -166,7 +166,13 @@ async def events(
     opened = False
     while True:
         source = client.events(
-            filters, after=position.after, marked=True, since=position.since, until=until, records=True
+            filters,
+            after=position.after,
+            marked=True,
+            since=position.since,
+            until=until,
+            records=True,
+            earliest=since,
         )
         try:
             async with aclosing(cast("AsyncGenerator[EventMessage]", source)) as messages:

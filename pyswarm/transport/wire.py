@@ -28,7 +28,7 @@ from pyswarm.api import ListResponse
 from pyswarm.errors import Invalid
 from pyswarm.objects import INTERNAL_KINDS, KINDS, Assignments, Kind, Object
 from pyswarm.plumbing.message import default_of, own_fields
-from pyswarm.specs import PortConfig
+from pyswarm.specs import PortConfig, TaskSpec
 
 T = TypeVar("T")
 
@@ -168,6 +168,16 @@ def _fill_message(name: str, cls: type) -> Callable[[Any, Any], None]:
     return fill
 
 
+def _fill_task_spec(name: str) -> Callable[[Any, Any], None]:
+    def fill(message: Any, value: Any) -> None:
+        if value is not None:
+            target = getattr(message, name)
+            target.SetInParent()
+            target.MergeFromString(_encoded_specs.encoded(value))
+
+    return fill
+
+
 def _fill_list(name: str, item: Any) -> Callable[[Any, Any], None]:
     def fill_scalars(message: Any, value: Any) -> None:
         getattr(message, name).extend(value)
@@ -237,7 +247,7 @@ def _fill_map(name: str) -> Callable[[Any, Any], None]:
 def _field_filler(field: Field) -> Callable[[Any, Any], None]:
     match field.shape:
         case "message":
-            return _fill_message(field.name, field.item)
+            return _fill_task_spec(field.name) if field.item is TaskSpec else _fill_message(field.name, field.item)
         case "list":
             return _fill_ports(field.name) if field.item is PortConfig else _fill_list(field.name, field.item)
         case "map":
@@ -304,6 +314,8 @@ def _field_reader(field: Field, keep: bool) -> _Reader | None:
     if field.shape == "enum":
         return _read_enum(field.item)
     nested = dataclasses.is_dataclass(field.item)
+    if field.shape == "message" and field.item is TaskSpec and not keep:
+        return lambda value: _decoded_specs.read(TaskSpec, value)
     if field.shape == "message":
         return lambda value: _reader(field.item, keep)(value)
     if field.shape == "list" and field.item is PortConfig and not keep:
@@ -398,6 +410,8 @@ class _EncodingCache:
 _shared = _EncodingCache(32)
 _listed = _EncodingCache(1_000)
 """Cache for objects in lists, since clients request the same list repeatedly and little changes."""
+_encoded_specs = _EncodingCache(128)
+"""A service's tasks, and each task's events, have the same spec, which is half the work of encoding or decoding them."""
 
 
 def _varint(number: int) -> bytes:
@@ -514,6 +528,7 @@ class _DecodingCache:
 
 
 _known = _DecodingCache(1_000)
+_decoded_specs = _DecodingCache(128)
 
 
 def _read_list(data: bytes) -> ListResponse:

@@ -370,7 +370,7 @@ class RemoveStackRequest(_message.Message):
     def __init__(self, stack: _Optional[str] = ..., only_preview: _Optional[bool] = ..., accepted_risks: _Optional[_Union[_objects_pb2.StringList, _Mapping]] = ..., volumes: _Optional[bool] = ...) -> None: ...
 
 class EventsRequest(_message.Message):
-    __slots__ = ("filters", "after", "snapshot", "brief", "marked", "since", "until", "records")
+    __slots__ = ("filters", "after", "snapshot", "brief", "marked", "since", "until", "records", "earliest", "batches")
     FILTERS_FIELD_NUMBER: _ClassVar[int]
     AFTER_FIELD_NUMBER: _ClassVar[int]
     SNAPSHOT_FIELD_NUMBER: _ClassVar[int]
@@ -379,6 +379,8 @@ class EventsRequest(_message.Message):
     SINCE_FIELD_NUMBER: _ClassVar[int]
     UNTIL_FIELD_NUMBER: _ClassVar[int]
     RECORDS_FIELD_NUMBER: _ClassVar[int]
+    EARLIEST_FIELD_NUMBER: _ClassVar[int]
+    BATCHES_FIELD_NUMBER: _ClassVar[int]
     filters: _containers.RepeatedCompositeFieldContainer[Filter]
     after: int
     snapshot: bool
@@ -387,10 +389,12 @@ class EventsRequest(_message.Message):
     since: float
     until: float
     records: bool
-    def __init__(self, filters: _Optional[_Iterable[_Union[Filter, _Mapping]]] = ..., after: _Optional[int] = ..., snapshot: _Optional[bool] = ..., brief: _Optional[bool] = ..., marked: _Optional[bool] = ..., since: _Optional[float] = ..., until: _Optional[float] = ..., records: _Optional[bool] = ...) -> None: ...
+    earliest: float
+    batches: bool
+    def __init__(self, filters: _Optional[_Iterable[_Union[Filter, _Mapping]]] = ..., after: _Optional[int] = ..., snapshot: _Optional[bool] = ..., brief: _Optional[bool] = ..., marked: _Optional[bool] = ..., since: _Optional[float] = ..., until: _Optional[float] = ..., records: _Optional[bool] = ..., earliest: _Optional[float] = ..., batches: _Optional[bool] = ...) -> None: ...
 
 class EventMessage(_message.Message):
-    __slots__ = ("action", "time", "revision", "kind", "id", "name", "object", "by", "found", "abridged", "stack", "node")
+    __slots__ = ("action", "time", "revision", "kind", "id", "name", "object", "by", "found", "abridged", "stack", "node", "past")
     ACTION_FIELD_NUMBER: _ClassVar[int]
     TIME_FIELD_NUMBER: _ClassVar[int]
     REVISION_FIELD_NUMBER: _ClassVar[int]
@@ -403,6 +407,7 @@ class EventMessage(_message.Message):
     ABRIDGED_FIELD_NUMBER: _ClassVar[int]
     STACK_FIELD_NUMBER: _ClassVar[int]
     NODE_FIELD_NUMBER: _ClassVar[int]
+    PAST_FIELD_NUMBER: _ClassVar[int]
     action: str
     time: float
     revision: int
@@ -415,7 +420,8 @@ class EventMessage(_message.Message):
     abridged: bool
     stack: str
     node: str
-    def __init__(self, action: _Optional[str] = ..., time: _Optional[float] = ..., revision: _Optional[int] = ..., kind: _Optional[str] = ..., id: _Optional[str] = ..., name: _Optional[str] = ..., object: _Optional[_Union[ObjectBox, _Mapping]] = ..., by: _Optional[str] = ..., found: _Optional[_Union[ListResponse, _Mapping]] = ..., abridged: _Optional[bool] = ..., stack: _Optional[str] = ..., node: _Optional[str] = ...) -> None: ...
+    past: _containers.RepeatedCompositeFieldContainer[EventMessage]
+    def __init__(self, action: _Optional[str] = ..., time: _Optional[float] = ..., revision: _Optional[int] = ..., kind: _Optional[str] = ..., id: _Optional[str] = ..., name: _Optional[str] = ..., object: _Optional[_Union[ObjectBox, _Mapping]] = ..., by: _Optional[str] = ..., found: _Optional[_Union[ListResponse, _Mapping]] = ..., abridged: _Optional[bool] = ..., stack: _Optional[str] = ..., node: _Optional[str] = ..., past: _Optional[_Iterable[_Union[EventMessage, _Mapping]]] = ...) -> None: ...
 
 class StateBackup(_message.Message):
     __slots__ = ("destination", "sent_at", "late_at", "error", "prune_error")

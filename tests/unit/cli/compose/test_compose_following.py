@@ -31,7 +31,7 @@ def test_logs_follow_a_later_service_from_its_first_line(capsys):
         await web_was_read.wait()
 
     client = SimpleNamespace(
-        logs=lines,
+        log_batches=lines,
         wait_for_change=lambda _: asyncio.sleep(0),
         services=lambda _: asyncio.sleep(0, (db, web)),
         tasks=lambda _: asyncio.sleep(0, ()),

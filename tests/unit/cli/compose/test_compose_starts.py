@@ -265,7 +265,7 @@ def test_followed_logs_end_with_the_last_container_and_lose_no_line(capsys):
             await asyncio.Event().wait()
         yield LogMessage(service_id="db", nanos=2, data=b"last")
 
-    scope = scope_with([job], [task(job, 1, TaskState.COMPLETE, {"exit_code": 0})], logs=lines)
+    scope = scope_with([job], [task(job, 1, TaskState.COMPLETE, {"exit_code": 0})], log_batches=lines)
     scope.observed = replace(scope.observed, tasks=[task(job, 1, TaskState.RUNNING)])
     request = LogsRequest(services=("db",), follow=True)
     asyncio.run(logs.follow_project(scope, (), request, logs.Printer([job], prefix=False)))
