@@ -63,11 +63,18 @@ def removed(obj: Object) -> bool:
     return isinstance(obj, (Service, Network)) and obj.pending_delete
 
 
-def find(view: View, kind: Kind, ref: str, visible: Callable[[Object], bool] = lambda obj: True) -> Object:
+def find(
+    view: View,
+    kind: Kind,
+    ref: str,
+    visible: Callable[[Object], bool] = lambda obj: True,
+    *,
+    suggest: bool = True,
+) -> Object:
     """Find exactly one object that is not removed and that the caller may see (`visible`): by full id, then by name,
     then by id prefix.
 
-    Raises NotFound, or Conflict if several match."""
+    Raises NotFound, with a similar name if `suggest` is set, or Conflict if several match."""
     if not ref:
         raise Invalid(f"the {kind} name or id is empty")
     exact = view.get(kind, ref)
@@ -94,7 +101,7 @@ def find(view: View, kind: Kind, ref: str, visible: Callable[[Object], bool] = l
             return live[0]
         if len(live) > 1:
             raise Conflict(f"{kind} {ref} is ambiguous ({len(live)} matches found): use the id")
-    raise NoSuchObject(kind, ref, did_you_mean(ref, map(display_name, everything)))
+    raise NoSuchObject(kind, ref, did_you_mean(ref, map(display_name, everything)) if suggest else "")
 
 
 def _prefer_up(same_name: list[Object]) -> list[Object]:

@@ -60,6 +60,11 @@ def backs_up_at_once(node: Node) -> bool:
     return _is_old(node)
 
 
+def samples_tasks_singly(node_id: str, nodes: Iterable[Node]) -> bool:
+    """Return whether this node, or a manager that could be the leader, does not know the command `StatsOfTasks`."""
+    return any(_is_old(node) for node in nodes if node.id == node_id or node.role == "manager")
+
+
 def _is_old(node: Node) -> bool:
     version = node.description.engine_version
     return bool(protocol.release_numbers(version)) and protocol.number_of(version) < protocol.PROTOCOL

@@ -15,6 +15,7 @@ from aiohttp import web
 
 from engine_api.containers import replicas, view
 from engine_api.containers.followers import following
+from engine_api.containers.sampling import sample
 from engine_api.containers.view import Container
 from engine_api.containers.watch import wait_for_exit
 from engine_api.events.local_events import publish_container_event
@@ -23,7 +24,7 @@ from engine_api.http.request import Call, Route, error_response, json_response, 
 from engine_api.routes import logs
 from engine_api.structs.fields import Json
 from pyswarm.api import LogMessage, LogsRequest
-from pyswarm.api.node_commands import Changes, InspectImage, Stats, Top
+from pyswarm.api.node_commands import Changes, InspectImage, Top
 from pyswarm.client import Client
 from pyswarm.docker.container_state import LIVE
 from pyswarm.errors import Conflict, Invalid, NotFound, PyswarmError
@@ -32,7 +33,7 @@ from pyswarm.identity.workloads import RUN, workload_of
 from pyswarm.images.references import parse, tagged
 from pyswarm.logs.ordering import Part, whole
 from pyswarm.logs.position import Position
-from pyswarm.objects import ContainerStats, Node, Service, Task, UsageCounters
+from pyswarm.objects import Service, Task
 from pyswarm.plumbing.concurrency import run_concurrently, until_first
 from pyswarm.remote import node_client, resuming
 from pyswarm.remote.log_lines import Label
@@ -255,35 +256,23 @@ async def stats(call: Call) -> web.StreamResponse:
     second apart unless the client sets `one-shot`."""
     container = await find_current(call.client, call.part("id"))
     task = container.task if container.running else None
-    node = await call.client.get(Node, task.node_id) if task is not None else None
+    streaming, before = call.flag("stream", True), None
+    node, use = await sample(call.client, task)
     cores = max(1, node.description.resources.nano_cpus // 1_000_000_000) if node is not None else 1
     memory = node.description.resources.memory if node is not None else 0
-    streaming = call.flag("stream", True)
-    before = None if streaming or call.flag("one-shot") else await _current_stats(call.client, task)
     response = await start_stream(call, "application/json")
+    is_shown = streaming or call.flag("one-shot") or use is None
     while True:
-        if before is not None:
-            await asyncio.sleep(PAUSE)
-        use = await _current_stats(call.client, task)
-        shown = replace(use or view.EMPTY_STATS, memory_limit=(use.memory_limit if use else 0) or memory)
-        await response.write(json.dumps(view.stats(container, shown, before, cores)).encode() + b"\n")
-        if not streaming or use is None:
-            break
-        before = use
+        if is_shown:
+            shown = replace(use or view.EMPTY_STATS, memory_limit=(use.memory_limit if use else 0) or memory)
+            await response.write(json.dumps(view.stats(container, shown, before, cores)).encode() + b"\n")
+            if not streaming or use is None:
+                break
+        await asyncio.sleep(PAUSE)
+        before, is_shown = use, True
+        use = (await sample(call.client, task)).stats
     await response.write_eof()
     return response
-
-
-async def _current_stats(client: Client, task: Task | None) -> ContainerStats | None:
-    """Return a task's current stats, or None if it is not running."""
-    if task is not None:
-        with suppress(NotFound):
-            fields = dict(
-                await node_client.ask(client, Stats(task=task.id, counters=True), node=task.node_id)
-            )
-            counters = fields.pop("counters", None)
-            return ContainerStats(**fields, counters=UsageCounters(**counters) if counters else None)
-    return None
 
 
 async def top(call: Call) -> web.Response:

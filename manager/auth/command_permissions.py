@@ -172,6 +172,7 @@ RULES: Mapping[str, Rule] = {
     "trash.ls": _role_in_cluster("viewer"),
     **dict.fromkeys(("trash.restore", "trash.rm"), _role_in_cluster("operator")),
     **dict.fromkeys(("task.stats", "task.health", "task.replaced-binds"), _role_for_task("viewer")),
+    "task.stats-of": _role_in_any_stack("viewer"),
     "task.top": _top,
     **dict.fromkeys(
         ("task.kill", "task.restart", "task.pause", "task.resize", "task.stopping"),

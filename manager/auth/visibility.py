@@ -16,7 +16,15 @@ from manager.auth.rbac import Access
 from manager.auth.readers import Reader
 from manager.core.state import View
 from pyswarm.api import EventMessage, InfoResponse, ListResponse, NodeCommand, NodeReply, ObjectBox
-from pyswarm.api.node_commands import DiskUse, ListImages, ListVolumes, Sizes, Struct, VolumeCopies
+from pyswarm.api.node_commands import (
+    DiskUse,
+    ListImages,
+    ListVolumes,
+    Sizes,
+    StatsOfTasks,
+    Struct,
+    VolumeCopies,
+)
 from pyswarm.errors import Conflict, PyswarmError, reworded
 from pyswarm.identity.stack_names import member_name
 from pyswarm.objects import Cluster, Finding, Node, NodeDescription, NodeDrain, Service, Task, Volume
@@ -134,8 +142,8 @@ class _Filter:
         }
         return shown
 
-    def task_sizes(self, sizes: Mapping[str, int]) -> Struct:
-        return {id: size for id, size in sizes.items() if self._sees(Task, id)}
+    def by_task(self, values: Mapping[str, object]) -> Struct:
+        return {id: value for id, value in values.items() if self._sees(Task, id)}
 
     def images(self, rows: Sequence[Struct]) -> list[Struct]:
         return [row for row in rows if images.sees(self.access, row)]
@@ -186,7 +194,8 @@ def _only(keys: Sequence[str], row: Struct) -> dict[str, Any]:
 
 RESULT_FILTERS: Mapping[str, Callable[[_Filter, Any], object]] = {  # `Any`: the command's JSON result
     DiskUse.verb: _Filter.disk_use,
-    Sizes.verb: _Filter.task_sizes,
+    Sizes.verb: _Filter.by_task,
+    StatsOfTasks.verb: _Filter.by_task,
     ListImages.verb: _Filter.images,
     ListVolumes.verb: _Filter.volumes,
     VolumeCopies.verb: _Filter.copies,

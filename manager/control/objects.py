@@ -125,7 +125,9 @@ class ObjectService:
             return box(await self.controller.read_latest(cluster_of))
 
         def found(view: View) -> ObjectBox:
-            obj = query.find(view, kind, request.ref, self.permissions.access(view, peer).sees)
+            # Whoever asks for the last run tries tasks next, and does not show this error.
+            sees = self.permissions.access(view, peer).sees
+            obj = query.find(view, kind, request.ref, sees, suggest=not request.last_run)
             standalone = request.last_run and isinstance(obj, Service) and workload_of(obj.spec) is RUN
             run = last_made(view.tasks_of_service(obj.id)) if standalone else None
             return box(obj) if run is None else replace(box(obj), task=box(run).task)

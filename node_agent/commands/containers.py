@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable, Callable
-from contextlib import aclosing
+from contextlib import aclosing, suppress
 from functools import partial
 from typing import Any
 
@@ -16,6 +16,7 @@ from node_agent.container_operations import Containers
 from node_agent.task.lifecycle import StopOverrides
 from node_agent.task_storage.storage import Storage
 from pyswarm.api import node_commands as ask
+from pyswarm.errors import NotFound
 
 
 class ContainerCommands:
@@ -50,6 +51,7 @@ class ContainerCommands:
             **on(ask.Resize, self._resize),
             **on(ask.ForwardPort, self._forward_port),
             **on(ask.Stats, self._stats),
+            **on(ask.StatsOfTasks, self._stats_of_tasks),
             **on(ask.Health, self._health),
             **on(ask.CheckUser, self._user),
             **on(ask.ReplacedBinds, lambda request, _: self._containers.replaced_binds(request.task)),
@@ -98,6 +100,14 @@ class ContainerCommands:
 
     async def _stats(self, request: ask.Stats, exchange: Exchange) -> ask.Struct:
         return dict(await self._containers.stats(request.task))
+
+    async def _stats_of_tasks(self, request: ask.StatsOfTasks, exchange: Exchange) -> dict[str, ask.Struct]:
+        stats: dict[str, ask.Struct] = {}
+        for task in dict.fromkeys(request.tasks):
+            with suppress(NotFound):
+                stats[task] = dict(await self._containers.stats(task))
+            await asyncio.sleep(0)  # reading a cgroup does not let other work run
+        return stats
 
     async def _health(self, request: ask.Health, exchange: Exchange) -> ask.Struct:
         return dict(self._containers.health(request.task))

@@ -247,7 +247,11 @@ def _fill_map(name: str) -> Callable[[Any, Any], None]:
 def _field_filler(field: Field) -> Callable[[Any, Any], None]:
     match field.shape:
         case "message":
-            return _fill_task_spec(field.name) if field.item is TaskSpec else _fill_message(field.name, field.item)
+            return (
+                _fill_task_spec(field.name)
+                if field.item is TaskSpec
+                else _fill_message(field.name, field.item)
+            )
         case "list":
             return _fill_ports(field.name) if field.item is PortConfig else _fill_list(field.name, field.item)
         case "map":
@@ -411,7 +415,7 @@ _shared = _EncodingCache(32)
 _listed = _EncodingCache(1_000)
 """Cache for objects in lists, since clients request the same list repeatedly and little changes."""
 _encoded_specs = _EncodingCache(128)
-"""A service's tasks, and each task's events, have the same spec, which is half the work of encoding or decoding them."""
+"""A service's tasks and their events repeat one spec, which is half the work of encoding or decoding them."""
 
 
 def _varint(number: int) -> bytes:

@@ -94,6 +94,14 @@ class Stats(TaskRequest[Struct]):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class StatsOfTasks(NodeRequest[dict[str, Struct]]):
+    """Return the result of `Stats` for each of these tasks that runs, by id."""
+
+    verb = "task.stats-of"
+    tasks: tuple[str, ...] = ()
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Health(TaskRequest[Struct]):
     """Return the task's health check results: the `FailingStreak` and `Log` fields of the Engine API's Health."""
 

@@ -72,6 +72,7 @@ AGENT_READS = {
         "Created": "",
     },
     "task.sizes": {},
+    "task.stats-of": {},
 }
 OLD_IMAGE = "removed-service:1"
 LOOK_UPS = {*AGENT_READS, "image.resolve", "image.locate", "logs"}

@@ -247,6 +247,7 @@ class MarkedCluster(Cluster):
         return {
             "system.df": {"images": totals, "volumes": totals | {"sizes": dict.fromkeys(VOLUMES, 1)}},
             "task.sizes": {task.id: 1 for task in self._tasks()},
+            "task.stats-of": {task.id: {"task_id": task.id} for task in self._tasks()},
             "volume.ls": [
                 {"Name": name, "Tasks": users * (name != "shop_spare"), **listed} for name in VOLUMES
             ],

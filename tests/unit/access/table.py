@@ -250,6 +250,7 @@ VERBS = (
     Verb("+ + + + + - -", "image.history", {"name": IMAGE}),
     Verb("+ + + + + - -", "system.df"),
     Verb("+ + + + + - -", "task.sizes"),
+    Verb("+ + + + + - -", "task.stats-of"),
     Verb("- + + + + - -", "image.pull"),
     Verb("- + + + + - -", "image.resolve", {"reference": IMAGE}),
     Verb("- + + + + - -", "image.describe"),

@@ -73,6 +73,7 @@ PROBES = (
     Rpc("", "Control.Events", api.EventsRequest(snapshot=True)),
     Rpc("", "Control.Events", api.EventsRequest(snapshot=True, brief=True)),
     Rpc("", "Control.Events", api.EventsRequest(after=1, since=1, marked=True, records=True)),
+    Rpc("", "Control.Events", api.EventsRequest(after=1, since=1, marked=True, records=True, batches=True)),
     Rpc("", "Control.Failures", api.FailuresRequest()),
     Rpc("", "Control.Revisions", api.RevisionsRequest(stack="")),
     Rpc("", "Control.Remove", api.RemoveRequest(kind="volume", ref="shop_lent")),
@@ -269,7 +270,9 @@ async def test_an_error_repeats_a_guessed_name_whether_or_not_it_exists(cluster,
     assert text.startswith(f"no such service: {name}")
 
 
-@pytest.mark.parametrize(("verb", "own"), [("system.df", "shop_spare"), ("task.sizes", "$task")])
+@pytest.mark.parametrize(
+    ("verb", "own"), [("system.df", "shop_spare"), ("task.sizes", "$task"), ("task.stats-of", "$task")]
+)
 async def test_a_viewer_of_one_stack_sees_its_sizes(cluster, verb, own):
     _, text, _ = await attempt(cluster, Verb("", verb), cluster.callers["reader"])
     assert filled(own, cluster.values) in text

@@ -147,6 +147,7 @@ FURTHER_ROWS = (
     Rpc("", "Control.Events", api.EventsRequest(snapshot=True)),
     Rpc("", "Control.Events", api.EventsRequest(snapshot=True, brief=True)),
     Rpc("", "Control.Events", api.EventsRequest(after=1, since=1, marked=True, records=True)),
+    Rpc("", "Control.Events", api.EventsRequest(after=1, since=1, marked=True, records=True, batches=True)),
     Rpc("", "Control.Logs", api.LogsRequest(batches=True)),
     Rpc("", "Control.Failures", api.FailuresRequest()),
     Rpc("", "Control.Revisions", api.RevisionsRequest(stack="")),

@@ -25,7 +25,7 @@ def test_logs_follow_a_later_service_from_its_first_line(capsys):
 
     async def lines(request):
         (service,) = request.services
-        yield LogMessage(service_id=service, nanos=1, data=b"tail %d" % request.tail)
+        yield LogMessage(service_id=service, nanos=1, data=b"tail %d\n" % request.tail)
         if service == "web":
             web_was_read.set()
         await web_was_read.wait()

@@ -260,7 +260,7 @@ def test_followed_logs_end_with_the_last_container_and_lose_no_line(capsys):
     job = service("db", restart="none")
 
     async def lines(request):
-        yield LogMessage(service_id="db", nanos=1, data=b"first")
+        yield LogMessage(service_id="db", nanos=1, data=b"first\n")
         if request.follow:
             await asyncio.Event().wait()
         yield LogMessage(service_id="db", nanos=2, data=b"last")

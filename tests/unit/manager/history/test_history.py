@@ -68,6 +68,27 @@ async def past_events(leader, peer):
     return events
 
 
+async def test_past_events_come_in_batches_and_only_from_the_earliest_time(monkeypatch):
+    async def replay(**fields):
+        request = EventsRequest(after=1, since=1, marked=True, **fields)
+        async with aclosing(leader.control.events(request, ROOT)) as stream:
+            messages = []
+            while (message := await anext(stream)).action != "replayed":
+                messages += [message] if message.kind or message.past else []
+            return messages
+
+    monkeypatch.setattr("manager.history.event_stream.EVENT_HISTORY", 32)
+    async with leading() as leader:
+        for number in range(64):
+            await leader.put(task(f"t{number}", "n1", TaskState.RUNNING))
+            await leader.parts.history.events.end_batch()
+        single, batches = await replay(), await replay(batches=True)
+        assert len(single) >= 63 and len(batches) == 4
+        assert [event for message in batches for event in message.past] == single
+        for first in (single[10], single[-3]):  # a stored one, and one in memory
+            assert await replay(earliest=first.time) == [each for each in single if each.time >= first.time]
+
+
 def test_crash_loops_keep_their_first_and_last_failures_and_displace_no_other():
     series = Series(BUDGETS["failures"])
     series.add(friday := Record("failures", 0, "db", "", 100_000))

@@ -337,3 +337,11 @@ def test_a_message_comment_has_the_whole_first_paragraph_of_the_docstring() -> N
 
     comment = generate.render_message(Documented, {}).partition("message Documented")[0]
     assert comment == "// A summary that continues\n// on a second line.\n"
+
+
+def test_a_spec_that_tasks_share_is_decoded_once():
+    spec = specs.TaskSpec(container=specs.ContainerSpec(image="app"))
+    first, second = (
+        wire.from_bytes(Task, wire.to_bytes(Task(id=id, service_id="s", spec=spec))) for id in "ab"
+    )
+    assert first.spec == spec and first.spec is second.spec
