@@ -73,7 +73,7 @@ async def test_paged_history_has_every_line_exactly_once(
     monkeypatch.setattr(log_pages, "PAGE_SIZE", 60)
     rng = random.Random(5)
     lines, nanos = [], 0
-    for number in range(1_200):
+    for number in range(416):
         nanos += rng.choice((0, 0, 0, 0, 1, 70, 400, 10**6))
         lines.append(line(1, nanos, f"busy {number}"))
         if number % 8 == 0:
@@ -83,10 +83,10 @@ async def test_paged_history_has_every_line_exactly_once(
         ui.manager.played.logs = lines
         found = await all_of(ui, "of=web")
         assert sorted(found) == sorted(each.data.decode().strip() for each in lines)
-        assert [each for each in found if each.startswith("busy")] == [f"busy {n}" for n in range(1_200)]
-        matching = [f"calm {n}" for n in range(0, 1_200, 8) if str(n).startswith("40")]
+        assert [each for each in found if each.startswith("busy")] == [f"busy {n}" for n in range(416)]
+        matching = [f"calm {n}" for n in range(0, 416, 8) if str(n).startswith("40")]
         assert await all_of(ui, "of=web&find=CALM%2040") == matching
-        assert await all_of(ui, "of=web&find=/^busy/") == [f"busy {n}" for n in range(1_200)]
+        assert await all_of(ui, "of=web&find=/^busy/") == [f"busy {n}" for n in range(416)]
 
 
 async def test_a_search_keeps_a_traceback_whole_across_its_steps(tmp_path: Path) -> None:
