@@ -23,7 +23,7 @@ from manager.volumes.backup_dumps import await_dumps, record_dump
 from manager.volumes.backup_pruning import Pruning, is_current
 from manager.volumes.backup_rounds import ADMISSION_TIME, Round, RoundKey, in_turn, list_old_nodes
 from manager.volumes.backup_runs import BackupRun, merge_freezes, plan_runs
-from manager.volumes.backup_steps import Part
+from manager.volumes.backup_steps import Part, on_all_nodes
 from manager.volumes.locks import Holder, Waiting
 from manager.volumes.replication import is_untried, next_backup
 from manager.volumes.restore_members import group_to_record
@@ -50,9 +50,10 @@ from pyswarm.errors import (
 )
 from pyswarm.objects import Reason, Volume
 from pyswarm.plumbing.clock import rfc3339
-from pyswarm.plumbing.concurrency import run_all, until_first
+from pyswarm.plumbing.concurrency import until_first
 from pyswarm.plumbing.grouping import group_by
 from pyswarm.rules.backups.reference import LATEST, BackupReference
+from pyswarm.rules.data.contents import holds_database
 from pyswarm.rules.volumes.backup_rules import choose_backup
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import backup_failure
@@ -204,27 +205,34 @@ class BackupScheduler(ScheduledWork):
         # The databases come last, so that little changes between their first copy and their freeze. What failed the
         # last time comes first, so that a retry ends early.
         retried = [part for part in parts if any(backup_failure(volume.backups) for volume in part.volumes)]
-        for part in (*retried, *(part for part in reversed(parts) if part not in retried)):
+        others = [part for part in parts if part not in retried]
+
+        def is_given_up() -> bool:
+            return any(isinstance(part.error, NoSpace) for part in parts) or attempt.is_pointless(parts)
+
+        async def prepare(part: Part) -> None:
             try:
-                await self._prepare(commands, part, attempt, round)
+                if not is_given_up():
+                    await self._prepare(commands, part, attempt, round)
             except PyswarmError as error:
                 part.error = error
-            if isinstance(part.error, NoSpace) or attempt.is_pointless(parts):
-                return [part for part in parts if part.error]
+
+        async def upload(part: Part) -> None:
+            if not attempt.is_pointless(parts):
+                await part.advance()
+
+        kinds = group_by(reversed(others), lambda part: any(holds_database(v.contents) for v in part.volumes))
+        for stage in retried, kinds.get(False, ()), kinds.get(True, ()):
+            await on_all_nodes(stage, prepare)
+        if is_given_up():
+            return [part for part in parts if part.error]
         if not attempt.moments:
             with suppress(Conflict, Unavailable):  # the backups are then listed without a record
                 attempt.moments = await self._controller.submit(attempt.begin_moments)
         for part in parts:
             await part.advance()  # freeze
-
-        async def upload(parts_in_turn: Iterable[Part]) -> None:
-            for part in parts_in_turn:
-                if not attempt.is_pointless(parts):
-                    await part.advance()
-
-        await upload(retried)
-        others = (part for part in parts if part not in retried)
-        await run_all(map(upload, group_by(others, lambda part: part.volumes[0].node_id).values()))
+        for stage in retried, others:
+            await on_all_nodes(stage, upload)
         return [part for part in parts if part.error or part.is_saved or not attempt.is_pointless(parts)]
 
     async def _prepare(self, commands: AsyncExitStack, part: Part, attempt: Attempt, round: Round) -> None:

@@ -6,7 +6,7 @@ expired backups, and deletes them."""
 from __future__ import annotations
 
 import json
-from collections.abc import Mapping, Sequence
+from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from contextlib import AsyncExitStack
 from dataclasses import dataclass, field
 from typing import Generic, TypeVar, cast
@@ -17,6 +17,8 @@ from pyswarm.api import AnswerInput, NodeCommand
 from pyswarm.api.node_commands import BackUpVolume, GroupBackedUp, NodeRequest
 from pyswarm.errors import PyswarmError
 from pyswarm.objects import Volume
+from pyswarm.plumbing.concurrency import run_all
+from pyswarm.plumbing.grouping import group_by
 
 _Report = TypeVar("_Report", bound=Mapping[str, object])
 
@@ -71,3 +73,13 @@ class Part(Steps[GroupBackedUp]):
     @property
     def is_saved(self) -> bool:
         return len(self.report["snapshots"]) == len(self.volumes)
+
+
+async def on_all_nodes(parts: Iterable[Part], step: Callable[[Part], Awaitable[None]]) -> None:
+    """Let the nodes take a step at the same time, each for one of its parts after another."""
+
+    async def in_turn(own: Iterable[Part]) -> None:
+        for part in own:
+            await step(part)
+
+    await run_all(map(in_turn, group_by(parts, lambda part: part.volumes[0].node_id).values()))
