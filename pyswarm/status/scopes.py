@@ -174,6 +174,7 @@ _ONLY_FOR_THE_WHOLE_CLUSTER = """
     last-node-drained dependency-stranded service-stranded target-disk-full quorum-needs-node last-image-copy
     node-has-images node-has-data run-may-overlap run-stopped-by-reboot reboot-repeated reboot-pauses-services
     sign-ins-end provider-callback-changes credentials-end git-deploys-end git-deploys-continue secrets-known
+    last-admin-leaves
 """
 OWN_WORDINGS = frozenset(_OWN.split())
 SHARED_WORDINGS = frozenset((_SHARED + _ONLY_FOR_THE_WHOLE_CLUSTER).split())
