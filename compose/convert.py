@@ -13,6 +13,7 @@ from compose import convert_domains, convert_fields, file_binds, model, spec_val
 from compose.builds import Build, Builds, image_name
 from compose.errors import ComposeErrors, Position, Problem, Report
 from compose.interpolated_values import hide_in_errors, hide_in_problems
+from compose.maintenance_page import read_page
 from compose.previews import read_settings
 from compose.project import Project, declared_keys
 from compose.short_syntax import MAX_PORTS
@@ -132,6 +133,7 @@ class _Converter:
         self._published: dict[tuple[int, str, str], tuple[str, Position]] = {}
         self._awaited = self._awaited_services()
         self._link_aliases = self._aliases_from_links()
+        self._maintenance_page = read_page(project, self._report)
 
     def convert(self) -> StackSpecs:
         for path, parent, _, support in without_effect(self._project.tree):
@@ -276,6 +278,7 @@ class _Converter:
             volumes_move_after=extra.volumes_move_after,
             rebalance=extra.rebalance,
             domains=tuple(convert_domains.route(each, service, self._secret_name) for each in extra.domains),
+            maintenance_page=self._maintenance_page if extra.domains else "",
             dump=bool(extra.dump),
             dump_app_only=extra.dump == "app-only",
             ended=("dump",) if extra.dump is False else (),

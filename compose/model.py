@@ -564,6 +564,8 @@ class PyswarmProject(Part):
     """The variables for which the first deploy [generates and stores a value](../guides/secrets.md)."""
     previews = maybe(of(Previews))
     """Enables [previews](../guides/previews.md) of the stack."""
+    maintenance_page = TEXT
+    """The top-level config with the HTML of the stack's [maintenance page](domains.md#maintenance), up to 8 KiB."""
 
 
 class PyswarmVolume(Part, extensions=False):

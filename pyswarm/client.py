@@ -860,6 +860,10 @@ class Client:
         """Start getting a new certificate for a host, regardless of its renewal time and back-off."""
         await self._stub.unary(methods.RENEW_CERTIFICATE, api.RenewCertificateRequest(host=host))
 
+    async def maintenance(self, request: api.MaintenanceRequest) -> api.MaintenanceResponse:
+        """Turn a stack's maintenance page on or off, or only check it. Returns what the proxies have confirmed."""
+        return await self._stub.unary(methods.MAINTENANCE, request)
+
     async def confirm_routes(self) -> tuple[str, ...]:
         """Wait briefly until all ready nodes use the current routes, and return the ids of those that do not yet."""
         return (await self._stub.unary(methods.CONFIRM_ROUTES, api.Empty())).unconfirmed

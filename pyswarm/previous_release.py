@@ -44,6 +44,11 @@ def lacks_database_check(node: Node) -> bool:
     return _is_old(node)
 
 
+def lacks_maintenance_page(node: Node) -> bool:
+    """Return whether the node's proxy ignores `ProxyService.maintenance`."""
+    return _is_old(node)
+
+
 def require_upgraded_managers(nodes: Iterable[Node], work: str) -> None:
     """Raise Conflict if a manager of the previous release could become the leader, and so take over this work."""
     for node in nodes:

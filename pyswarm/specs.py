@@ -789,6 +789,8 @@ class ServiceSpec(Message):
     """Whether that dump has only what the app's user of MySQL or MariaDB sees."""
     ended: tuple[str, ...] = ()
     """The settings that a change turns off explicitly, which can only be `dump`. Leaving it out keeps it."""
+    maintenance_page: str = ""
+    """The HTML that its `domains` show during maintenance; "" for the default page."""
 
 
 def base_name(spec: SecretSpec | ConfigSpec | ServiceSpec | NetworkSpec | VolumeSpec) -> str:

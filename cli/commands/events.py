@@ -45,6 +45,8 @@ def event_attributes(event: EventMessage) -> dict[str, str]:
             found["replicas"] = str(service.replicas)
         if service.spec.cron is not None:
             found["schedule"] = "paused" if service.schedule_paused else "active"
+        if service.maintenance is not None:
+            found["maintenance"] = "on"
         if service.update_status is not None:
             found["updatestate"] = service.update_status.state
     if (volume := event.object.volume) is not None:

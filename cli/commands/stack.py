@@ -60,6 +60,9 @@ ENTRIES = {
     ),
     "key": Entry("cli.releases.key:key", "Print the public age key for a stack's SOPS files."),
     "logs": Entry("cli.releases.logs:stack_logs", "Fetch the logs of a stack's services."),
+    "maintenance": Entry(
+        "cli.releases.maintenance:maintenance", "Show visitors a maintenance page instead of a stack's sites."
+    ),
     "plan": Entry("cli.releases.deploy:plan", "Show what a deploy would change, without changing anything."),
     "restart": Entry("cli.releases.restart:restart", "Restart a stack's services with a rolling update."),
     "restore": Entry("cli.recovery.restore:restore", "Return a stack's code and data to an earlier time."),

@@ -57,6 +57,7 @@ def watched(obj: Object | None) -> Watched:
                 "image": obj.spec.task.container.image,
                 **replicas,
                 **({"schedule": "paused" if obj.schedule_paused else "active"} if obj.spec.cron else {}),
+                "maintenance": "on" if obj.maintenance else "off",
                 **({"updatestate": status.state} if status is not None else {}),
                 **({"name": obj.spec.name} if workload_of(obj.spec) is RUN else {}),
             }

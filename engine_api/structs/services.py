@@ -73,6 +73,7 @@ _SERVICE_EXTRA = (
     ("volumes_move_after", "VolumesMoveAfter"),
     ("rebalance", "Rebalance"),
     ("domains", "Domains"),
+    ("maintenance_page", "MaintenancePage"),
     ("pre_deploy", "PreDeploy"),
     ("auto_update", "AutoUpdate"),
     ("canary", "Canary"),

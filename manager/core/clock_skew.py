@@ -107,7 +107,10 @@ def _service(service: Service, shift: _Shift) -> Service:
         job = replace(job, rehearsed_since=shift(job.rehearsed_since))
     if job is not None and job.failure is not None:
         job = replace(job, failure=replace(job.failure, since=shift(job.failure.since)))
-    return replace(service, update_status=update, autoscale_status=scale, job_status=job)
+    maintenance = service.maintenance and replace(service.maintenance, since=shift(service.maintenance.since))
+    return replace(
+        service, update_status=update, autoscale_status=scale, job_status=job, maintenance=maintenance
+    )
 
 
 def _task(task: Task, shift: _Shift) -> Task:

@@ -12,6 +12,8 @@ from manager.domains.certificates.served import proxy_certificates, proxy_challe
 from manager.domains.routing import ui_domain
 from manager.domains.routing.targets import proxy_service
 from manager.networks.members import ingress_network
+from manager.stacks.maintenance import Stop, find_page, find_stop
+from pyswarm.identity.stack_names import stack_of
 from pyswarm.objects import (
     Certificate,
     Cluster,
@@ -24,6 +26,7 @@ from pyswarm.objects import (
     Service,
     StackPreviews,
     Task,
+    Volume,
 )
 from pyswarm.rules.domains.syntax import UI_SERVICE_ID
 
@@ -60,7 +63,10 @@ class ProxyTracker:
         """The ids of the services to read again."""
         self._private: set[str] = set()
         """The ids of the services that have a route with `sign_in`."""
-        self._stale_tls = self._stale_previews = False
+        self._stops: dict[str, Stop] = {}
+        """The services that pyswarm has stopped for their data, by id. They need not have domains."""
+        self._stale_stops: set[str] = set()
+        self._stale_tls = self._stale_previews = self._stale_volumes = False
         self._settings = view.settings.proxy
         self.note_all(view)
         self.refresh(view)
@@ -70,8 +76,14 @@ class ProxyTracker:
         return bool(self._services)
 
     def note(self, change: Changed) -> None:
+        if isinstance(change.obj, Service):
+            self._stale_stops.add(change.obj.id)
         if isinstance(change.obj, Task):
             self.note_task(change.obj)
+        elif isinstance(change.obj, Volume):
+            self._stale_volumes |= any(
+                volume and (volume.move or volume.trouble) for volume in change.of(Volume)
+            )
         elif isinstance(change.obj, (Cluster, Node)):
             self._stale.add(UI_SERVICE_ID)
         elif isinstance(change.obj, Certificate):
@@ -86,18 +98,20 @@ class ProxyTracker:
                 self._stale.update(self._services)  # one of them may get the routes now
 
     def note_task(self, task: Task) -> None:
+        self._stale_stops.add(task.service_id)
         if task.service_id in self._services:
             self._stale.add(task.service_id)
 
     def note_all(self, view: View) -> None:
         self._stale.add(UI_SERVICE_ID)
         self._stale.update(self._services, (service.id for service in view.services_with_domains()))
-        self._stale_tls = True
+        self._stale_tls = self._stale_volumes = True
 
     def refresh(self, view: View) -> ProxyTable | None:
         """Bring the reverse proxies' routing table up to date with the cluster state in `view`. Only the entries
         affected by changes that were reported through `note` are recomputed. Returns a table with only the differences,
         or None if there are none."""
+        self._refresh_stops(view)
         if self._stale_previews:
             self._stale.update(service.id for service in view.services_with_domains() if service.preview_of)
         if self._stale:  # an outgoing route has the guards of its successor
@@ -120,10 +134,30 @@ class ProxyTracker:
         self._stale, self._stale_tls, self._stale_previews = set(), False, False
         return None if change == _NO_CHANGE else change
 
+    def _refresh_stops(self, view: View) -> None:
+        """Bring `_stops` up to date, and mark the sites as stale that may need one of those services."""
+        if self._stale_volumes:
+            self._stale_stops.update(self._stops, (service.id for service in view.services()))
+        had_stops = bool(self._stops)
+        stacks: set[str] = set()
+        for id in self._stale_stops:
+            self._stops.pop(id, None)
+            if service := view.get(Service, id):
+                stacks.add(stack_of(service))
+                if stop := find_stop(view, service):
+                    self._stops[id] = stop
+        if had_stops or self._stops:
+            self._stale.update(site.id for site in view.services_with_domains() if stack_of(site) in stacks)
+            self._stale.update(id for id, site in self._services.items() if site.maintenance)
+        self._stale_stops, self._stale_volumes = set(), False
+
     def _read_services(self, view: View) -> dict[str, ProxyService]:
         network = ingress_network(view) if self._stale else None
         return {
-            id: proxy_service(view, service, network.id if network is not None else "")
+            id: replace(
+                proxy_service(view, service, network.id if network is not None else ""),
+                maintenance=find_page(view, service, lambda member: self._stops.get(member.id)),
+            )
             for id in self._stale
             if (service := view.get(Service, id)) and service.routes and not service.pending_delete
         }

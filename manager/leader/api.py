@@ -30,6 +30,7 @@ from manager.releases.handlers.pinning import ImagePinning
 from manager.releases.handlers.previews import PreviewService
 from manager.releases.handlers.release_logs import ReleaseLogService
 from manager.releases.handlers.revisions import RevisionService
+from manager.stacks.maintenance_requests import MaintenanceService
 from manager.stacks.stack_keys import StackKeyService
 from manager.stacks.variables import VariableService
 from manager.users.handlers import UserService
@@ -169,6 +170,9 @@ def control_handlers(parts: LeaderParts) -> Handlers:
         bind(methods.DOMAINS, domains.domains),
         bind(methods.DOMAIN_CA, domains.domain_ca),
         bind(methods.RENEW_CERTIFICATE, domains.renew_certificate),
+        bind(
+            methods.MAINTENANCE, MaintenanceService(controller, permissions, dispatcher.proxies).maintenance
+        ),
         bind(methods.CONFIRM_ROUTES, drains.confirm_routes),
         bind(methods.NODE_IMAGES, drains.node_images),
         bind(methods.DNS, dns.status),

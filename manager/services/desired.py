@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 from dataclasses import replace
+from itertools import chain
 
 from manager.core.built_in import DEFAULT_NETWORK
 from manager.core.free_names import RemovalPending, check_free
@@ -34,6 +35,7 @@ from pyswarm.images.references import registry_of
 from pyswarm.objects import (
     Config,
     JobStatus,
+    Maintenance,
     Network,
     Secret,
     Service,
@@ -135,9 +137,19 @@ def new_service(tx: Transaction, spec: ServiceSpec, id: str = "") -> Service:
     service = Service(id=id or tx.view.new_id(), spec=resolved(tx.view, spec), job_status=job)
     if preview := tx.view.stack(stack_of(spec)).preview:
         service = replace(service, preview_of=preview.of)
+    service = replace(service, maintenance=_find_maintenance(tx, stack_of(spec)))
     tx.put(service)
     mounted_volumes.create_missing(tx, spec)
     return service
+
+
+def _find_maintenance(tx: Transaction, stack: str) -> Maintenance | None:
+    """Return the stack's state for a new service, also if this request has just removed all others."""
+    if not stack:
+        return None
+    earlier = (change.before for change in tx.changes if isinstance(change.before, Service))
+    services = chain(tx.view.stack(stack).members(Service), earlier)
+    return next((s.maintenance for s in services if not s.pending_delete and stack_of(s) == stack), None)
 
 
 def update_service(

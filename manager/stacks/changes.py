@@ -22,6 +22,7 @@ from manager.services.desired import changed_service, check_addresses, new_servi
 from manager.services.scaling import with_stored_count
 from manager.services.schedules import ended_pauses, schedule_warnings
 from manager.stacks import leftovers, notes
+from manager.stacks.maintenance import maintenance_warnings
 from manager.stacks.removal import users_of
 from manager.tasks.retry import retry_failed
 from manager.tasks.slots import group
@@ -134,6 +135,7 @@ def deploy(tx: Transaction, factory: ObjectFactory, request: DeployRequest) -> D
     new_ports = {risk.text for risk in openings.find_database_ports(Staged(tx, factory))}  # likewise
     warnings += (quote(note) for note in shown if note.text not in new_ports)
     warnings += [*schedule_warnings(tx.view, existing), *ended_pauses(tx, request.stack)]
+    warnings += maintenance_warnings(tx.view, request.stack)
     leftovers.start_after_removed(tx, (service.id for service in changed))
     warnings += notes_on_named_volumes(tx, request.stack)
     return DeployResponse(

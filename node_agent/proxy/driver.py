@@ -22,6 +22,7 @@ from node_agent.proxy.recent import MAX_AGE
 from node_agent.proxy.traffic import Traffic
 from pyswarm.errors import MissingProgram, Unavailable
 from pyswarm.objects import ProxyCertificate, ProxyReport, ProxyService, ProxyTable, Reason
+from pyswarm.rules.domains import maintenance_page
 from pyswarm.specs import PortConfig, ProxySettings
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
@@ -246,6 +247,9 @@ class Driver:
             routes=self._traffic.routes,
             tasks=self._traffic.tasks,
             recent=self._traffic.recent.report(self._traffic.pages.counts),
+            maintenance={
+                id: maintenance_page.digest(page.html) for id, page in served.maintenance_pages.items()
+            },
         )
 
 

@@ -11,11 +11,18 @@ from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cached_property
 
-from node_agent.proxy import balancer, gate, rules, spellings, ui_link
+from node_agent.proxy import balancer, gate, maintenance, rules, spellings, ui_link
 from node_agent.proxy.passthrough import Passthrough
 from node_agent.proxy.rules import Options
 from pyswarm.errors import Invalid
-from pyswarm.objects import ProxyCertificate, ProxyChallenge, ProxyService, ProxyTarget, Reason
+from pyswarm.objects import (
+    MaintenancePage,
+    ProxyCertificate,
+    ProxyChallenge,
+    ProxyService,
+    ProxyTarget,
+    Reason,
+)
 from pyswarm.rules.domains.syntax import basic_auth_users, route_id
 from pyswarm.specs import ProxySettings, Route
 from pyswarm.status.codes import Code
@@ -49,6 +56,7 @@ class Site:
     route: Route
     options: Options
     servers: tuple[Server, ...]
+    maintenance: MaintenancePage | None = None
 
     @property
     def key(self) -> str:
@@ -120,6 +128,15 @@ class Layout:
         """The parts, besides the backends, that only a reload can change."""
         return self.settings, self.sessions.keys, self.passthrough
 
+    @property
+    def sites_in_maintenance(self) -> list[Site]:
+        return [backend.site for backend in self.backends if backend.site and backend.site.maintenance]
+
+    @property
+    def maintenance_pages(self) -> dict[str, MaintenancePage]:
+        """The pages that are shown, by service id."""
+        return {site.service_id: site.maintenance for site in self.sites_in_maintenance if site.maintenance}
+
     def maps(self) -> dict[str, Mapping[str, str]]:
         """Return the entries of HAProxy's maps, by file name, in the order in which to change them."""
         routes = {b.name: route_id(b.site.service_id, b.site.route) for b in self.backends if b.site}
@@ -131,6 +148,7 @@ class Layout:
                 for name, route in routes.items()
             },
             "names.map": routes,
+            **maintenance.maps(self.maintenance_pages),
             **spellings.guard_maps({b.site.key: b.site.route for b in self.backends if b.site}),
             spellings.ROUTES_MAP: {
                 backend.site.key: backend.name for backend in self.backends if backend.site is not None
@@ -190,6 +208,8 @@ def sites_of(
         except Invalid as error:
             problems.append(reason(Code.PROXY_PASSWORDS_INVALID, secret=secret.spec.name, detail=error))
     private = any(route.sign_in for route in service.routes)
+    # Without servers, requests wait. The tasks may run, but they would fail for lack of their database.
+    targets = () if service.maintenance and service.maintenance.holds_requests else service.targets
     sites = [
         Site(
             service.service_id,
@@ -199,9 +219,10 @@ def sites_of(
             ),
             tuple(
                 Server(t.task_id, reachable[_endpoint(service, position, t)], t.weight)
-                for t in service.targets
+                for t in targets
                 if t.serves(position)
             ),
+            service.maintenance,
         )
         for position, route in enumerate(service.routes)
     ]

@@ -1,6 +1,8 @@
-"""The Lua scripts with which HAProxy 2.6 can respond to a request whose body is still arriving."""
+"""Loads Lua scripts, and has those with which HAProxy 2.6 can respond to a request whose body is still arriving."""
 
 from collections.abc import Iterator
+
+from node_agent.proxy import maintenance
 
 NEVER = 20 * 86_400_000
 """Milliseconds for a filter's timer that is no longer needed. Lua cannot clear one, and HAProxy spins if it expires."""
@@ -84,11 +86,16 @@ end
 core.register_filter("pause", Pause, function(pause) return pause end)
 """
 
-FILES = {"too_large.lua": TOO_LARGE, "linger.lua": LINGER, "pause.lua": PAUSE}
+FILES = {
+    "too_large.lua": TOO_LARGE,
+    "linger.lua": LINGER,
+    "pause.lua": PAUSE,
+    "maintenance.lua": maintenance.SCRIPT,
+}
 
 
 def load() -> Iterator[str]:
     """Yield the global settings that load the scripts."""
-    # The scripts read no samples, but newer versions warn without this setting, and older ones refuse it.
+    # The scripts read no boolean samples, but newer versions warn without this setting, and older ones refuse it.
     yield from (".if version_atleast(3.2)", "tune.lua.bool-sample-conversion normal", ".endif")
     yield from (f"lua-load-per-thread {name}" for name in FILES)

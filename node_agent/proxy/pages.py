@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 import re
 from collections import defaultdict
 from collections.abc import Collection, Mapping, Set
@@ -32,6 +33,13 @@ class Pages:
         self._worked: dict[str, dict[str, None]] = defaultdict(dict)
         """By route id, the URLs that got a status below 400, the latest last."""
         self._sampled_at = 0.0
+        self._excused_until: dict[str, float] = {}
+        """By route id, when its last maintenance ended."""
+
+    def excuse(self, routes: Set[str], now: float) -> None:
+        """Note which routes are in maintenance from now on. Their errors say nothing about their pages."""
+        ended = {route: min(until, now) for route, until in self._excused_until.items()}
+        self._excused_until = ended | dict.fromkeys(routes, math.inf)
 
     def review(self, log: Path, routes: Set[str], failing: Set[str], since: float, now: float) -> None:
         """Sample the `routes` that have had requests lately, and count the pages of the `failing` ones."""
@@ -44,13 +52,18 @@ class Pages:
             route, url, status = entry["route"], entry["path"], entry["status"]
             if 0 < status < 400:
                 self._remember(route, url)
-            elif status >= 500 and status != HTTPStatus.NOT_IMPLEMENTED:
+            elif (
+                status >= 500
+                and status != HTTPStatus.NOT_IMPLEMENTED
+                and entry["time"] > self._excused_until.get(route, 0.0)
+            ):
                 failed[route].add(url)
         self.counts = {route: _count(failed[route], self._worked[route]) for route in failing}
 
     def keep_only(self, routes: Collection[str]) -> None:
         for route in [route for route in self._worked if route not in routes]:
             del self._worked[route]
+        self._excused_until = {route: end for route, end in self._excused_until.items() if route in routes}
 
     def _remember(self, route: str, url: str) -> None:
         urls = self._worked[route]

@@ -14,7 +14,7 @@ import re
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 
-from node_agent.proxy import gate
+from node_agent.proxy import gate, maintenance
 from node_agent.proxy.spellings import has_guard
 from node_agent.proxy.syntax import LENGTH_REQUIRED, quoted
 from pyswarm.rules.domains.syntax import parse_rate
@@ -27,6 +27,8 @@ STICKY_MAP = "sticky.map"
 that server's cookie value.
 """
 _HTTPS = "{ var(txn.scheme) -m str https }"
+_CHALLENGE = quoted(f"^{re.escape(CHALLENGE_PATH)}[A-Za-z0-9_-]+$")
+_IS_CHALLENGE = f"{{ path_reg {_CHALLENGE} }}"
 _MAX_VISITORS = 100_000
 """The size of a rate limit's table. When it is full, HAProxy forgets the visitors that it saw longest ago."""
 _COMPRESSED_TYPES = (
@@ -70,10 +72,12 @@ def options(route: Route, users: Mapping[str, str], *, private: bool = False) ->
     lines = (
         *(gate.forget_claims(route) if private else ()),
         *_access(route, allowed),
+        *maintenance.answer_rules(_IS_CHALLENGE),
         *_body_limit(route),
         *_connection_reuse(route),
         *_request(route),
         *_response(route),
+        maintenance.FORBID_CACHING,
         # The guards write their headers last, so that no option replaces them.
         *(gate.header_rules(route) if route.sign_in else ()),
         *(_forbid_shared_caching() if has_guard(route) else ()),
@@ -138,8 +142,7 @@ def _forbid_shared_caching() -> Iterator[str]:
 def _https_redirect(route: Route) -> str:
     """Return the redirect to HTTPS. It spares a task's own ACME challenges, unless a password would travel in clear."""
     rule = f"http-request redirect code 308 location https://%[var(txn.host)]%[pathq] unless {_HTTPS}"
-    token = quoted(f"^{re.escape(CHALLENGE_PATH)}[A-Za-z0-9_-]+$")
-    return rule if route.basic_auth else f"{rule} || METH_GET {{ path_reg {token} }}"
+    return rule if route.basic_auth else f"{rule} || METH_GET {_IS_CHALLENGE}"
 
 
 def _rate_limit(route: Route) -> Iterator[str]:

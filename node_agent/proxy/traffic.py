@@ -15,6 +15,7 @@ from node_agent.proxy.layout import Backend, Layout, Site, server_name
 from node_agent.proxy.pages import Pages
 from node_agent.proxy.recent import Reading, RecentRequests, Target
 from pyswarm.objects import RouteTraffic, TaskTraffic
+from pyswarm.plumbing.clock import SystemClock
 from pyswarm.rules.domains.syntax import route_id
 
 _ATTEMPTS = ("econ", "eresp", "wretr", "wredis")
@@ -67,7 +68,7 @@ class Traffic:
             known,
             requests=known.requests + requests,
             client_errors=known.client_errors + client_errors,
-            errors=known.errors + errors,
+            errors=known.errors + (0 if site.maintenance else errors),
             latency=int(row["rtime"] or 0) / 1000,
         )
 
@@ -96,6 +97,8 @@ class Traffic:
         self._routes = {key: self._routes.get(key) or _no_traffic(site) for key, site in routes.items()}
         self._tasks = {id: task for id, task in self._tasks.items() if id in tasks}
         self.recent.keep_only(tasks)
+        in_maintenance = {route_id(site.service_id, site.route) for site in layout.sites_in_maintenance}
+        self.pages.excuse(in_maintenance, SystemClock().now())
         self.pages.keep_only({route_id(site.service_id, site.route) for site in sites})
 
     @property

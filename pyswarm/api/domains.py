@@ -80,3 +80,25 @@ class DomainCAResponse(Message):
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RenewCertificateRequest(Message):
     host: str
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class MaintenanceRequest(Message):
+    stack: str
+    action: Literal["check", "on", "off"] = "check"
+    message: str = ""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class MaintenanceResponse(Message):
+    is_on: bool = False
+    """Whether a user has turned the stack's maintenance on."""
+    is_shown: bool = False
+    """Whether a site is to show the page, for that reason or because pyswarm has stopped it."""
+    confirmed: tuple[str, ...] = ()
+    """The host names of the nodes whose proxies report this state."""
+    pending: tuple[str, ...] = ()
+    outdated: tuple[str, ...] = ()
+    """The nodes whose version cannot show the page."""
+    absent: tuple[str, ...] = ()
+    """The nodes that are not ready."""

@@ -57,7 +57,13 @@ from pyswarm.api.dispatcher import (
     UpdateStatusRequest,
 )
 from pyswarm.api.dns import DnsResponse, SetUpDnsRequest, TakeOverDnsNameRequest, Withdrawal
-from pyswarm.api.domains import DomainCAResponse, DomainsResponse, RenewCertificateRequest
+from pyswarm.api.domains import (
+    DomainCAResponse,
+    DomainsResponse,
+    MaintenanceRequest,
+    MaintenanceResponse,
+    RenewCertificateRequest,
+)
 from pyswarm.api.drains import ConfirmRoutesResponse, HeldImagesResponse, NodeImagesRequest
 from pyswarm.api.git import (
     ChangeGitRequest,
@@ -388,6 +394,7 @@ DOMAIN_CA = _once("DomainCA", Empty, DomainCAResponse, "viewer", leaves=work.not
 RENEW_CERTIFICATE = _once(
     "RenewCertificate", RenewCertificateRequest, Empty, "operator", leaves=work.certificate_renewal
 )
+MAINTENANCE = _once("Maintenance", MaintenanceRequest, MaintenanceResponse, "operator", leaves=work.nothing)
 CONFIRM_ROUTES = _repeatable("ConfirmRoutes", Empty, ConfirmRoutesResponse, "admin")
 NODE_IMAGES = _repeatable("NodeImages", NodeImagesRequest, HeldImagesResponse, "admin")
 DNS = _repeatable("Dns", Empty, DnsResponse, "viewer")

@@ -17,10 +17,12 @@ from pyswarm.diagnosis.health import Level
 from pyswarm.docker import human
 from pyswarm.identity.stack_names import member_key, stack_of
 from pyswarm.identity.workloads import ONE_OFF, is_project_service, workload_of
-from pyswarm.objects import Preview, Reason, Service, StackRevision, Task, Volume
+from pyswarm.objects import Maintenance, Preview, Reason, Service, StackRevision, Task, Volume
 from pyswarm.objects.releases import RevisionState
+from pyswarm.plumbing.printable import one_line
 from pyswarm.rules.domains import addresses
 from pyswarm.rules.domains.addresses import Address, Entrance
+from pyswarm.rules.domains.descriptions import utc
 from pyswarm.rules.services.convergence.causes import Cause, obstacles, root_cause
 from pyswarm.rules.services.convergence.progress import Progress, start_is_overdue
 from pyswarm.rules.services.replica_counts import count_tasks
@@ -52,6 +54,7 @@ class State(StrEnum):
     COMPLETED = "completed"
     STOPPED = "stopped"
     SCALED_TO_0 = "scaled to 0"
+    MAINTENANCE = "maintenance"
     DEPLOYING = "deploying"
     STARTING = "starting"
     UPDATING = "updating"
@@ -231,6 +234,8 @@ class StackSummary:
     """See `list_deploy_warnings`. They do not count towards its `level`."""
     kept_data: str = ""
     """One line on its checkpoints and replaced data, which `volumes` leaves out."""
+    maintenance: str = ""
+    """One line on the maintenance that a user has turned on. It does not count towards its `level`."""
 
 
 def worst(levels: Iterable[Level]) -> Level:
@@ -324,10 +329,15 @@ def _summarize(name: str, cluster: Snapshot, entrance: Entrance) -> StackSummary
         service for service in services if service.state not in (State.SCALED_TO_0, State.STOPPED)
     )
     all_addresses = dict.fromkeys(address for service in wanted_services for address in service.addresses)
+    state = _stack_state(services, level, deploying, release_problem is not None)
+    maintenance = next(
+        (each.maintenance for each in members if each.maintenance and not each.pending_delete), None
+    )
     return StackSummary(
         name=name,
         level=level,
-        state=_stack_state(services, level, deploying, release_problem is not None),
+        state=State.MAINTENANCE if maintenance and state == State.HEALTHY else state,
+        maintenance=_describe_maintenance(name, maintenance) if maintenance else "",
         running=sum(service.running for service in services),
         desired=sum(service.desired for service in services),
         is_compose_project=any(is_project_service(service.spec) for service in members),
@@ -340,6 +350,14 @@ def _summarize(name: str, cluster: Snapshot, entrance: Entrance) -> StackSummary
         volumes=tuple(_volume_summary(volume, cluster) for volume in volumes if volume not in kept),
         kept_data=_summarize_kept_data(kept, cluster),
         warnings=tuple(list_deploy_warnings(name, cluster)),
+    )
+
+
+def _describe_maintenance(stack: str, maintenance: Maintenance) -> str:
+    message = f' ("{one_line(maintenance.message)}")' if maintenance.message else ""
+    return (
+        f"Visitors have been getting the maintenance page{message} since {utc(maintenance.since)}. "
+        f"End it with `pyswarm stack maintenance off {stack}`."
     )
 
 

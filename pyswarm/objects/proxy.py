@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
+from dataclasses import field
 from typing import Literal
 
 from pyswarm.objects.meta import Reason
 from pyswarm.objects.secrets import Secret
 from pyswarm.plumbing.message import Message, dataclass
-from pyswarm.specs import ProxySettings, Route
+from pyswarm.specs import ProxySettings, Route, StrMap
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -72,6 +73,15 @@ class Gate(Message):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class MaintenancePage(Message):
+    """What a service's visitors get in place of its tasks' responses."""
+
+    html: str
+    holds_requests: bool = False
+    """Whether a request first waits for the maintenance to end, as it waits for a service without tasks."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class ProxyService(Message):
     """The data that the reverse proxy needs in order to route requests to one service."""
 
@@ -94,6 +104,7 @@ class ProxyService(Message):
     """Set only for the web UI, and only while a route has `sign_in`."""
     passthrough: bool = False
     """Set only for the web UI: whether the node passes its TLS on to the managers. Managers get it unset."""
+    maintenance: MaintenancePage | None = None
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -150,7 +161,7 @@ class RouteTraffic(Message):
     client_errors: int = 0
     """Responses with a 4xx status."""
     errors: int = 0
-    """Responses with a 5xx status, whether from a task or from the proxy."""
+    """Responses with a 5xx status, whether from a task or from the proxy, except during maintenance."""
     latency: float = 0.0
     """Mean seconds until a task's response headers, over the last 1,024 requests at most."""
     node: str = ""
@@ -213,3 +224,5 @@ class ProxyReport(Message):
     """Whether the proxy probes its tasks, as it does once it has routes."""
     probes: tuple[ProbeResult, ...] = ()
     recent: tuple[RecentTraffic, ...] = ()
+    maintenance: StrMap = field(default_factory=dict[str, str])
+    """The digest of each maintenance page that the proxy shows, by service id."""

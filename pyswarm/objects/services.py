@@ -131,6 +131,14 @@ class DatabaseUpgrade(Message):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class Maintenance(Message):
+    """A user's request that a stack's visitors get the maintenance page."""
+
+    since: float = 0.0
+    message: str = ""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Service(Message):
     id: str
     meta: Meta = field(default_factory=Meta)
@@ -181,6 +189,8 @@ class Service(Message):
     """Set while its `pre_deploy` command is due, because data of its stack was replaced at this time."""
     held_until: float = 0.0
     """Set while its tasks wait for that command. See `manager.databases.migration_holds`."""
+    maintenance: Maintenance | None = None
+    """The same in all services of a stack. It is not in the spec, so that deploys and rollbacks keep it."""
 
     @property
     def is_pre_deploy_due(self) -> bool:

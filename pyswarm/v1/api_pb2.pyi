@@ -1578,6 +1578,32 @@ class RenewCertificateRequest(_message.Message):
     host: str
     def __init__(self, host: _Optional[str] = ...) -> None: ...
 
+class MaintenanceRequest(_message.Message):
+    __slots__ = ("stack", "action", "message")
+    STACK_FIELD_NUMBER: _ClassVar[int]
+    ACTION_FIELD_NUMBER: _ClassVar[int]
+    MESSAGE_FIELD_NUMBER: _ClassVar[int]
+    stack: str
+    action: str
+    message: str
+    def __init__(self, stack: _Optional[str] = ..., action: _Optional[str] = ..., message: _Optional[str] = ...) -> None: ...
+
+class MaintenanceResponse(_message.Message):
+    __slots__ = ("is_on", "is_shown", "confirmed", "pending", "outdated", "absent")
+    IS_ON_FIELD_NUMBER: _ClassVar[int]
+    IS_SHOWN_FIELD_NUMBER: _ClassVar[int]
+    CONFIRMED_FIELD_NUMBER: _ClassVar[int]
+    PENDING_FIELD_NUMBER: _ClassVar[int]
+    OUTDATED_FIELD_NUMBER: _ClassVar[int]
+    ABSENT_FIELD_NUMBER: _ClassVar[int]
+    is_on: bool
+    is_shown: bool
+    confirmed: _containers.RepeatedScalarFieldContainer[str]
+    pending: _containers.RepeatedScalarFieldContainer[str]
+    outdated: _containers.RepeatedScalarFieldContainer[str]
+    absent: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, is_on: _Optional[bool] = ..., is_shown: _Optional[bool] = ..., confirmed: _Optional[_Iterable[str]] = ..., pending: _Optional[_Iterable[str]] = ..., outdated: _Optional[_Iterable[str]] = ..., absent: _Optional[_Iterable[str]] = ...) -> None: ...
+
 class SetUpDnsRequest(_message.Message):
     __slots__ = ("settings", "secret_data", "allow_untested", "resume")
     SETTINGS_FIELD_NUMBER: _ClassVar[int]

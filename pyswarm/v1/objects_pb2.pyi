@@ -754,7 +754,7 @@ class Route(_message.Message):
     def __init__(self, host: _Optional[str] = ..., path: _Optional[str] = ..., port: _Optional[int] = ..., protocol: _Optional[str] = ..., strip_prefix: _Optional[bool] = ..., redirect: _Optional[str] = ..., tls: _Optional[str] = ..., certificate: _Optional[str] = ..., key: _Optional[str] = ..., https_redirect: _Optional[bool] = ..., max_body_size: _Optional[int] = ..., timeout: _Optional[float] = ..., request_headers: _Optional[_Mapping[str, str]] = ..., response_headers: _Optional[_Mapping[str, str]] = ..., sticky: _Optional[bool] = ..., basic_auth: _Optional[str] = ..., allow: _Optional[_Iterable[str]] = ..., compress: _Optional[bool] = ..., rate_limit: _Optional[str] = ..., take_from: _Optional[str] = ..., sign_in: _Optional[_Iterable[str]] = ..., open_paths: _Optional[_Iterable[str]] = ..., allows_nobody: _Optional[bool] = ..., wider_prefix: _Optional[str] = ..., check: _Optional[str] = ..., reuse_connections: _Optional[bool] = ..., ended: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class ServiceSpec(_message.Message):
-    __slots__ = ("name", "labels", "task", "mode", "update", "rollback", "endpoint", "depends_on", "cron", "autoscale", "volumes_per_slot", "volumes_move_after", "rebalance", "stopped", "pre_deploy", "auto_update", "asked", "standalone", "domains", "canary", "dump", "dump_app_only", "ended")
+    __slots__ = ("name", "labels", "task", "mode", "update", "rollback", "endpoint", "depends_on", "cron", "autoscale", "volumes_per_slot", "volumes_move_after", "rebalance", "stopped", "pre_deploy", "auto_update", "asked", "standalone", "domains", "canary", "dump", "dump_app_only", "ended", "maintenance_page")
     class LabelsEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -785,6 +785,7 @@ class ServiceSpec(_message.Message):
     DUMP_FIELD_NUMBER: _ClassVar[int]
     DUMP_APP_ONLY_FIELD_NUMBER: _ClassVar[int]
     ENDED_FIELD_NUMBER: _ClassVar[int]
+    MAINTENANCE_PAGE_FIELD_NUMBER: _ClassVar[int]
     name: str
     labels: _containers.ScalarMap[str, str]
     task: TaskSpec
@@ -808,7 +809,8 @@ class ServiceSpec(_message.Message):
     dump: bool
     dump_app_only: bool
     ended: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, name: _Optional[str] = ..., labels: _Optional[_Mapping[str, str]] = ..., task: _Optional[_Union[TaskSpec, _Mapping]] = ..., mode: _Optional[_Union[ServiceMode, _Mapping]] = ..., update: _Optional[_Union[UpdateConfig, _Mapping]] = ..., rollback: _Optional[_Union[UpdateConfig, _Mapping]] = ..., endpoint: _Optional[_Union[EndpointSpec, _Mapping]] = ..., depends_on: _Optional[_Iterable[_Union[Dependency, _Mapping]]] = ..., cron: _Optional[_Union[CronSchedule, _Mapping]] = ..., autoscale: _Optional[_Union[Autoscale, _Mapping]] = ..., volumes_per_slot: _Optional[bool] = ..., volumes_move_after: _Optional[float] = ..., rebalance: _Optional[str] = ..., stopped: _Optional[bool] = ..., pre_deploy: _Optional[_Iterable[str]] = ..., auto_update: _Optional[float] = ..., asked: _Optional[str] = ..., standalone: _Optional[str] = ..., domains: _Optional[_Iterable[_Union[Route, _Mapping]]] = ..., canary: _Optional[_Union[Canary, _Mapping]] = ..., dump: _Optional[bool] = ..., dump_app_only: _Optional[bool] = ..., ended: _Optional[_Iterable[str]] = ...) -> None: ...
+    maintenance_page: str
+    def __init__(self, name: _Optional[str] = ..., labels: _Optional[_Mapping[str, str]] = ..., task: _Optional[_Union[TaskSpec, _Mapping]] = ..., mode: _Optional[_Union[ServiceMode, _Mapping]] = ..., update: _Optional[_Union[UpdateConfig, _Mapping]] = ..., rollback: _Optional[_Union[UpdateConfig, _Mapping]] = ..., endpoint: _Optional[_Union[EndpointSpec, _Mapping]] = ..., depends_on: _Optional[_Iterable[_Union[Dependency, _Mapping]]] = ..., cron: _Optional[_Union[CronSchedule, _Mapping]] = ..., autoscale: _Optional[_Union[Autoscale, _Mapping]] = ..., volumes_per_slot: _Optional[bool] = ..., volumes_move_after: _Optional[float] = ..., rebalance: _Optional[str] = ..., stopped: _Optional[bool] = ..., pre_deploy: _Optional[_Iterable[str]] = ..., auto_update: _Optional[float] = ..., asked: _Optional[str] = ..., standalone: _Optional[str] = ..., domains: _Optional[_Iterable[_Union[Route, _Mapping]]] = ..., canary: _Optional[_Union[Canary, _Mapping]] = ..., dump: _Optional[bool] = ..., dump_app_only: _Optional[bool] = ..., ended: _Optional[_Iterable[str]] = ..., maintenance_page: _Optional[str] = ...) -> None: ...
 
 class IpamPool(_message.Message):
     __slots__ = ("subnet", "ip_range", "gateway", "aux_addresses")
@@ -1627,8 +1629,16 @@ class DatabaseUpgrade(_message.Message):
     kept_in: str
     def __init__(self, previous: _Optional[_Union[ServiceSpec, _Mapping]] = ..., volumes: _Optional[_Iterable[str]] = ..., kept_moment: _Optional[float] = ..., at: _Optional[float] = ..., kept_in: _Optional[str] = ...) -> None: ...
 
+class Maintenance(_message.Message):
+    __slots__ = ("since", "message")
+    SINCE_FIELD_NUMBER: _ClassVar[int]
+    MESSAGE_FIELD_NUMBER: _ClassVar[int]
+    since: float
+    message: str
+    def __init__(self, since: _Optional[float] = ..., message: _Optional[str] = ...) -> None: ...
+
 class Service(_message.Message):
-    __slots__ = ("id", "meta", "spec", "spec_version", "previous_spec", "previous_spec_version", "endpoint", "update_status", "job_status", "autoscale_status", "pending_delete", "same_updates", "in_canary", "replaces", "outgoing_routes", "retiring", "path_nodes", "preview_of", "canary_requests", "canary_errors", "split_addresses", "contents", "dumped_at", "last_upgrade", "log_nodes", "logs_lost_at", "data_replaced_at", "held_until")
+    __slots__ = ("id", "meta", "spec", "spec_version", "previous_spec", "previous_spec_version", "endpoint", "update_status", "job_status", "autoscale_status", "pending_delete", "same_updates", "in_canary", "replaces", "outgoing_routes", "retiring", "path_nodes", "preview_of", "canary_requests", "canary_errors", "split_addresses", "contents", "dumped_at", "last_upgrade", "log_nodes", "logs_lost_at", "data_replaced_at", "held_until", "maintenance")
     class PathNodesEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -1664,6 +1674,7 @@ class Service(_message.Message):
     LOGS_LOST_AT_FIELD_NUMBER: _ClassVar[int]
     DATA_REPLACED_AT_FIELD_NUMBER: _ClassVar[int]
     HELD_UNTIL_FIELD_NUMBER: _ClassVar[int]
+    MAINTENANCE_FIELD_NUMBER: _ClassVar[int]
     id: str
     meta: Meta
     spec: ServiceSpec
@@ -1692,7 +1703,8 @@ class Service(_message.Message):
     logs_lost_at: float
     data_replaced_at: float
     held_until: float
-    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., spec: _Optional[_Union[ServiceSpec, _Mapping]] = ..., spec_version: _Optional[int] = ..., previous_spec: _Optional[_Union[ServiceSpec, _Mapping]] = ..., previous_spec_version: _Optional[int] = ..., endpoint: _Optional[_Union[Endpoint, _Mapping]] = ..., update_status: _Optional[_Union[UpdateStatus, _Mapping]] = ..., job_status: _Optional[_Union[JobStatus, _Mapping]] = ..., autoscale_status: _Optional[_Union[AutoscaleStatus, _Mapping]] = ..., pending_delete: _Optional[bool] = ..., same_updates: _Optional[int] = ..., in_canary: _Optional[bool] = ..., replaces: _Optional[_Iterable[str]] = ..., outgoing_routes: _Optional[_Iterable[_Union[Route, _Mapping]]] = ..., retiring: _Optional[bool] = ..., path_nodes: _Optional[_Mapping[str, str]] = ..., preview_of: _Optional[str] = ..., canary_requests: _Optional[int] = ..., canary_errors: _Optional[int] = ..., split_addresses: _Optional[_Iterable[str]] = ..., contents: _Optional[_Iterable[_Union[MountContent, _Mapping]]] = ..., dumped_at: _Optional[float] = ..., last_upgrade: _Optional[_Union[DatabaseUpgrade, _Mapping]] = ..., log_nodes: _Optional[_Iterable[str]] = ..., logs_lost_at: _Optional[float] = ..., data_replaced_at: _Optional[float] = ..., held_until: _Optional[float] = ...) -> None: ...
+    maintenance: Maintenance
+    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., spec: _Optional[_Union[ServiceSpec, _Mapping]] = ..., spec_version: _Optional[int] = ..., previous_spec: _Optional[_Union[ServiceSpec, _Mapping]] = ..., previous_spec_version: _Optional[int] = ..., endpoint: _Optional[_Union[Endpoint, _Mapping]] = ..., update_status: _Optional[_Union[UpdateStatus, _Mapping]] = ..., job_status: _Optional[_Union[JobStatus, _Mapping]] = ..., autoscale_status: _Optional[_Union[AutoscaleStatus, _Mapping]] = ..., pending_delete: _Optional[bool] = ..., same_updates: _Optional[int] = ..., in_canary: _Optional[bool] = ..., replaces: _Optional[_Iterable[str]] = ..., outgoing_routes: _Optional[_Iterable[_Union[Route, _Mapping]]] = ..., retiring: _Optional[bool] = ..., path_nodes: _Optional[_Mapping[str, str]] = ..., preview_of: _Optional[str] = ..., canary_requests: _Optional[int] = ..., canary_errors: _Optional[int] = ..., split_addresses: _Optional[_Iterable[str]] = ..., contents: _Optional[_Iterable[_Union[MountContent, _Mapping]]] = ..., dumped_at: _Optional[float] = ..., last_upgrade: _Optional[_Union[DatabaseUpgrade, _Mapping]] = ..., log_nodes: _Optional[_Iterable[str]] = ..., logs_lost_at: _Optional[float] = ..., data_replaced_at: _Optional[float] = ..., held_until: _Optional[float] = ..., maintenance: _Optional[_Union[Maintenance, _Mapping]] = ...) -> None: ...
 
 class NetworkAttachment(_message.Message):
     __slots__ = ("network_id", "addresses", "aliases", "mac_address")
@@ -3435,8 +3447,16 @@ class Gate(_message.Message):
     visitors: _containers.RepeatedCompositeFieldContainer[Visitor]
     def __init__(self, visitors: _Optional[_Iterable[_Union[Visitor, _Mapping]]] = ...) -> None: ...
 
+class MaintenancePage(_message.Message):
+    __slots__ = ("html", "holds_requests")
+    HTML_FIELD_NUMBER: _ClassVar[int]
+    HOLDS_REQUESTS_FIELD_NUMBER: _ClassVar[int]
+    html: str
+    holds_requests: bool
+    def __init__(self, html: _Optional[str] = ..., holds_requests: _Optional[bool] = ...) -> None: ...
+
 class ProxyService(_message.Message):
-    __slots__ = ("service_id", "name", "routes", "targets", "secrets", "rolled_back", "standby", "link", "gate", "passthrough")
+    __slots__ = ("service_id", "name", "routes", "targets", "secrets", "rolled_back", "standby", "link", "gate", "passthrough", "maintenance")
     SERVICE_ID_FIELD_NUMBER: _ClassVar[int]
     NAME_FIELD_NUMBER: _ClassVar[int]
     ROUTES_FIELD_NUMBER: _ClassVar[int]
@@ -3447,6 +3467,7 @@ class ProxyService(_message.Message):
     LINK_FIELD_NUMBER: _ClassVar[int]
     GATE_FIELD_NUMBER: _ClassVar[int]
     PASSTHROUGH_FIELD_NUMBER: _ClassVar[int]
+    MAINTENANCE_FIELD_NUMBER: _ClassVar[int]
     service_id: str
     name: str
     routes: _containers.RepeatedCompositeFieldContainer[Route]
@@ -3457,7 +3478,8 @@ class ProxyService(_message.Message):
     link: UiLink
     gate: Gate
     passthrough: bool
-    def __init__(self, service_id: _Optional[str] = ..., name: _Optional[str] = ..., routes: _Optional[_Iterable[_Union[Route, _Mapping]]] = ..., targets: _Optional[_Iterable[_Union[ProxyTarget, _Mapping]]] = ..., secrets: _Optional[_Iterable[_Union[Secret, _Mapping]]] = ..., rolled_back: _Optional[bool] = ..., standby: _Optional[_Iterable[_Union[ProxyTarget, _Mapping]]] = ..., link: _Optional[_Union[UiLink, _Mapping]] = ..., gate: _Optional[_Union[Gate, _Mapping]] = ..., passthrough: _Optional[bool] = ...) -> None: ...
+    maintenance: MaintenancePage
+    def __init__(self, service_id: _Optional[str] = ..., name: _Optional[str] = ..., routes: _Optional[_Iterable[_Union[Route, _Mapping]]] = ..., targets: _Optional[_Iterable[_Union[ProxyTarget, _Mapping]]] = ..., secrets: _Optional[_Iterable[_Union[Secret, _Mapping]]] = ..., rolled_back: _Optional[bool] = ..., standby: _Optional[_Iterable[_Union[ProxyTarget, _Mapping]]] = ..., link: _Optional[_Union[UiLink, _Mapping]] = ..., gate: _Optional[_Union[Gate, _Mapping]] = ..., passthrough: _Optional[bool] = ..., maintenance: _Optional[_Union[MaintenancePage, _Mapping]] = ...) -> None: ...
 
 class ProxyCertificate(_message.Message):
     __slots__ = ("id", "names", "chain", "key", "managers_only", "covers_ui")
@@ -3564,7 +3586,14 @@ class ProbeResult(_message.Message):
     def __init__(self, service_id: _Optional[str] = ..., task_id: _Optional[str] = ..., port: _Optional[int] = ..., outcome: _Optional[str] = ...) -> None: ...
 
 class ProxyReport(_message.Message):
-    __slots__ = ("challenges", "problems", "routes", "tasks", "node_id", "certificates", "probing", "probes", "recent")
+    __slots__ = ("challenges", "problems", "routes", "tasks", "node_id", "certificates", "probing", "probes", "recent", "maintenance")
+    class MaintenanceEntry(_message.Message):
+        __slots__ = ("key", "value")
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        VALUE_FIELD_NUMBER: _ClassVar[int]
+        key: str
+        value: str
+        def __init__(self, key: _Optional[str] = ..., value: _Optional[str] = ...) -> None: ...
     CHALLENGES_FIELD_NUMBER: _ClassVar[int]
     PROBLEMS_FIELD_NUMBER: _ClassVar[int]
     ROUTES_FIELD_NUMBER: _ClassVar[int]
@@ -3574,6 +3603,7 @@ class ProxyReport(_message.Message):
     PROBING_FIELD_NUMBER: _ClassVar[int]
     PROBES_FIELD_NUMBER: _ClassVar[int]
     RECENT_FIELD_NUMBER: _ClassVar[int]
+    MAINTENANCE_FIELD_NUMBER: _ClassVar[int]
     challenges: _containers.RepeatedScalarFieldContainer[str]
     problems: _containers.RepeatedCompositeFieldContainer[Reason]
     routes: _containers.RepeatedCompositeFieldContainer[RouteTraffic]
@@ -3583,7 +3613,8 @@ class ProxyReport(_message.Message):
     probing: bool
     probes: _containers.RepeatedCompositeFieldContainer[ProbeResult]
     recent: _containers.RepeatedCompositeFieldContainer[RecentTraffic]
-    def __init__(self, challenges: _Optional[_Iterable[str]] = ..., problems: _Optional[_Iterable[_Union[Reason, _Mapping]]] = ..., routes: _Optional[_Iterable[_Union[RouteTraffic, _Mapping]]] = ..., tasks: _Optional[_Iterable[_Union[TaskTraffic, _Mapping]]] = ..., node_id: _Optional[str] = ..., certificates: _Optional[_Iterable[str]] = ..., probing: _Optional[bool] = ..., probes: _Optional[_Iterable[_Union[ProbeResult, _Mapping]]] = ..., recent: _Optional[_Iterable[_Union[RecentTraffic, _Mapping]]] = ...) -> None: ...
+    maintenance: _containers.ScalarMap[str, str]
+    def __init__(self, challenges: _Optional[_Iterable[str]] = ..., problems: _Optional[_Iterable[_Union[Reason, _Mapping]]] = ..., routes: _Optional[_Iterable[_Union[RouteTraffic, _Mapping]]] = ..., tasks: _Optional[_Iterable[_Union[TaskTraffic, _Mapping]]] = ..., node_id: _Optional[str] = ..., certificates: _Optional[_Iterable[str]] = ..., probing: _Optional[bool] = ..., probes: _Optional[_Iterable[_Union[ProbeResult, _Mapping]]] = ..., recent: _Optional[_Iterable[_Union[RecentTraffic, _Mapping]]] = ..., maintenance: _Optional[_Mapping[str, str]] = ...) -> None: ...
 
 class Assignments(_message.Message):
     __slots__ = ("complete", "sequence", "tasks", "secrets", "configs", "networks", "volumes", "ingress", "network_changes", "ingress_changes", "removed_tasks", "removed_secrets", "removed_configs", "removed_networks", "removed_volumes", "acknowledge", "released", "proxy", "successors", "peers")

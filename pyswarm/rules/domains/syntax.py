@@ -14,6 +14,7 @@ from typing import get_args
 from pyswarm.docker.units import TIME_UNITS, parse_duration
 from pyswarm.errors import FieldPath, FieldProblem, Invalid
 from pyswarm.plumbing import user_text
+from pyswarm.rules.domains.maintenance_page import find_page_problem
 from pyswarm.specs import (
     EVERYONE,
     GROUP_PREFIX,
@@ -147,6 +148,8 @@ def basic_auth_users(data: bytes) -> Mapping[str, str]:
 
 def invalid_fields(spec: ServiceSpec) -> Problems:
     """Yield every problem with the service's domains."""
+    if problem := find_page_problem(spec.maintenance_page):
+        yield FieldProblem(("maintenance_page",), problem)
     if not spec.domains:
         return
     if len(spec.domains) > MAX_ROUTES:

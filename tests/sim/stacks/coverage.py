@@ -35,7 +35,7 @@ KEYS_LEFT_OUT = {
         ),
         _PROXY,
     ),
-    **dict.fromkeys(("previews.basic_auth", "previews.allow"), _PROXY),
+    **dict.fromkeys(("previews.basic_auth", "previews.allow", "maintenance_page"), _PROXY),
     **dict.fromkeys(
         ("domains.path", "domains.basic_auth", "domains.allow", "domains.open_paths"),
         "the steps of `guards.py` set it",
@@ -87,7 +87,7 @@ COMMANDS_LEFT_OUT = {
     "it changes no stack; tests/sim/test_planned_reboots.py generates its request": "node reboot",
     "it is another name for a command that is generated": "deploy, swarm backup",
     _TRUST: "ca, unlock, unlock-key, join-token, swarm ca, swarm unlock, swarm unlock-key, swarm join-token",
-    "it needs a proxy, an ACME server or a DNS provider; `tests.sim.dns` has the last": "domain",
+    "it needs a proxy, an ACME server or a DNS provider; `tests.sim.dns` has the last": "domain, stack maintenance",
     "it needs a container's real processes and files": "exec, task exec, cp, kill, run, container, database",
     "it works through the local agent's socket and real images": "compose",
     "it needs a node's real image store": "image, build, import, load, pull, push, rmi, tag, system prune",

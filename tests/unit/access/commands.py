@@ -44,6 +44,8 @@ _LINES = """
     stack key shop
     stack logs shop
     stack ls
+    stack maintenance off shop
+    stack maintenance on shop
     stack plan
     stack plan --reveal
     stack ps shop

@@ -184,6 +184,8 @@ RPCS = (
     Rpc("+ + 0 + + - -", "Control.Domains"),
     Rpc("+ + + + + - -", "Control.DomainCA"),
     Rpc("- + ? + + - -", "Control.RenewCertificate", api.RenewCertificateRequest(host="shop.test")),
+    Rpc("- + ? + + - -", "Control.Maintenance", api.MaintenanceRequest(stack="shop", action="on")),
+    Rpc("- + ? + + - -", "Control.Maintenance", api.MaintenanceRequest(stack="shop")),
     Rpc("- - - - + - -", "Control.ConfirmRoutes"),
     Rpc("- - - - + - -", "Control.NodeImages", api.NodeImagesRequest()),
     Rpc("+ + + + + - -", "Control.Dns"),

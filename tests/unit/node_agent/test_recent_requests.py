@@ -67,3 +67,11 @@ def test_pages_that_have_worked_are_remembered(tmp_path, worked, failed, status,
     assert review(pages, tmp_path, [(9, "r", path, 200) for path in worked], failing=set()) == {}
     entries = [(9, "r", path, status) for path in failed]
     assert review(pages, tmp_path, entries, failing={"r"}, now=21) == {"r": counts}
+
+
+def test_pages_are_not_lost_through_maintenance(tmp_path):
+    pages = Pages()
+    pages.excuse({"r"}, now=7)
+    pages.excuse(set(), now=10)
+    entries = [(6, "r", "/a", 200), (9, "r", "/a", 503), (11, "r", "/b", 500)]
+    assert review(pages, tmp_path, entries, failing={"r"}) == {"r": FailingPages(1, 0)}
