@@ -11,7 +11,7 @@ from manager.core.controller import Controller
 from manager.core.planner import Transaction
 from manager.core.state import View
 from manager.networks.members import serves_ingress
-from manager.stacks.maintenance import find_page, find_stop
+from manager.stacks.maintenance import Stop, find_page, find_stop
 from pyswarm import previous_release
 from pyswarm.api import MaintenanceRequest, MaintenanceResponse
 from pyswarm.errors import Invalid, NoSuchObject
@@ -73,7 +73,7 @@ def _read_back(
     view: View, members: Sequence[Service], reports: Mapping[str, ProxyReport]
 ) -> MaintenanceResponse:
     sites = [service for service in members if service.routes]
-    stops = {service.id: find_stop(view, service) for service in members}
+    stops: dict[str, Stop | None] = {service.id: find_stop(view, service) for service in members}
     pages = {site.id: find_page(view, site, lambda service: stops.get(service.id)) for site in sites}
     digests = {id: maintenance_page.digest(page.html) for id, page in pages.items() if page}
     nodes = [node for node in view.nodes() if sites and serves_ingress(view, node)]

@@ -67,7 +67,9 @@ def test_a_volume_moves_between_the_homes_and_logs_and_exec_follow(stack: EchoSt
     service = {
         "image": IMAGE,
         "init": True,
-        "command": ["sh", "-c", "head -n 1 /data/rows; exec sleep 1000000"],
+        # With data, it starts only on request, so that the move's pause lasts.
+        "command": ["sh", "-c", "head -n 1 /data/rows && until rm /go; do sleep 1; done; exec httpd -f"],
+        "x-pyswarm": {"domains": [{"host": "shop.internal", "port": 80, "tls": "off"}]},
         "volumes": ["data:/data"],
         "deploy": {"placement": {"constraints": ["node.role==worker", "node.hostname!=w1"]}},
     }
@@ -78,9 +80,14 @@ def test_a_volume_moves_between_the_homes_and_logs_and_exec_follow(stack: EchoSt
     with swarm.internet.capture() as packets:
         checksum = swarm.cli("exec", "shop_db.1", "sh", "-c", fill)
         swarm.cli("volume", "move", "shop_data", target)
+        until(lambda: SECRET in swarm.cli("service", "logs", "shop_db"), "the new task logs the first row")
+        visit = ("curl", "-si", "--noproxy", "*", "-H", "Host: shop.internal", "http://127.0.0.1/")
+        assert "Down for maintenance" in swarm.first.exec(*visit).stdout
+        swarm.cli("exec", "shop_db.1", "touch", "/go")
         until(lambda: swarm.on("shop_db", target), f"the service runs on {target}")
         assert swarm.cli("exec", "shop_db.1", "sha256sum", "/data/rows") == checksum
-        until(lambda: SECRET in swarm.cli("service", "logs", "shop_db"), "the new task logs the first row")
+        until(lambda: "404 Not Found" in swarm.first.exec(*visit).stdout, "the task answers again")
+    swarm.cli("service", "update", "-d", "--domain-rm", "shop.internal", "shop_db")
     readable = packets.count(SECRET.encode())
     assert readable == 0
 
