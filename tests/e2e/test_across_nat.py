@@ -79,7 +79,7 @@ def test_a_volume_moves_between_the_homes_and_logs_and_exec_follow(stack: EchoSt
     fill = f"(echo {SECRET}; head -c 2000000 /dev/urandom) > /data/rows; sha256sum /data/rows"
     with swarm.internet.capture() as packets:
         checksum = swarm.cli("exec", "shop_db.1", "sh", "-c", fill)
-        swarm.cli("volume", "move", "shop_data", target)
+        swarm.cli("volume", "move", "--detach", "shop_data", target)
         until(lambda: SECRET in swarm.cli("service", "logs", "shop_db"), "the new task logs the first row")
         visit = ("curl", "-si", "--noproxy", "*", "-H", "Host: shop.internal", "http://127.0.0.1/")
         assert "Down for maintenance" in swarm.first.exec(*visit).stdout

@@ -181,7 +181,12 @@ def _drop(value: str | bytes) -> str | bytes:
 Hide = Callable[[Any], object]  # Any: the type of the field that it is listed for
 
 VALUES: Mapping[type, Mapping[str, Hide]] = {
-    specs.ServiceSpec: {"labels": hide_labels, "pre_deploy": hide_command, "asked": _drop},
+    specs.ServiceSpec: {
+        "labels": hide_labels,
+        "pre_deploy": hide_command,
+        "asked": _drop,
+        "maintenance_page": hide_text,
+    },
     specs.Route: {
         "redirect": hide_url,
         "check": hide_url,

@@ -46,7 +46,7 @@ SETTING = "setting"
 
 _PROJECT = f"""
 name: shop
-x-pyswarm: {{generate: [GENERATED, {{name: SETTING, alphabet: lowercase}}]}}
+x-pyswarm: {{generate: [GENERATED, {{name: SETTING, alphabet: lowercase}}], maintenance_page: config}}
 services:
   web:
     image: {IMAGE}
