@@ -153,6 +153,7 @@ class ValuedCluster(Cluster):
         monkeypatch.setenv("SOPS_AGE_KEY", sops_files.KEY)
         monkeypatch.setenv("PYTHONPATH", str(Path(__file__).parents[3]))
         monkeypatch.setattr(supervisor, "PERIOD", 0.02)
+        monkeypatch.setattr("pyswarm.operations.maintenance.CONFIRM_TIMEOUT", 0.0)  # no proxy runs
 
     def _record_log(self):
         handler = logging.Handler()
