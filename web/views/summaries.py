@@ -28,6 +28,7 @@ def of_stack(stack: StackSummary) -> dict[str, Any]:
         "addresses": [asdict(address) for address in stack.addresses],
         "volumes": [asdict(volume) for volume in stack.volumes],
         "kept_data": stack.kept_data,
+        "maintenance": stack.maintenance,
         "problems": [
             asdict(problem)
             for problem in stack.problems
