@@ -336,7 +336,7 @@ class _LineFilter:
         self._in_order = files.written() > wanted.until
         self._streams = {name.encode() for name in wanted.streams}
         self._first, self._last = round(wanted.since * 1e9), round(wanted.until * 1e9)
-        self._times = LineTimes() if wanted.exact else None
+        self._times, self._is_exact = LineTimes(), wanted.exact is not None
         self._resumed = self._first - _FLOAT_ERROR
         """A resumed request has a later `since` than its exact one, and may start inside a line."""
         if wanted.exact:
@@ -345,7 +345,7 @@ class _LineFilter:
         self.done = False
         """Whether all remaining lines are newer than `until`."""
         self._changes_times = wanted.exact is not None and not wanted.exact.bounds_only
-        if self._times:  # a line's time must not depend on where the tail starts
+        if wanted.exact:  # a line's time must not depend on where the tail starts
             self._select(self._times.spread(files.previous_group()))
 
     def of(self, batch: bytes) -> bytes:
@@ -353,7 +353,7 @@ class _LineFilter:
         if is_within_bounds and len(self._streams) == 2 and not self._changes_times:
             return batch
         lines = batch.split(b"\n")
-        if self._times and (self._changes_times or not is_within_bounds):
+        if self._is_exact and (self._changes_times or not is_within_bounds):
             lines = self._times.spread(lines)
         if is_within_bounds:
             return b"\n".join([line for line in lines if line[STREAM] in self._streams])
@@ -365,9 +365,9 @@ class _LineFilter:
             return True
         lines = batch.split(b"\n")
         times = [time_of(line) for line in (lines[0], lines[-1], min(lines), max(lines))]
-        margin = SPLIT_NANOS if self._times else 0
+        margin = SPLIT_NANOS if self._is_exact else 0
         first, last = max(self._first, self._resumed), self._last or math.inf
-        return first + margin < min(times) and max(times) < last - margin
+        return first + margin < min(times) and max(times) < last - SPLIT_NANOS
 
     def _select(self, lines: Sequence[bytes]) -> list[bytes]:
         found: list[bytes] = []
@@ -375,8 +375,9 @@ class _LineFilter:
             line = self._parser.parse(text)
             if line is None:
                 continue
-            start = self._times.start_of(line) if self._times else line.nanos
-            if text[STREAM] not in self._streams or start < self._first or line.nanos < self._resumed:
+            start = self._times.start_of(line)
+            is_early = (start if self._is_exact else line.nanos) < self._first
+            if text[STREAM] not in self._streams or is_early or line.nanos < self._resumed:
                 continue
             if self._last and start > self._last:
                 if not self._in_order:

@@ -291,3 +291,9 @@ async def test_a_follower_that_rotation_has_overtaken_learns_of_the_gap(paths: P
             write(paths, "log", *numbered(start, start + 10))
         rest = [part if isinstance(part, Point) else int(part.split()[3]) async for part in parts]
     assert rest == [Point.LIVE, Point.GAP, 20, 30]
+
+
+async def test_a_line_that_begins_before_until_is_read_to_its_end(paths: Paths) -> None:
+    pieces = ((1000, "F a"), (1000, "P b"), (9000, "F c"), (9000, "F d"))
+    write(paths, "log", *(f"{stamp(nanos)} stdout {text}" for nanos, text in pieces))
+    assert "".join(await read(paths, until=SECOND + 5e-6)) == "a\nbc\n"
