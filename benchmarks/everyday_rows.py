@@ -121,7 +121,7 @@ def stream(title: str, address: str, last: Callable[[Site], str], check: Check) 
 
 
 VERSION = cli("version", naming(lambda _: [__version__]))
-EMPTY_CALL = Call("Empty request", lambda site: site.wait(site.client.info()))
+EMPTY_CALL = Call("Empty request", lambda site: site.wait(site.client.secrets()))  # there are none
 EMPTY_PAGE = replace(page("", "/api/session", naming(lambda _: ["{"])), title="Empty request")
 
 # ------------------------------------------------------------------------------ logs
