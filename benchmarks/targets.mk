@@ -17,14 +17,14 @@ ARGS_load = --for $(or $(LOAD),1h)
 
 bench: ## Run benchmarks/NAME.py: make bench NAME=recovery ARGS=--peer (default: task; as root, with the packages of test-all)
 	$(if $(BENCHMARK),,$(error no such benchmark: $(NAME). Use one of: $(BENCHMARKS)))
-	@$(MAKE) -s $(if $(filter web_ui,$(BENCHMARK)),,deps-dev) .venv/installed-dev
+	@$(MAKE) -s $(if $(filter web_ui log_search,$(BENCHMARK)),,deps-dev) .venv/installed-dev
 	$(BIN)/python -m benchmarks.$(BENCHMARK) $(ARGS_$(BENCHMARK)) $(ARGS)
 
 # `make bench-X` is `make bench NAME=X`.
 BENCH_TARGETS := \
 	bench-address_change bench-build_steps bench-command bench-compose bench-compose_commands bench-databases \
 	bench-deploy bench-docker bench-docker_clients bench-floor bench-freeze bench-idle bench-ingress \
-	bench-lab bench-lab50 bench-largest_requests bench-load bench-many_files bench-network_speed \
+	bench-lab bench-lab50 bench-largest_requests bench-load bench-log_search bench-many_files bench-network_speed \
 	bench-old_logs bench-page bench-postgres_log bench-project_files bench-recovery bench-releases bench-requests \
 	bench-restore bench-scale bench-scheduler bench-sign_in bench-sizes bench-slow_link bench-ssh bench-steadiness \
 	bench-store bench-task bench-transfer_compression bench-update bench-update_downtime bench-volume_freeze \
