@@ -16,7 +16,7 @@ from pyswarm.specs import STACK_LABEL, VolumeSpec
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import backup_failure
 from tests.e2e.cluster import until
-from tests.integration.test_backup_setting import cluster
+from tests.integration.backup_cluster import cluster
 
 pytestmark = [pytest.mark.root, pytest.mark.needs("restic"), pytest.mark.timeout(300)]
 

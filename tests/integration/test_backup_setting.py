@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 import os
 import re
-from contextlib import contextmanager
 from dataclasses import replace
 from pathlib import Path
 from unittest.mock import AsyncMock
@@ -14,36 +13,18 @@ import pytest
 
 from manager.volumes.transfer import list_request
 from pyswarm.errors import Invalid
-from pyswarm.objects import Cluster, Node, NodeDescription, NodeState, NodeStatus, Secret, Volume
+from pyswarm.objects import Secret, Volume
 from pyswarm.restic.repository import Repository, is_missing, run_once, run_restic
 from pyswarm.specs import STACK_LABEL, VolumeSpec
-from tests.integration.backup_agent import Agent, backing_up
-from tests.unit.cli_manager import NODE, CliManager
+from tests.integration.backup_cluster import PASSWORD, cluster
 
 pytestmark = [pytest.mark.root, pytest.mark.needs("restic")]
-
-PASSWORD = "the password of the state"
 
 
 def volume(name: str, **labels: str) -> Volume:
     return Volume(
         id=name, spec=VolumeSpec(name=name, labels={STACK_LABEL: "shop_eu", **labels}), node_id="w1"
     )
-
-
-@contextmanager
-def cluster(directory: Path, *volumes: Volume):
-    description = NodeDescription(hostname="w1", volume_filesystem="ext4")
-    node = Node(id="w1", description=description, status=NodeStatus(state=NodeState.READY))
-    manager = Node(id=NODE, description=replace(description, hostname="m1"))
-    agent = Agent(directory / "volumes")
-    for each in volumes:
-        (agent.root / each.spec.name).mkdir(parents=True)
-        (agent.root / each.spec.name / "rows").write_text("ten")
-    (directory / "restic.env").write_text(f"RESTIC_PASSWORD={PASSWORD}\n")
-    with CliManager(directory, objects=[Cluster(id="cluster"), node, manager, *volumes]) as swarm:
-        with backing_up(swarm, agent, "w1", NODE):
-            yield swarm, agent
 
 
 def test_one_setting_backs_up_the_volumes_without_the_states_password(tmp_path: Path) -> None:
