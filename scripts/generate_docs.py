@@ -147,7 +147,8 @@ def _attribute_docstrings(part: type[Part]) -> Mapping[str, str]:
 def _type_name(shape: shapes.Shape[Any]) -> str:
     if isinstance(shape, shapes.Obj) and shape.part is None:
         return f"mapping of {', '.join(shape.fields)}"
-    return shape.expected.removeprefix("a ")
+    # The page's introduction has the examples of these types.
+    return re.sub(r"^(duration|size|fraction) such as [^,]+$", r"\1", shape.expected.removeprefix("a "))
 
 
 def _default(attribute: Attribute) -> str:
