@@ -70,6 +70,8 @@ _WRONG_KEY = re.compile(r"config or key ([0-9a-f]+) is damaged")
 interrupted one leaves such a key behind, and restic tries no further key."""
 _VARIABLE = re.compile(r"((RESTIC|AWS|B2|AZURE|GOOGLE|OS|ST|RCLONE)_[A-Z0-9_]+|GOGC|GOMEMLIMIT|GOMAXPROCS)\Z")
 """Matches the environment variables that restic reads, and the Go variables that limit its memory."""
+_BUCKET_LOOKUP = "RESTIC_S3_BUCKET_LOOKUP"
+"""A variable of our own for restic's option `s3.bucket-lookup`, which has none. Some providers require `dns`."""
 _PROXY_VARIABLES = ("HTTP_PROXY", "HTTPS_PROXY", "NO_PROXY")
 _JAIL = """
 target=$(pwd -P)
@@ -252,7 +254,9 @@ async def _spawn(
     environment = repository.environment(cache)
     if metered:  # status lines in spite of --quiet
         environment = {**environment, "RESTIC_PROGRESS_FPS": "1"}
-    command = (*_jail_for(arguments), program, "--quiet", *arguments)
+    lookup = environment.get(_BUCKET_LOOKUP)
+    options = (f"--option=s3.bucket-lookup={lookup}",) if lookup else ()
+    command = (*_jail_for(arguments), program, "--quiet", *options, *arguments)
     async with spawn(*command, cwd=directory, env=environment) as process:
         try:
             yield process

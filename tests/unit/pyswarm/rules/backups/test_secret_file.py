@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from pyswarm.errors import Invalid
-from pyswarm.restic.repository import Repository
+from pyswarm.restic.repository import Repository, run_restic
 from pyswarm.rules.backups.secret_file import check_new_password, decode, value_warnings
 from pyswarm.rules.volumes.backup_rules import data_secret
 
@@ -51,3 +51,15 @@ def test_a_secret_in_utf16_is_refused_with_the_cause():
 def test_a_node_refuses_lines_that_the_leader_has_not_checked():
     with pytest.raises(Invalid, match="line 1"):
         replace(REPOSITORY, volume="data").environment(Path())
+
+
+@pytest.mark.parametrize(
+    ("line", "options"), [("", []), ("RESTIC_S3_BUCKET_LOOKUP=dns", ["--option=s3.bucket-lookup=dns"])]
+)
+async def test_a_line_chooses_how_restic_addresses_a_bucket(line, options, tmp_path, monkeypatch):
+    (tmp_path / "restic").write_text('#!/bin/sh\necho "$@"\n')
+    (tmp_path / "restic").chmod(0o755)
+    monkeypatch.setenv("PATH", str(tmp_path), prepend=":")
+    repository = Repository(to="/b", secret=data_secret(f"RESTIC_PASSWORD=word\n{line}"))
+    arguments = await run_restic(repository, tmp_path, tmp_path, "snapshots")
+    assert arguments.split() == ["--quiet", *options, "snapshots"]
