@@ -6,7 +6,11 @@ on:
   push:
     branches: [main]
   pull_request:
-    types: [opened, synchronize, reopened, closed]
+    types: [opened, synchronize, reopened]
+  # `pull_request` does not fire during a merge conflict, so it would miss the closing of such a pull request.
+  # This event runs only the base's code. Never check out the pull request's code for it.
+  pull_request_target:
+    types: [closed]
 
 permissions:
   contents: read
@@ -20,8 +24,11 @@ env:
 
 jobs:
   deploy:
-    # A pull request from a fork gets no secrets.
-    if: github.event_name == 'push' || github.event.pull_request.head.repo.full_name == github.repository
+    # Pull requests from forks and from Dependabot get no secrets, and so no preview.
+    if: >-
+      github.event_name == 'push' ||
+      (github.event.pull_request.head.repo.full_name == github.repository &&
+      github.event.pull_request.user.login != 'dependabot[bot]')
     runs-on: ubuntu-latest
     timeout-minutes: 30
     steps:
@@ -29,7 +36,7 @@ jobs:
 
       - name: Install pyswarm
         env:
-          REPO: ${{ vars.PYSWARM_REPO }} # pyswarm's git URL with your cluster's version, as in URL@v0.9.0
+          REPO: ${{ vars.PYSWARM_REPO }} # pyswarm's git URL with your cluster's version, as in URL@v0.10.0
         run: pipx install "git+$REPO"
 
       - name: Import the context
@@ -40,11 +47,11 @@ jobs:
           pyswarm context use prod
 
       - name: Deploy the preview
-        if: github.event_name == 'pull_request' && github.event.action != 'closed'
+        if: github.event_name == 'pull_request'
         run: pyswarm deploy -p "$STACK" --preview "$PREVIEW" --timeout 10m
 
       - name: Remove the preview
-        if: github.event.action == 'closed'
+        if: github.event_name == 'pull_request_target'
         run: pyswarm preview rm "$STACK" "$PREVIEW"
 
       - name: Deploy to production
