@@ -26,6 +26,7 @@ from pyswarm.client import Client
 from pyswarm.docker.time_parsing import seconds_text
 from pyswarm.host.tested_versions import SYSTEMS, TESTED
 from pyswarm.identity import stack_kinds, workloads
+from pyswarm.plumbing.grouping import group_by
 from pyswarm.rules.users.label_registry import LABELS, NAMES, Setter
 
 PAGES = Path(__file__).parents[1] / "docs"
@@ -201,14 +202,15 @@ def _signature(name: str, value: Any) -> str:
 # ------------------------------------------------------------------------------------------ workloads
 
 
-def rule_table(module: ModuleType, kinds: type[Enum]) -> str:
-    """Return a table with a row for each `Rule` in the module, and a column for each kind."""
-    rows = (
-        (rule.statement, *("yes" if kind in rule.kinds else "no" for kind in kinds))
-        for rule in vars(module).values()
-        if isinstance(rule, module.Rule)
-    )
-    return table(("Rule", *(kind.value for kind in kinds)), rows)
+def rule_lists(module: ModuleType, kinds: type[Enum]) -> str:
+    """Return a module's rules as one list for each set of kinds, the longest list first."""
+    rules = (rule for rule in vars(module).values() if isinstance(rule, module.Rule))
+    groups = sorted(group_by(rules, lambda rule: frozenset(rule.kinds)).values(), key=len, reverse=True)
+    blocks: list[str] = []
+    for group in groups:
+        caption = " · ".join(kind.value for kind in kinds if kind in group[0].kinds)
+        blocks += [f"**{caption}**", "\n".join(f"- {rule.statement}." for rule in group)]
+    return "\n\n".join(blocks)
 
 
 # --------------------------------------------------------------------------------------------- labels
@@ -250,8 +252,8 @@ def _between_marks(*generators: Callable[[], str]) -> Callable[[str], str]:
 
 UPDATERS: Mapping[str, Callable[[str], str]] = {
     "concepts/workloads.md": _between_marks(
-        lambda: rule_table(workloads, workloads.Workload),
-        lambda: rule_table(stack_kinds, stack_kinds.StackKind),
+        lambda: rule_lists(workloads, workloads.Workload),
+        lambda: rule_lists(stack_kinds, stack_kinds.StackKind),
     ),
     "contributing/testing.md": _between_marks(tested_versions),
     "reference/labels.md": _between_marks(label_reference),
