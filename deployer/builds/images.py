@@ -72,7 +72,6 @@ async def build_images(
     async def run(build: Build) -> None:
         tail, text = OutputTail(), BuildText()
         prefetch = Prefetch(client, services, build.image, node)
-        prefetches.start(prefetch.nodes())  # later, its reads would wait behind the upload
 
         def on_progress(event: BuildEvent) -> None:
             event = _masked(event, masker)
@@ -83,7 +82,8 @@ async def build_images(
                 on_event(BuildOutput(build.image, line))
 
         def on_layers(image_id: str) -> None:
-            prefetches.start(prefetch.send(image_id))
+            if services:
+                prefetches.start(prefetch.send(image_id))
 
         if len(build.platforms) > 1:
             on_event(

@@ -31,17 +31,13 @@ class Prefetch:
         self._choosing = asyncio.Lock()
         self._nodes: Sequence[str] | None = None
 
-    async def nodes(self) -> Sequence[str]:
-        """Return the nodes that will run the build's result. The first call asks the managers."""
+    async def send(self, image_id: str) -> None:
+        """Have the nodes that will run the build's result fetch the layers of another image."""
         async with self._choosing:
             if self._nodes is None:
-                self._nodes = await self._choose_nodes() if self._users else ()
-            return self._nodes
-
-    async def send(self, image_id: str) -> None:
-        """Have those nodes fetch the layers of another image."""
+                self._nodes = await self._choose_nodes()
         request = PrefetchLayers(image=image_id, source=self._build_node)
-        asked = (node_client.ask(self._client, request, node=id) for id in await self.nodes())
+        asked = (node_client.ask(self._client, request, node=id) for id in self._nodes)
         await asyncio.gather(*asked, return_exceptions=True)
 
     async def _choose_nodes(self) -> Sequence[str]:
