@@ -94,6 +94,7 @@ VALUES: dict[str, st.SearchStrategy[Any]] = {
     "tuple[BuildSecret, ...]": st.lists(st.fixed_dictionaries({"id": TEXT, "value": TEXT}), max_size=2).map(
         tuple
     ),
+    "tuple[Sequence[str], ...]": st.lists(st.lists(TEXT, max_size=2), max_size=2).map(tuple),
     "tuple[Way, ...]": st.just(()),
     "tuple[End, ...]": st.just(()),
     "Mapping[str, Any]": st.dictionaries(TEXT, TEXT | st.booleans(), max_size=2),
