@@ -9,7 +9,6 @@ from __future__ import annotations
 import argparse
 import os
 import re
-import signal
 import sys
 import time
 from collections.abc import Sequence
@@ -21,7 +20,6 @@ from benchmarks.everyday_rows import ROWS
 from benchmarks.everyday_timing import Result, Row, measure, table
 
 BEGAN = time.monotonic()
-SIGNALS = (signal.SIGINT, signal.SIGTERM)
 
 
 def progress(text: str) -> None:
@@ -41,13 +39,6 @@ def measure_all(site: Site, rows: Sequence[Row], rounds: int) -> dict[Row, Resul
     return results
 
 
-def interrupt(*_: object) -> None:
-    """End the run, and let no further signal interrupt the removal of the labs."""
-    for number in SIGNALS:
-        signal.signal(number, signal.SIG_IGN)
-    raise KeyboardInterrupt
-
-
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--sizes", nargs="+", type=float, default=[1, 10], help="multiples of the usual size")
@@ -64,8 +55,6 @@ def main() -> None:
         parser.error("sizes must be from 0.1 to 10")  # beyond that, logs are rotated away and events expire
 
     os.environ.pop("PYTHONDONTWRITEBYTECODE", None)  # an installed pyswarm has bytecode
-    for number in SIGNALS:
-        signal.signal(number, interrupt)
     results: dict[float, dict[Row, Result]] = {}
     with ExitStack() as cleanup:
         cleanup.callback(lambda: results and print(table(rows, results)))
@@ -80,7 +69,4 @@ def main() -> None:
 
 
 if __name__ == "__main__":
-    try:
-        main()
-    except KeyboardInterrupt:
-        sys.exit("interrupted")
+    main()

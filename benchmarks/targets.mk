@@ -1,6 +1,6 @@
 # `make bench` and its short forms. The Makefile includes this file.
 
-BENCHMARKS = $(filter-out deploy_links deploy_project docker_swarm everyday_% network_traffic rounds simulated_agents,$(basename $(notdir $(wildcard benchmarks/*.py))))
+BENCHMARKS = $(filter-out __main__ deploy_links deploy_project docker_swarm everyday_% network_traffic rounds simulated_agents,$(basename $(notdir $(wildcard benchmarks/*.py))))
 # Only the command line overrides this: some systems export NAME as the host's name.
 NAME := task
 # NAME also accepts these short names.
@@ -18,7 +18,7 @@ ARGS_load = --for $(or $(LOAD),1h)
 bench: ## Run benchmarks/NAME.py: make bench NAME=recovery ARGS=--peer (default: task; as root, with the packages of test-all)
 	$(if $(BENCHMARK),,$(error no such benchmark: $(NAME). Use one of: $(BENCHMARKS)))
 	@$(MAKE) -s $(if $(filter web_ui log_search,$(BENCHMARK)),,deps-dev) .venv/installed-dev
-	$(BIN)/python -m benchmarks.$(BENCHMARK) $(ARGS_$(BENCHMARK)) $(ARGS)
+	$(BIN)/python -m benchmarks $(BENCHMARK) $(ARGS_$(BENCHMARK)) $(ARGS)
 
 # `make bench-X` is `make bench NAME=X`.
 BENCH_TARGETS := \

@@ -409,7 +409,7 @@ def _encode(message: Message) -> bytes:
     return data
 
 
-def _encode_request(request: Message) -> bytes:
+def _encode_request(request: object) -> bytes:
     """Call this before gRPC gets the request. It would hide a serializer's error, and send an empty request."""
     data = wire.encode_request(request)
     BULK_SOCKETS.note_message(len(data))
