@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import math
+
 from playwright.sync_api import WebSocketRoute, expect
 
 from tests.e2e.browser import open_web_ui, visit
@@ -10,11 +12,14 @@ from tests.unit.cli_manager import CliManager
 
 
 def test_a_page_notices_a_silent_server_and_keeps_a_quiet_one(tmp_path):
-    connections, answers, is_cut = [], [], False
+    connections, answers = [], []
+    silent = (
+        0  # how many of the first connections pass nothing on. TCP does not skip a message and then go on
+    )
 
     def relay(browser: WebSocketRoute) -> None:
         def pass_on(message) -> None:
-            if not is_cut:
+            if connections.index(browser) >= silent:
                 browser.send(message)
                 answers.append(message)
 
@@ -38,7 +43,8 @@ def test_a_page_notices_a_silent_server_and_keeps_a_quiet_one(tmp_path):
             until(lambda: page.wait_for_timeout(10) or "" in answers, "a ping is answered")
         assert len(connections) == 1
 
-        warning, is_cut = page.get_by_text("out of date"), True
+        warning, silent = page.get_by_text("out of date"), math.inf
         happens_in_time(warning.is_visible, "the page warns")
-        is_cut = False
-        happens_in_time(warning.is_hidden, "the page has connected again")
+        silent = len(connections)
+        happens_in_time(lambda: len(connections) > silent, "the page connects again")
+        expect(warning).to_be_hidden()

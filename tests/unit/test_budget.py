@@ -10,8 +10,8 @@ from tests import durations
 ROOT = Path(__file__).parents[2]
 WORKERS = 3
 """On two cores."""
-MINUTES = {"test": 3.5, "test-long": 43}
-"""What the recorded modules may take. The record is from two 2.0 GHz Xeon cores, which are slow."""
+MINUTES = {"test": 3.5, "test-long": 35}
+"""What the recorded modules may take."""
 
 
 @pytest.mark.parametrize("suite", MINUTES)

@@ -212,6 +212,7 @@ def test_a_revision_without_files_is_exported_from_its_specs(swarm, project, tmp
     assert plan.splitlines() == [
         "~ service shop_db",
         "    change shm_size from 1GiB to 0B",
+        "    pauses: it has a volume; `update_config: {order: start-first}` avoids that, if two tasks may share it",
         "shop: 1 to update, 6 unchanged",
     ]
 
