@@ -4,7 +4,7 @@ Nothing fails in this run, so every count should be 0, and the exit code is 1 ot
 build an image of random bytes, which a global service then needs on the other two.
 
 Leader changes and Raft elections are read from etcd, nodes marked down from the stored events, and ended sessions from
-the agents' logs. `--cut` checks these counters with a real fault. Concurrent runs each need their own PYSWARM_LANE.
+the agents' logs. `--cut` checks these counters with a real fault.
 """
 
 from __future__ import annotations

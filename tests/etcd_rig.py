@@ -3,12 +3,8 @@
 from __future__ import annotations
 
 import asyncio
-import contextlib
-import itertools
 import os
-import random
 import signal
-import socket
 import time
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, field, replace
@@ -23,25 +19,12 @@ from manager.store.etcd_client import EtcdClient
 from pyswarm.errors import Unavailable
 from pyswarm.transport.pki import KeyPair, Subject, create_root, issue
 from pyswarm.transport.rpc import TLS
-from tests import lane
+from tests.lane import free_port
 from tests.unit.timing import DEADLINE
 
 CLUSTER = "testcluster"
 
 T = TypeVar("T")
-
-
-_ports = itertools.cycle(random.sample(lane.SERVER_PORTS, len(lane.SERVER_PORTS)))
-
-
-def free_port(address: str = "127.0.0.1") -> int:
-    """Return an unused port of this lane. The kernel could give an ephemeral port to another socket before the caller's
-    server binds it, or while that restarts."""
-    for port in itertools.islice(_ports, len(lane.SERVER_PORTS)):
-        with socket.socket() as probe, contextlib.suppress(OSError):
-            probe.bind((address, port))
-            return port
-    raise AssertionError(f"no port of {lane.SERVER_PORTS} is free on {address}")
 
 
 def manager_tls(root: KeyPair, name: str, *addresses: str) -> TLS:

@@ -1,21 +1,47 @@
-"""Assigns each test process its own place for real clusters (a lane), so that several can run in parallel.
+"""Gives each test process its own ports, subnets and names (a lane), so that any of them can run side by side.
 
-The processes of one run (pytest-xdist's workers) take a lane each, starting at `PYSWARM_LANE` (default 0). Each lane
-has its own ports, subnets and names. A second, concurrent run must therefore start a few lanes higher.
+A process takes the first free lane when it imports this module, and keeps it until it ends.
 """
 
 from __future__ import annotations
 
-import os
+import contextlib
+import itertools
+import random
+import socket
 
 LANES = 12
-_worker = os.environ.get("PYTEST_XDIST_WORKER", "gw0").removeprefix("gw")
-LANE = (int(os.environ.get("PYSWARM_LANE", "0")) + int(_worker)) % LANES
+_FIRST_CLAIM = 10000 - LANES
+"""A lane belongs to the process that has bound its port from here on."""
+
+
+def _claim(holder: socket.socket) -> int:
+    for number in range(LANES):
+        with contextlib.suppress(OSError):
+            holder.bind(("0.0.0.0", _FIRST_CLAIM + number))
+            return number
+    raise RuntimeError(f"other test processes have all {LANES} lanes: wait for them, or use fewer workers")
+
+
+_holder = socket.socket()
+LANE = _claim(_holder)
+_holder.detach()  # the kernel frees the lane, however the process ends
 
 FIRST_PORT = 21000 + 900 * LANE
 """One-node clusters take ten ports each from here on; the last lane ends below the kernel's ephemeral ports."""
-SERVER_PORTS = range(10000 + 900 * LANE, 10900 + 900 * LANE)
-"""For single servers, such as etcd."""
+_SERVER_PORTS = range(10000 + 900 * LANE, 10900 + 900 * LANE)
+_ports = itertools.cycle(random.sample(_SERVER_PORTS, len(_SERVER_PORTS)))
+
+
+def free_port(address: str = "127.0.0.1") -> int:
+    """Return an unused port of this lane. The kernel could give an ephemeral port to another socket before the caller's
+    server binds it, or while that restarts."""
+    family = socket.AF_INET6 if ":" in address else socket.AF_INET
+    for port in itertools.islice(_ports, len(_SERVER_PORTS)):
+        with socket.socket(family) as probe, contextlib.suppress(OSError):
+            probe.bind((address, port))
+            return port
+    raise AssertionError(f"no port of {_SERVER_PORTS} is free on {address}")
 
 
 def lab(letter: str) -> tuple[str, str]:

@@ -1,4 +1,4 @@
-# `make test-SUBJECT` tests one subject, as root. docs/contributing/testing.md describes them.
+# `make test-SUBJECT` tests one subject, as root.
 # The Makefile includes this file, and `make help` lists each of its rules as a subject.
 
 # On this machine

@@ -13,6 +13,7 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from tests.e2e.cluster import until
+from tests.lane import free_port
 from tests.no_route_out import only_loopback
 
 HOST = "127.0.0.1"
@@ -24,7 +25,7 @@ def sftp(directory: Path, host: str = HOST) -> Iterator[str]:
     under a name, as an administrator would do."""
     program = shutil.which("sshd", path="/usr/sbin:/usr/local/sbin")
     assert program, "the package openssh-server is needed"
-    (port,) = _free_ports(1, host)
+    port = free_port(host)
     directory.mkdir(mode=0o700)
     for name in ("host", "user"):
         subprocess.run(["ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", directory / name], check=True)
@@ -65,7 +66,7 @@ def s3(directory: Path, host: str = HOST) -> Iterator[tuple[str, str]]:
     (directory / "users").write_text(json.dumps({"identities": [user]}))
     # Its Unix sockets in /tmp are named after its ports, so servers that run at once need different ones.
     kinds = [f"{part}.port{api}" for part in ("master", "volume", "filer", "s3") for api in ("", ".grpc")]
-    ports = dict(zip(kinds, _free_ports(len(kinds)), strict=True))
+    ports = {kind: free_port(HOST) for kind in kinds}
     port = ports["s3.port"]
     command = [
         *("weed", "server", f"-dir={directory}", f"-ip={HOST}", "-master.telemetry=false"),
@@ -128,9 +129,3 @@ def _answers(host: str, port: int) -> bool:
     with contextlib.suppress(OSError), socket.create_connection((host, port), 1):
         return True
     return False
-
-
-def _free_ports(count: int, host: str = HOST) -> list[int]:
-    with contextlib.ExitStack() as stack:
-        taken = [stack.enter_context(socket.create_server((host, 0))) for _ in range(count)]
-        return [each.getsockname()[1] for each in taken]

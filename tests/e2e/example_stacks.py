@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import shutil
-import socket
 import subprocess
 from pathlib import Path
 
@@ -22,9 +21,3 @@ def base_context() -> Path:
     assert made.returncode == 0, made.stderr
     shutil.copy(ROOT / "examples" / "base" / "Dockerfile", CACHE)
     return CACHE
-
-
-def free_port() -> int:
-    with socket.socket() as probe:
-        probe.bind(("127.0.0.1", 0))
-        return int(probe.getsockname()[1])

@@ -20,6 +20,7 @@ from pyswarm.host import daemons
 from pyswarm.objects import INTERNAL_KINDS, KINDS, TaskState
 from pyswarm.specs import ContainerSpec, ServiceMode, ServiceSpec, TaskSpec
 from tests.e2e.cluster import SLEEPER, Cluster, until
+from tests.lane import free_port
 
 pytestmark = [pytest.mark.e2e, pytest.mark.root]
 
@@ -181,8 +182,7 @@ def test_an_image_that_does_not_exist(shared: Cluster, tmp_path: Path) -> None:
 @pytest.mark.extended
 def test_a_port_of_another_service(shared: Cluster, tmp_path: Path, program: int) -> None:
     del program
-    with socket.create_server(("127.0.0.1", 0)) as probe:
-        port = probe.getsockname()[1]
+    port = free_port()
     shared.cli("service", "create", "-q", "--name", "first", "--publish", f"{port}:80", "busybox")
     try:
         text = f"services:\n  a: {{image: busybox, ports: ['{port}:80']}}\n"

@@ -12,8 +12,9 @@ import pytest
 
 from tests.e2e.cluster import Cluster
 from tests.e2e.demo_flags import init_flags
-from tests.e2e.example_stacks import base_context, free_port
+from tests.e2e.example_stacks import base_context
 from tests.e2e.machine import Traces
+from tests.lane import free_port
 
 pytestmark = [pytest.mark.e2e, pytest.mark.root, pytest.mark.timeout(600)]
 

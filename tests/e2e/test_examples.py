@@ -16,8 +16,9 @@ from pathlib import Path
 import pytest
 
 from tests.e2e.cluster import Cluster, until
-from tests.e2e.example_stacks import STACKS, base_context, free_port
+from tests.e2e.example_stacks import STACKS, base_context
 from tests.e2e.machine import Traces
+from tests.lane import free_port
 
 pytestmark = [pytest.mark.e2e, pytest.mark.root, pytest.mark.timeout(700)]
 

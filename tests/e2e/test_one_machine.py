@@ -14,7 +14,7 @@ import pytest
 
 from tests.e2e.cluster import Cluster
 from tests.e2e.demo_flags import init_flags
-from tests.e2e.example_stacks import free_port
+from tests.lane import free_port
 from tests.routines.manual import script
 
 pytestmark = [pytest.mark.e2e, pytest.mark.root, pytest.mark.timeout(600)]

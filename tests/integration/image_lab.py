@@ -26,6 +26,7 @@ from pyswarm.errors import Unavailable
 from pyswarm.images.access import RegistryAccess
 from pyswarm.plumbing.clock import SystemClock
 from tests.integration.empty_network import EmptyNetwork
+from tests.lane import free_port
 from tests.unit.build_events import as_lines
 from tests.unit.node_link import NodeLink
 from tests.unit.timing import DEADLINE
@@ -105,12 +106,6 @@ class LocalRegistry:
     """host:port on the loopback interface."""
 
 
-def _free_port() -> int:
-    with socket.socket() as probe:
-        probe.bind(("127.0.0.1", 0))
-        return int(probe.getsockname()[1])
-
-
 PASSWORD_FILE = "alice:$2b$04$MbVXoHjWd/o/JQq7tuUwIeR49yLnsvAaeRYBrD6TqMWmyf4TwIhIK\n"
 """bcrypt of `wonderland`."""
 
@@ -119,7 +114,7 @@ def serve_registry(directory: Path, auth: str, host: str = "127.0.0.1") -> Gener
     program = shutil.which("docker-registry")
     if program is None:
         pytest.fail("docker-registry is not installed: apt-get install docker-registry")
-    port = _free_port()
+    port = free_port()
     config = directory / "registry.yml"
     config.write_text(
         f"version: 0.1\nstorage:\n  filesystem:\n    rootdirectory: {directory}/registry\n"

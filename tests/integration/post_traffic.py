@@ -6,7 +6,6 @@ shows the requests that the proxy repeats, and those that it makes a client repe
 from __future__ import annotations
 
 import asyncio
-import itertools
 import os
 import socket
 import subprocess
@@ -17,8 +16,8 @@ from pathlib import Path
 
 from pyswarm.objects import ProxyTarget
 from pyswarm.specs import Route
-from tests import lane
 from tests.integration.proxy_rig import PORTS, Rig, certificate, service
+from tests.lane import free_port
 from tests.unit.timing import until
 
 APPS = Path(__file__).with_name("frameworks")
@@ -28,7 +27,6 @@ PAUSES = (0, 0.01, 0, 0.05, 0, 0.1, 0, 0.2, 0, 0, 0.03, 0, 0.07, 0, 0, 0.15, 0, 
 CONCURRENCY = (32, 4, 16)
 BURSTS_PER_UPDATE = 20
 _CERTIFICATE = certificate("shop.test")
-_PORTS = itertools.cycle(lane.SERVER_PORTS)
 
 
 @dataclass(frozen=True)
@@ -86,7 +84,7 @@ class Shop:
 
     async def _replace_task(self, *, reload: bool) -> None:
         """Start a server, and route to it. As an agent does, stop the old one once it has no connections."""
-        old_ports, port = list(self._servers), next(_PORTS)
+        old_ports, port = list(self._servers), free_port()
         self._servers[port] = await asyncio.create_subprocess_exec(
             *self._command.format(port=port).split(), cwd=APPS, env=self._environment
         )

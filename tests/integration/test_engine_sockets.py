@@ -24,7 +24,7 @@ from pyswarm.plumbing.clock import SystemClock
 from pyswarm.transport import pki
 from pyswarm.transport.local_socket import listen
 from pyswarm.transport.pki import Subject
-from tests.etcd_rig import free_port
+from tests.lane import free_port
 from tests.unit.cli_manager import CliManager
 from tests.unit.timing import DEADLINE
 

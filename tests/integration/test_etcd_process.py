@@ -28,7 +28,8 @@ from pyswarm.errors import Fatal, MissingProgram, Unavailable
 from pyswarm.specs import RaftSettings
 from pyswarm.transport.pki import KeyPair, Subject, identity, issue
 from pyswarm.transport.rpc import TLS
-from tests.etcd_rig import CLUSTER, Member, free_port, manager_tls, new_root
+from tests.etcd_rig import CLUSTER, Member, manager_tls, new_root
+from tests.lane import free_port
 from tests.store_contract import task, within
 from tests.unit.timing import DEADLINE, NEVER, until
 

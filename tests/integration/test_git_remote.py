@@ -14,8 +14,9 @@ from manager.releases.git import remote
 from pyswarm.errors import Invalid
 from pyswarm.objects import GitSettings
 from pyswarm.transport import node_proxy
-from tests.e2e.backup_servers import HOST, _free_ports, _running
+from tests.e2e.backup_servers import HOST, _running
 from tests.git_server import Repository, serving
+from tests.lane import free_port
 
 
 @pytest.fixture
@@ -27,7 +28,7 @@ def repository(tmp_path: Path) -> Repository:
 
 @pytest.fixture
 def ssh_url(tmp_path: Path, repository: Repository) -> Iterator[str]:
-    (port,) = _free_ports(1)
+    port = free_port(HOST)
     for name in ("host", "user", "other"):
         subprocess.run(["ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", tmp_path / name], check=True)
     (tmp_path / "sshd_config").write_text(
@@ -112,7 +113,7 @@ async def test_the_secret_can_hold_a_private_ca(tmp_path: Path, self_signed) -> 
 
 
 async def test_a_server_of_static_files(tmp_path: Path, repository: Repository) -> None:
-    (port,) = _free_ports(1)
+    port = free_port(HOST)
     repository.git("update-server-info")
     command = [sys.executable, "-m", "http.server", "-b", HOST, "-d", str(repository.directory), str(port)]
     with _running(command, port, tmp_path / "http.log"):

@@ -30,7 +30,8 @@ from pyswarm.plumbing.clock import SystemClock
 from pyswarm.specs import NodeSpec
 from pyswarm.transport.pki import Subject, issue
 from pyswarm.transport.rpc import TLS, Stub, add_servicer, channel, identify_tls
-from tests.etcd_rig import CLUSTER, Group, Member, free_port, manager_tls, new_root
+from tests.etcd_rig import CLUSTER, Group, Member, manager_tls, new_root
+from tests.lane import free_port
 from tests.servicers import faked
 from tests.store_contract import task, within
 from tests.unit.timing import DEADLINE

@@ -13,6 +13,7 @@ import pytest
 
 from node_agent.network import relay as module
 from node_agent.network.relay import Relay
+from tests.lane import free_port
 
 
 class Server:
@@ -57,11 +58,6 @@ async def relay() -> AsyncIterator[Relay]:
     await relay.close()
 
 
-def free_port() -> int:
-    with socket.create_server(("::1", 0), family=socket.AF_INET6) as item:
-        return item.getsockname()[1]
-
-
 async def ask(port: int, text: bytes = b"you") -> bytes:
     reader, writer = await asyncio.open_connection("::1", port)
     try:
@@ -74,7 +70,7 @@ async def ask(port: int, text: bytes = b"you") -> bytes:
 
 
 async def test_data_is_proxied_both_ways(relay: Relay, server: Server) -> None:
-    port = free_port()
+    port = free_port("::1")
     await relay.serve({("::", "tcp", port): server.target})
     assert await ask(port) == b"hello you bye"
     long = b"0123456789" * 300_000
@@ -90,7 +86,7 @@ async def test_data_is_proxied_both_ways(relay: Relay, server: Server) -> None:
 
 
 async def test_a_port_without_a_server_resets(relay: Relay) -> None:
-    port, nobody = free_port(), free_port()
+    port, nobody = free_port("::1"), free_port("::1")
     await relay.serve({("::", "tcp", port): ("127.0.0.1", nobody)})
     with pytest.raises(ConnectionResetError):
         await ask(port)
@@ -99,7 +95,7 @@ async def test_a_port_without_a_server_resets(relay: Relay) -> None:
 @pytest.fixture
 async def ends(relay: Relay) -> AsyncIterator[tuple[socket.socket, socket.socket]]:
     """The client's and the task's end of a proxied connection."""
-    port = free_port()
+    port = free_port("::1")
     with socket.create_server(("127.0.0.1", 0)) as listening:
         await relay.serve({("::", "tcp", port): listening.getsockname()})
         with socket.create_connection(("::1", port)) as client:
@@ -138,7 +134,7 @@ async def test_many_clients_are_proxied_by_a_helper_process(
     relay: Relay, server: Server, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(module, "BURST_SECONDS", 60.0)
-    one, other = free_port(), free_port()
+    one, other = free_port("::1"), free_port("::1")
     await relay.serve({("::", "tcp", one): server.target})
     async with asyncio.timeout(60):
         while relay.helper is None:

@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 import os
 import signal
-import socket
 from collections.abc import AsyncGenerator
 from contextlib import asynccontextmanager
 from dataclasses import replace
@@ -54,6 +53,7 @@ from pyswarm.specs import (
 from tests.agent_fakes import FakeProxy, never_stalled, offline_bundles, reachable_managers
 from tests.integration.image_lab import *  # noqa: F403  fixtures
 from tests.integration.image_lab import Lab, built, open_images
+from tests.lane import free_port
 from tests.unit.timing import DEADLINE, NEVER
 
 pytestmark = pytest.mark.root
@@ -272,9 +272,7 @@ async def test_start_errors_give_the_cause(agent: Agent) -> None:
 
 
 async def test_a_host_port_is_free_again_when_the_end_is_reported(agent: Agent) -> None:
-    with socket.socket() as probe:
-        probe.bind(("127.0.0.1", 0))
-        number = int(probe.getsockname()[1])
+    number = free_port()
     port = PortConfig(target_port=80, published_port=number, publish_mode="host")
     async with agent.running() as worker:
         first = replace(task("t1"), endpoint=EndpointSpec(ports=(port,)))

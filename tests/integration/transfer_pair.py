@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import socket
 import ssl
 from contextlib import aclosing
 from pathlib import Path
@@ -15,6 +14,7 @@ from node_agent.volumes.peer_transfer import ExpectedTransfer, PeerTransfers, Ta
 from pyswarm.plumbing.clock import SystemClock
 from pyswarm.plumbing.concurrency import run_concurrently
 from pyswarm.transport import pki
+from tests.lane import free_port
 from tests.unit.timing import DEADLINE
 
 CLOCK = SystemClock()
@@ -26,8 +26,7 @@ class Pair:
     def __init__(self, directory: Path, monkeypatch: pytest.MonkeyPatch) -> None:
         monkeypatch.setattr(peer_transfer, "CONNECT_TIMEOUT", DEADLINE)
         root = pki.create_root(CLOCK.now())
-        with socket.create_server(("127.0.0.1", 0)) as free:
-            self.port = free.getsockname()[1]
+        self.port = free_port()
         self.ends = {name: self._end(directory / name, root, name) for name in ("one", "two", "three")}
         self.here, self.there = directory / "here", directory / "there"
         (self.here / "sub").mkdir(parents=True)

@@ -15,7 +15,6 @@ from pathlib import Path
 from packaging.requirements import Requirement
 
 from pyswarm import __version__
-from tests.lane import LANE
 from tests.machines import packages
 from tests.machines.debian import CHECKOUT, SUPPORTED, Debian, base_system, cached, copy, enter, run
 
@@ -88,7 +87,7 @@ def main() -> int:
     metadata.write_text(f"Metadata-Version: 2.1\nName: pyswarm\nVersion: {__version__}\n")
     script = f"""
         cd /src
-        export PATH=/opt/venv/bin:$PATH PYTHONPYCACHEPREFIX=/var/cache/python PYSWARM_LANE={LANE}
+        export PATH=/opt/venv/bin:$PATH PYTHONPYCACHEPREFIX=/var/cache/python
         dpkg-query -W buildah conmon etcd-server haproxy python3 runc
         pip freeze | paste -sd ' '
         python -c {shlex.quote(IMPORT_EVERYTHING)}

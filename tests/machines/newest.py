@@ -12,7 +12,6 @@ import sys
 import tempfile
 from pathlib import Path
 
-from tests.lane import LANE
 from tests.machines import distribution, packages
 from tests.machines.debian import CACHE, CHECKOUT, MIRROR, Debian, cached, copy, enter, run
 
@@ -120,7 +119,7 @@ def main(arguments: list[str]) -> int:
     """
     script = f"""
         cd /src
-        export PATH=/opt/venv/bin:$PATH PYTHONPYCACHEPREFIX=/var/cache/python PYSWARM_LANE={LANE}
+        export PATH=/opt/venv/bin:$PATH PYTHONPYCACHEPREFIX=/var/cache/python
         pip install --quiet --no-index --no-build-isolation --editable .
         python -c {shlex.quote(_PRINT_VERSIONS)}
         ls --version; sudo --version

@@ -38,7 +38,7 @@ from pyswarm.status.notes import lasting_note
 from pyswarm.status.risks import RiskCode, new_risk, risk_id
 from pyswarm.transport import pki
 from pyswarm.transport.rpc import TLS, Stub, channel
-from tests.etcd_rig import free_port
+from tests.lane import free_port
 from tests.memory_store import MemoryStore
 
 USERS = {

@@ -25,7 +25,7 @@ from pyswarm.plumbing.message import Message
 from pyswarm.restic.repository import Repository, run_once
 from pyswarm.rules.secrets import values
 from pyswarm.transport.wire import fields_of
-from tests.etcd_rig import free_port
+from tests.lane import free_port
 from tests.unit.access import commands, compose_files, table
 from tests.unit.access.cluster import NODE, preview_deploy
 from tests.unit.access.requests import CALLERS, Engine, Rpc, Web, attempt, filled
