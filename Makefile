@@ -10,7 +10,7 @@ unexport PYTHONDONTWRITEBYTECODE
 
 # Every target outside .venv is a command.
 .PHONY: $(shell grep -hoE '^[a-z][a-z0-9_ -]*:' Makefile tests/subjects.mk benchmarks/targets.mk | tr -d :)
-# Packages are installed before .venv, and test runs must not overlap.
+# Packages are installed before .venv, and `test-alone` must not overlap with other tests.
 .NOTPARALLEL:
 
 help: ## List the main targets (see also docs/contributing/testing.md)
@@ -79,9 +79,12 @@ test: deps-test .venv/installed-test ## Run the fast tests and, as root, real co
 test-all: deps-extended .venv/installed-dev ## Run every suite in parts of 30 minutes; it continues where it stopped (as root)
 	$(BIN)/python -m tests.parts $(ARGS)
 
+# Run the tests that check the whole machine, and thus cannot run beside others (as root)
+test-alone: deps-dev .venv/installed-dev
+	$(PYTEST) -q -m "alone and not extended" tests/e2e $(ARGS)
+
 # Run the other cluster and browser tests, the simulation and the comparisons with Docker (as root)
 test-long: deps-dev .venv/installed-dev
-	$(PYTEST) -q -m "alone and not extended" tests/e2e $(ARGS)
 	PYSWARM_TEST_RUNTIME=runc $(PYTEST) -q -n $(LANES) $(BY_MODULE) --durations=30 \
 		-m "not (fast or core or alone or extended)" $(ARGS)
 

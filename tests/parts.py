@@ -17,7 +17,7 @@ from pathlib import Path
 
 import pytest
 
-SUITES = ("test", "test-crun", "test-long", "test-extended", "test-migrate")
+SUITES = ("test", "test-crun", "test-alone", "test-long", "test-extended", "test-migrate")
 PART = 29 * 60
 """The seconds within which a part's tests end. That leaves a minute to remove their clusters."""
 POSTPONED = "postponed to the next part"

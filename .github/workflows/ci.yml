@@ -42,7 +42,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        target: [test-crun, test, test-long]
+        target: [test-crun, test, test-alone, test-long]
     steps:
       - uses: actions/checkout@v5
         with:

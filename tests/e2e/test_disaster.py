@@ -19,7 +19,6 @@ from pyswarm.transport import pki
 from tests.chaos import clocks, disks
 from tests.e2e.cluster import SLEEPER, busybox_context, containers_of, until
 from tests.e2e.lab_cluster import LabCluster
-from tests.suites import parameters
 
 pytestmark = [pytest.mark.e2e, pytest.mark.root]
 
@@ -171,7 +170,8 @@ def test_root_reaches_the_local_containers_without_a_manager(swarm: LabCluster) 
     machine.pyswarm("rm", "-f", "alone")
 
 
-@pytest.mark.parametrize("name", parameters(sorted(CLOCK_OFFSETS), extended=["w1"]))
+@pytest.mark.extended
+@pytest.mark.parametrize("name", sorted(CLOCK_OFFSETS))
 def test_a_machine_whose_clock_is_two_minutes_wrong_joins_and_works(swarm: LabCluster, name: str) -> None:
     machine = swarm.lab.machine(name)
     before, shown, after = time.time(), int(machine.exec("date", "+%s").stdout), time.time()

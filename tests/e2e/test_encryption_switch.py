@@ -107,6 +107,7 @@ def check_switch_and_back(stack: EchoStack, load: Load) -> None:
     assert {task.id for task in swarm.running(SERVICE)} == {task.id for task in stack.tasks.values()}
 
 
+@pytest.mark.extended
 def test_no_request_fails_and_no_task_restarts(swarm: RoutedCluster) -> None:
     swarm.init()
     swarm.cli("swarm", "update", "--data-path-encryption", "off")

@@ -135,6 +135,7 @@ def load(swarm: LabCluster, host: str, root: str) -> Generator[list[tuple[int, s
         thread.join()
 
 
+@pytest.mark.extended
 def test_the_web_ui_and_webhooks_are_served_on_a_domain(swarm: LabCluster, ca: Pebble) -> None:
     host, root, machines = ui_domain.HOST, ca.root(), swarm.lab.machines
     assert f"web UI is at https://{host}\n" in swarm.cli("swarm", "update", "--ui-domain", host.upper())

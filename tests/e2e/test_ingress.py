@@ -263,6 +263,7 @@ def test_a_domain_moves_without_a_failed_request(swarm: LabCluster) -> None:
     assert not traffic.failures
 
 
+@pytest.mark.extended
 def test_repeatable_requests_survive_the_death_of_a_task_and_of_a_node(swarm: LabCluster) -> None:
     tasks = swarm.wait_running("shop_web", 3)
     places = dict(zip(swarm.where(tasks), tasks, strict=True))

@@ -94,8 +94,9 @@ def _answers(cluster: Cluster) -> bool:
     return True
 
 
+@pytest.mark.extended
 @pytest.mark.timeout(600)
-@pytest.mark.parametrize("seed", parameters([1, 2], extended=[2]))
+@pytest.mark.parametrize("seed", [1, 2])
 def test_daemons_can_be_killed_in_any_order_at_any_moment(own: Cluster, seed: int) -> None:
     chance = random.Random(seed)
     print(f"seed {seed}")

@@ -25,6 +25,7 @@ def swarm(tmp_path: Path) -> Iterator[LabCluster]:
         yield cluster
 
 
+@pytest.mark.extended
 def test_images_replicas_moves_and_backups_work_with_an_older_node(swarm: LabCluster, tmp_path: Path) -> None:
     assert swarm.nodes()["w1"].description.engine_version != __version__
     swarm.cli("node", "update", "--availability", "pause", "w2")

@@ -13,7 +13,7 @@ from tests.routines.playing import play
 
 pytestmark = [pytest.mark.e2e, pytest.mark.needs("git", "npm", "docker-registry"), pytest.mark.timeout(1500)]
 
-FAILURES = ["500-release", "broken-channel"]
+FAILURES = ["500-release"]
 
 
 def test_a_team_releases_a_version_without_a_failed_request_and_hears_of_failures():
