@@ -50,6 +50,8 @@ REFRESH_SHARE = 0.1
 """Of those histories, which refresh another stack instead."""
 PREVIEW_SHARE = 0.25
 """Of the histories."""
+OLDER_FILE_SHARE = 0.2
+"""Of the histories for data, which then deploy the files from before the volumes had their settings."""
 LATE_DISK_SHARE = 0.25
 """Of the histories for data, which then end with a disk that is mounted late."""
 ANSWERS = {Answer.ACCEPT: 3, Answer.ACCEPT_OTHERS: 1, Answer.GIVE_UP: 1}
@@ -179,6 +181,8 @@ class History:
         while len(steps) < length:
             sequels = SEQUELS.get(steps[-1].action) if steps and rng.random() < 0.6 else None
             steps.append(_choose_step(rng, dict.fromkeys(sequels, 1) if sequels else DATA_ACTIONS, 0.5))
+        if Random(f"{seed} older file").random() < OLDER_FILE_SHARE:
+            steps.append(Step(actions.deploy_older_file))
         own = Random(f"{seed} disk")
         if own.random() < LATE_DISK_SHARE:
             steps.append(Step(actions.mount_disk_late, own.randrange(100)))

@@ -195,6 +195,13 @@ def _keep_acceptance(source, idle=git_sources.idle):
 
 
 DATA_MUTANTS = {
+    "an older file ends replicas and backups": Mutant(
+        kept_protection,
+        "keep_volume_protection",
+        lambda volume, wanted, *_, **__: (wanted, []),
+        "omission:",
+        History(("named volume", "own backups"), (Step(deploy_older_file),)),
+    ),
     "a database starts without its disk": Mutant(
         disk_rules, "find_missing_disk", _always(None), "empty start:", History((), (Step(mount_disk_late),))
     ),
@@ -472,13 +479,6 @@ MUTANTS = DATA_MUTANTS | {
         "reach:",
         History(("git",), (Step(guards.prepare), Step(guards.edit_guards, 1), Step(deploy))),
         also={"pyswarm.status.risks.is_refusing": lambda risk: False},
-    ),
-    "an older file ends replicas and backups": Mutant(
-        kept_protection,
-        "keep_volume_protection",
-        lambda volume, wanted, *_, **__: (wanted, []),
-        "omission:",
-        History(("named volume", "own backups"), (Step(deploy_older_file),)),
     ),
     "an automatic rollback opens a domain": Mutant(
         rollbacks,
