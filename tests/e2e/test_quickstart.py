@@ -27,7 +27,7 @@ pytestmark = [
 ]
 
 PAGE = ROOT / "docs/getting-started/quickstart.md"
-IMAGES = ("python:3.13-slim", "postgres:18")
+IMAGES = ("python:3.15-slim", "postgres:18")
 DOMAIN = "notes.mycompany.com"
 SERVER, LAPTOP = address_of(1), address_of(254)
 

@@ -25,7 +25,7 @@ _CONTEXTS = {
     "debian-base:latest": _IMAGES / "python",
     "mariadb:debian": _IMAGES / "mariadb",
     "postgres:debian": STACKS / "django/postgres",
-    "python:3.13-slim": _IMAGES / "python",
+    "python:3.15-slim": _IMAGES / "python",
     "redis:debian": STACKS / "hits/redis",
     "wordpress:1": _IMAGES / "wordpress",
 }
