@@ -162,7 +162,8 @@ def remove_the_stack(site: Site) -> None:
     until(lambda: not site.volumes(), "the volumes are gone")
     site.succeed("image", "rm", "--force", *set(site.cluster.cli("image", "ls", "-q").split()))
     assert "comes back from the backup destination" in site.succeed("stack", "restore", "shop", "--dry-run")
-    site.run_as_operator("stack", "restore", "shop")
+    # The log may have been saved once more after the backup of the files.
+    site.run_as_operator("stack", "restore", "shop", "--accept", "files-older-than-database")
     assert site.state() == ("two", "abcd", "abcde")
 
 

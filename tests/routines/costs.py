@@ -35,6 +35,8 @@ class Allowance:
     """Otherwise only the requests that need a service with data may fail, and only if it was rightly restarted."""
     no_request_fails: bool = False
     """Not even those."""
+    maintenance_page: bool = False
+    """Any request may get that page, because pyswarm stops a service to move or replace its data."""
     writes_lost_since: float | None = None
     warnings: list[str] = field(default_factory=list)
     """A pattern for each warning or note that may be printed."""
@@ -53,6 +55,10 @@ class Traffic:
     @property
     def errors(self) -> list[str]:
         return [visit.error for visit in self.visits if visit.error]
+
+    @property
+    def has_only_maintenance_errors(self) -> bool:
+        return all(visit.got_maintenance_page for visit in self.visits if visit.error)
 
 
 @dataclass(frozen=True)
@@ -101,6 +107,8 @@ class Cost:
     def _may_fail(self, traffic: Traffic) -> bool:
         if self.allowance.no_request_fails:
             return False
+        if self.allowance.maintenance_page and traffic.has_only_maintenance_errors:
+            return True
         rightly_restarted = self.restarts.keys() & self.allowance.restarts.keys()
         return self.allowance.any_request_fails or not rightly_restarted.isdisjoint(traffic.needs)
 

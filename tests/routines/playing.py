@@ -31,6 +31,8 @@ class Routine:
     """Whether only a health check can notice what goes wrong in it."""
     images: Sequence[str] = ()
     """The images that it needs in the registry, besides the apps' own."""
+    maintenance_page: bool = False
+    """Whether it moves or replaces data, so that visitors may get the maintenance page."""
 
 
 @dataclass(frozen=True)
@@ -60,6 +62,8 @@ def in_projects(play: Callable[[Project], None], apps: Collection[str] = APPS) -
 def play(lab: Lab, routine: Routine) -> Result:
     print(f"\n== {routine.name}", flush=True)
     start, team = time.time(), Team(lab)
+    for project in team.projects:
+        project.allowed.maintenance_page = routine.maintenance_page
     costs, error = {}, None
     try:
         before = lab.state()

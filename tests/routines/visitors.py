@@ -25,6 +25,10 @@ class VisitFailed(Exception):
     pass
 
 
+class MaintenancePage(VisitFailed):
+    pass
+
+
 FAILURES = (VisitFailed, aiohttp.ClientError, OSError)
 
 
@@ -33,6 +37,10 @@ class Visit:
     started: float
     ended: float
     error: str | None
+
+    @property
+    def got_maintenance_page(self) -> bool:
+        return str(self.error).startswith(MaintenancePage.__name__)
 
 
 @dataclass
@@ -138,6 +146,8 @@ class Browser:
         """Return the body of a GET, or with `data` of a POST."""
         async with self.session.request("GET" if data is None else "POST", url, data=data) as response:
             body = await response.text()
+            if response.status == 503 and "Retry-After" in response.headers:
+                raise MaintenancePage(url)
             if not response.ok:
                 raise VisitFailed(f"{response.status} for {url}")
             return body

@@ -17,6 +17,7 @@ from tests.routines.visitors import Visit, longest_outage
 
 FAILED_PAGE = [Traffic("pages", (), [Visit(0, 1, "503")])]
 FAILED_WRITE = [Traffic("writes", ("db",), [Visit(0, 1, "500")])]
+MAINTENANCE = [Traffic("pages", (), [Visit(1, 2, "MaintenancePage: https://shop.test/")])]
 DATABASE_MAY_RESTART = Allowance(restarts={"db": 1})
 
 
@@ -29,6 +30,9 @@ DATABASE_MAY_RESTART = Allowance(restarts={"db": 1})
         (Cost(DATABASE_MAY_RESTART, restarts={"db": 2}), ["restarts"]),
         (Cost(Allowance(), FAILED_WRITE, restarts={"db": 1}), ["requests", "restarts"]),
         (Cost(Allowance(any_request_fails=True), FAILED_PAGE, {"record": 5}), ["writes"]),
+        (Cost(Allowance(maintenance_page=True), MAINTENANCE), []),
+        (Cost(Allowance(maintenance_page=True), FAILED_PAGE), ["requests"]),
+        (Cost(Allowance(), MAINTENANCE), ["requests"]),
         (Cost(Allowance(writes_lost_since=4), lost_writes={"record": 5}), []),
         (Cost(Allowance(writes_lost_since=6), lost_writes={"record": 5}), ["writes"]),
         (Cost(Allowance(warnings=["disk"]), warnings=["warning: disk"]), []),
