@@ -168,6 +168,13 @@ async def test_an_operator_builds_on_the_nodes_images_of_her_own_stacks(lab: Lab
     with pytest.raises(PyswarmError, match="shop-admin-base"):  # the sandbox has no network to pull it
         await build("ann", "shop-web", "FROM shop-admin-base")
 
+    await images.store.library.tag("shop-base", "loaded:1")
+    for name in ("loaded:1", "absent:1"):  # the advice does not tell which of them the node has
+        with pytest.raises(PyswarmError, match=f"only if .* shop-.*`pyswarm image tag {name} shop-NAME`"):
+            await build("ann", "shop-web", f"FROM {name}")
+    await images.store.library.tag("loaded:1", "shop-loaded")
+    await build("ann", "shop-web", "ARG BASE=shop-loaded\nFROM $BASE")
+
 
 async def test_a_sandbox_keeps_only_its_recent_builds(lab: Lab, images: Images) -> None:
     store, counts = lab.paths.state / "sandboxes/ci/store", []

@@ -13,7 +13,7 @@ from node_agent.images.store.naming import made_here
 from node_agent.images.store.platforms import node_platform
 from node_agent.images.store.program import Progress
 from node_agent.images.store.registry import with_pull_advice
-from pyswarm.api.node_commands import BuildImage
+from pyswarm.api.node_commands import BuildImage, BuildInSandbox
 from pyswarm.errors import Invalid
 from pyswarm.images.references import image_id, parse
 
@@ -82,7 +82,20 @@ class BaseImages:
                     error_output=progress,
                 )
             except Invalid as error:
-                raise Invalid(
-                    with_pull_advice(f"cannot pull image {name}: {error}", reference.domain)
-                ) from error
+                message = with_pull_advice(f"cannot pull image {name}: {error}", reference.domain)
+                raise Invalid(message + _describe_sandbox_rule(name, request)) from error
         return self._library.get(output.split()[-1])
+
+
+def _describe_sandbox_rule(name: str, request: BuildImage) -> str:
+    """Return a line on how an operator's build gets an image of the node, or "" for other builds.
+
+    It depends only on the request, so it does not reveal whether the node has the image."""
+    if not isinstance(request, BuildInSandbox) or not request.own_stacks:
+        return ""
+    stack = request.own_stacks[0]
+    return (
+        "\nWithout the admin role, a build gets an image from the node only if its name begins with your stack's, "
+        f"here {stack}-. If this one was loaded or built there, have an administrator run "
+        f"`pyswarm image tag {name} {stack}-NAME`, and use that name in the Dockerfile"
+    )
