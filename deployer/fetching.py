@@ -3,14 +3,15 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncGenerator
+from collections.abc import AsyncGenerator, Iterable
 from contextlib import asynccontextmanager
 from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING
 
-from compose.errors import ComposeErrors
+from compose.errors import ComposeErrors, Problem
 from deployer import variables
+from deployer.events import Notice
 from deployer.inputs import StackInputs
 from deployer.loading import Loader, Stack
 from deployer.previews import inputs as previews
@@ -39,9 +40,12 @@ async def fetch_inputs(client: Client, stack: str, preview: str | None = None) -
     """Return the inputs of a stack, or of its preview of that name. Neither need exist."""
     if preview is not None:
         return await previews.fetch_inputs(client, stack, preview)
-    return (
-        StackInputs(stored=await variables.stored(client, stack), key_owner=stack) if stack else StackInputs()
-    )
+    if not stack:
+        return StackInputs()
+    try:
+        return StackInputs(stored=await client.variables(stack, reveal=True), key_owner=stack)
+    except PermissionDenied:  # a viewer may still plan
+        return StackInputs(is_withheld=True, key_owner=stack)
 
 
 async def load_stack(client: Client, loader: Loader, inputs: StackInputs) -> Stack:
@@ -59,14 +63,43 @@ async def load_stack(client: Client, loader: Loader, inputs: StackInputs) -> Sta
             has_new_keys = await _fetch_keys(client, inputs.key_owner, loader.keyring)
             completed = previews.add_stand_ins(inputs, loader.read_texts(), keep_defaults=has_new_keys)
             completed = replace(completed, generated=inputs.generated | errors.ungenerated)
+            completed = _presume_stored(completed, (*errors.problems, *errors.warnings))
             if not has_new_keys and completed == inputs:
+                if inputs.is_withheld and inputs.generated:  # a placeholder may have caused the errors
+                    cause = Problem(_describe_withheld(loader.name(), inputs.generated))
+                    raise ComposeErrors((*errors.problems, cause), errors.warnings) from None
                 raise await previews.explain_errors(client, inputs, errors) from None
         else:
             assert stack.project is not None
             completed = await previews.add_hosts(client, inputs.add_declarations(stack.project), stack)
+            completed = _presume_stored(completed, stack.specs.warnings)
             if not await _fetch_keys(client, inputs.key_owner, loader.keyring) and completed == inputs:
-                return await previews.add_notices(client, inputs, stack)
+                return await previews.add_notices(client, inputs, _note_withheld(stack, inputs))
         inputs = completed
+
+
+def _presume_stored(inputs: StackInputs, problems: Iterable[Problem]) -> StackInputs:
+    """Give the unset variables a placeholder if the user may not read the stored ones. No deploy accepts that."""
+    if not inputs.is_withheld:
+        return inputs
+    unset = {variable.name for problem in problems for variable in problem.variables}
+    return replace(inputs, generated=inputs.generated | unset)
+
+
+def _note_withheld(stack: Stack, inputs: StackInputs) -> Stack:
+    """Return the stack with a notice, and with nothing to generate, if its placeholders may stand for stored values."""
+    if not inputs.is_withheld or stack.project is None:
+        return stack
+    names = inputs.generated.union(stack.project.ungenerated)
+    notices = [Notice(_describe_withheld(stack.name, names))] if names else []
+    return replace(stack, project=replace(stack.project, ungenerated=()), notices=(*stack.notices, *notices))
+
+
+def _describe_withheld(stack: str, names: Iterable[str]) -> str:
+    return (
+        f"you may not deploy stack {stack}, or read what it stores for {', '.join(sorted(names))}: this requires the "
+        "operator role for it"
+    )
 
 
 async def complete_stack(client: Client, stack: Stack) -> Stack:
@@ -77,6 +110,7 @@ async def complete_stack(client: Client, stack: Stack) -> Stack:
     if stack.lacks_inputs:
         inputs = await fetch_inputs(client, stack.name)
         await _fetch_keys(client, stack.name, origin.loader.keyring)
+        stack = _note_withheld(stack, inputs)
         if inputs.stored or origin.loader.keyring.has_stack_key:
             if is_edited:
                 raise Invalid(

@@ -14,12 +14,15 @@ from pyswarm.rules.stacks.generated_values import is_value, placeholder
 @dataclass(frozen=True, slots=True, kw_only=True)
 class StackInputs:
     stored: Mapping[str, str] = field(default_factory=dict[str, str], repr=False)
+    is_withheld: bool = False
+    """Whether the user may not read the stored variables, so that any variable may have a value."""
     key_owner: str | None = None
     """The name under which the managers keep the key for the project's SOPS files."""
     interpolate_only: frozenset[str] = frozenset()
     """The stored variables that services with `env_file: .env` do not get."""
     generated: frozenset[str] = frozenset()
-    """The variables of `x-pyswarm.generate` that the files were seen to leave without a value."""
+    """The variables of `x-pyswarm.generate` that the files were seen to leave without a value. With
+    `is_withheld`, all variables without one."""
     preview: Preview | None = None
     preview_variables: Mapping[str, str] = field(default_factory=dict[str, str])
     has_provisional_hosts: bool = False

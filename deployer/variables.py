@@ -27,7 +27,7 @@ if TYPE_CHECKING:
 
 
 async def stored(client: Client, stack: str) -> Mapping[str, str]:
-    """Return the stack's stored variables. A viewer's plan does without them."""
+    """Return the stack's stored variables. A viewer gets none, nor does a preview before it exists."""
     try:
         return await client.variables(stack, reveal=True)
     except PermissionDenied:

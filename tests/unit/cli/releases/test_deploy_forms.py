@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import shutil
 import subprocess
 
@@ -142,6 +143,46 @@ def test_a_viewer_can_plan_although_the_deployed_files_are_hidden(callers, swarm
     assert "nothing to do" in swarm("stack", "plan", str(app)).stdout
     create(app, "services: {web: {image: other}}")
     assert "operator role" in deploy(swarm, app, code=1).stderr
+
+
+@pytest.mark.parametrize(
+    ("setting", "generate", "can_plan"),
+    [
+        ("environment: ['PASSWORD=${PASSWORD}']", "[PASSWORD]", True),
+        ("environment: ['PASSWORD=${PASSWORD}']", "[]", True),
+        ("environment: ['PASSWORD=${PASSWORD:?}']", "[]", True),
+        ("stop_grace_period: '${PASSWORD}'", "[]", False),
+    ],
+)
+def test_a_viewer_is_not_told_that_a_stored_variable_has_no_value(
+    callers, swarm, project, setting, generate, can_plan
+):
+    web = f"{{image: app, {setting}, volumes: ['data:/data']}}"
+    text = f"services: {{web: {web}}}\nvolumes: {{data: }}\nx-pyswarm: {{generate: {generate}}}"
+    swarm("stack", "env", "set", "app", "PASSWORD=12345678s")
+    deploy(swarm, app := create(project / "app", text))
+    become_viewer(callers, swarm)
+    plan = swarm("stack", "plan", str(app), code=0 if can_plan else 1)
+    for result in (deploy(swarm, app, code=1), plan):
+        assert "may not deploy stack app" in result.stderr
+        assert not re.search("no value|not set|missing|generate|stack env", result.stderr)
+    assert ("nothing to do" in plan.stdout) == can_plan
+
+
+@pytest.mark.parametrize("viewer", [(), ("--role", "viewer")])
+def test_an_operator_of_another_stack_is_told_that_he_may_not_deploy(callers, swarm, project, viewer):
+    text = """
+    services: {db: {image: app, secrets: [password], volumes: ['data:/data']}}
+    volumes: {data: }
+    secrets: {password: {environment: PASSWORD}}
+    x-pyswarm: {generate: [PASSWORD]}
+    """
+    deploy(swarm, app := create(project / "app", text))
+    swarm("user", "create", "bob", "--role", "operator=staging", *viewer)
+    callers.append(Peer("user", swarm.objects(lambda view: view.cluster.users[0].id)))
+    error = deploy(swarm, app, code=1).stderr
+    assert "may not deploy stack app" in error and "generate" not in error
+    assert "bob may not" in error.splitlines()[-1]
 
 
 def test_a_viewer_learns_which_variables_changed_but_cannot_reveal_them(callers, swarm, project):
