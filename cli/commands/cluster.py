@@ -556,6 +556,8 @@ def info_text(found: InfoResponse, node: Node | None) -> str:
 
 
 def _cluster_lines(cluster: Cluster) -> list[str]:
+    from pyswarm.rules.networks.encryption import mode_of
+
     spec = cluster.spec
     trusted = spec.proxy.trusted_proxies if spec.proxy else ()
     balancers = spec.proxy.proxy_protocol_from if spec.proxy else ()
@@ -564,6 +566,7 @@ def _cluster_lines(cluster: Cluster) -> list[str]:
         f" Default Address Pool: {' '.join(spec.default_address_pool)}",
         f" SubnetSize: {spec.subnet_size}",
         f" Data Path Port: {spec.data_path_port}",
+        f" Data Path Encryption: {mode_of(spec)}",
         " Orchestration:",
         f"  Task History Retention Limit: {spec.task_history_limit}",
         f"  Rebalance: {spec.rebalance}",
