@@ -12,6 +12,7 @@ from pyswarm.identity.stack_names import stack_of
 from pyswarm.plumbing.concurrency import run_concurrently
 from pyswarm.rules.tasks.states import ended_at
 from pyswarm.rules.tasks.stopping import describe_kill, kill_warning
+from pyswarm.status.risks import RiskCode
 
 if TYPE_CHECKING:
     from pyswarm.api import RemoveStackRequest
@@ -50,4 +51,6 @@ def show_kept(kept: Sequence[str], request: RemoveStackRequest) -> None:
     for text in kept:
         warn(f"Kept {text[0].lower()}{text[1:]}".replace("`", ""))
     if kept and not request.volumes:
+        deploy = f"pyswarm deploy -p {request.stack} --accept {RiskCode.VARIABLES_INHERITED}"
+        warn(f"`{deploy}` in its project's directory brings the stack back.")
         warn(f"`pyswarm stack rm --volumes {request.stack}` deletes its data and variables.")

@@ -12,6 +12,7 @@ from pyswarm.identity.stack_names import shared_name, stack_of
 from pyswarm.objects import Config, GitSource, Network, Secret, Service, StackRevision, StackVariables
 from pyswarm.plumbing.grouping import group_by
 from pyswarm.status.phrases import phrase
+from pyswarm.status.risks import RiskCode
 
 
 def describe_previews(staged: Staged) -> Iterator[Draft]:
@@ -69,7 +70,9 @@ def _describe_kept_inputs(staged: Staged, stack: str) -> Iterator[Draft]:
         if variables := inputs_of(staged.view, staged.factory, name).variables:
             title = "The variables" if name == stack else "The previews' variables"
             listed = list_quoted(f"`{variable}`" for variable in variables)
-            rule = ". A new stack of this name must ask for them" if record and record.left else ""
+            rule = ""
+            if record and record.left:
+                rule = f". A new deploy gets them if you accept the risk `{RiskCode.VARIABLES_INHERITED}`"
             yield Draft("stays", mention_stack(stack, f"{title} {listed}{rule}"))
     if any(record and record.age_key for record in records.values()):
         yield Draft("stays", mention_stack(stack, "The key of its SOPS files"))

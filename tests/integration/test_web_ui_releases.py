@@ -176,7 +176,7 @@ def test_a_private_repository_is_connected_changed_and_disconnected(swarm, page,
     press(dialog, "Remove")
     expect(page.get_by_role("region", name="Variables").get_by_role("listitem")).to_have_text(["MOTDChange"])
     page.get_by_role("button", name="Remove", exact=True).click()
-    expect(dialog).to_contain_text("MOTD. A new stack of this name must ask for them")
+    expect(dialog).to_contain_text("MOTD. A new deploy gets them if you accept the risk")
     press(dialog, "Cancel")
 
     repository.login = "ann:rotated"

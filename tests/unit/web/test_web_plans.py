@@ -173,7 +173,7 @@ async def test_removing_a_stack_or_its_last_service_names_what_goes_and_stays(tm
             "goes: Network `shop_default`",
             "goes: Secret `shop_key`, with its content",
             "goes: The history of `shop`: 1 revision, and any Compose files in it",
-            "stays: The variables `PASSWORD`. A new stack of this name must ask for them",
+            "stays: The variables `PASSWORD`. A new deploy gets them if you accept the risk `variables-inherited`",
         ]
         assert (await plan(ui, "DELETE /api/services/shop_web"))[-4:] == [
             "stays: Stack `shop` without services, with its history and Compose files, until you remove it",

@@ -48,6 +48,11 @@ def test_the_refusals_advice_starts_afresh(manager, removal):
     assert environment(manager) == ("KEY=new",)
 
 
+def test_the_removals_advice_brings_the_stack_back(manager, removal):
+    manager(*shlex.split(re.search("`pyswarm (deploy.*?)`", removal)[1]))
+    assert environment(manager) == (f"KEY={OLD}", f"TOKEN={OLD}")
+
+
 def test_one_acceptance_keeps_the_variables_that_a_deploy_uses(manager, project, removal):
     write(project, {"web": service(environment=["KEY"])}, name="shop", **PREVIEWS)
     manager("deploy", "--accept", RISK)
