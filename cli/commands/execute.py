@@ -74,6 +74,11 @@ def exec_command(
     SERVICE.N selects replica number N; SERVICE selects any running task of the service. On a terminal, -it is
     the default.
     """
+    is_docker_form = ctx.parent is not None and ctx.parent.info_name == "container"
+    if argv[0] == "--" and not is_docker_form:  # click removes it only before the first argument
+        argv = argv[1:]
+    if not argv:
+        raise click.UsageError("give a COMMAND after --")
     if tty and no_tty:
         raise click.UsageError("give either -t or -T")
     if not (detach or interactive or tty or no_tty) and _owns_terminal():

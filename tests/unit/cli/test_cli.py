@@ -573,6 +573,11 @@ def test_exec(swarm: CliManager) -> None:
         "me",
     )
     assert "not a TTY" in swarm("exec", "-it", "web", "sh", code=1).stderr
+    swarm("exec", "web", "--", "rm", "--", "x", code=7)
+    assert swarm.played.execs[-1].argv == ("rm", "--", "x")
+    assert "COMMAND" in swarm("exec", "web", "--", code=2).stderr
+    swarm("container", "exec", "web", "--", "rm", code=7)
+    assert swarm.played.execs[-1].argv == ("--", "rm"), "as with Docker"
     swarm("service", "scale", "-d", "web=0")
     swarm.wait_for(lambda view: view.get(Task, task.id).desired_state == TaskState.REMOVE)
     swarm("exec", "web", "true", code=7)
