@@ -51,6 +51,5 @@ def show_kept(kept: Sequence[str], request: RemoveStackRequest) -> None:
     for text in kept:
         warn(f"Kept {text[0].lower()}{text[1:]}".replace("`", ""))
     if kept and not request.volumes:
-        deploy = f"pyswarm deploy -p {request.stack} --accept {RiskCode.VARIABLES_INHERITED}"
-        warn(f"`{deploy}` in its project's directory brings the stack back.")
+        warn(f"To bring the stack back, repeat its deploy with `--accept {RiskCode.VARIABLES_INHERITED}`.")
         warn(f"`pyswarm stack rm --volumes {request.stack}` deletes its data and variables.")

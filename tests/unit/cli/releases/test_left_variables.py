@@ -49,7 +49,7 @@ def test_the_refusals_advice_starts_afresh(manager, removal):
 
 
 def test_the_removals_advice_brings_the_stack_back(manager, removal):
-    manager(*shlex.split(re.search("`pyswarm (deploy.*?)`", removal)[1]))
+    manager("deploy", *shlex.split(re.search("its deploy with `(.*?)`", removal)[1]))
     assert environment(manager) == (f"KEY={OLD}", f"TOKEN={OLD}")
 
 
