@@ -23,7 +23,7 @@ _ORIGINS = {
     "log": "PostgreSQL's log",
 }
 _STAYING: Mapping[StayingCause, str] = {
-    "newest": "no later backup has all the files that the database refers to",
+    "newest": "the database may refer to files that are newer than its last backup",
     "not-saved": "it has no backup from that time",
     "unchanged": "it was not replaced",
     "unused": "the restored services do not use it",
