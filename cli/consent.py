@@ -113,7 +113,9 @@ def _has_terminal() -> bool:
 
 
 def _ask(risks: Sequence[Reason]) -> None:
-    confirm_loss([risk.text for risk in risks], force=False)
+    from pyswarm.status.wording import text_before_change
+
+    confirm_loss([text_before_change(risk) for risk in risks], force=False)
 
 
 def _warn(risks: Sequence[Reason]) -> None:

@@ -12,6 +12,7 @@ from pyswarm.client import Client
 from pyswarm.errors import PyswarmError, Unconfirmed
 from pyswarm.objects import Reason
 from pyswarm.status.risks import is_refusing, risk_id, risk_name
+from pyswarm.status.wording import text_before_change
 from pyswarm.transport.consent import Consent
 
 
@@ -25,7 +26,12 @@ class Question(Unconfirmed):
 
 def describe_risks(risks: Sequence[Reason]) -> list[dict[str, object]]:
     return [
-        {"id": risk_id(risk), "name": risk_name(risk.code), "text": risk.text, "refuses": is_refusing(risk)}
+        {
+            "id": risk_id(risk),
+            "name": risk_name(risk.code),
+            "text": text_before_change(risk),
+            "refuses": is_refusing(risk),
+        }
         for risk in risks
     ]
 

@@ -20,7 +20,7 @@ from manager.mounts.volume_affinity import Homes, is_unbound
 from manager.scheduler.filters import node_reason
 from manager.tasks.records import blank_task
 from manager.volumes import copies as volume_copies
-from pyswarm.identity.stack_names import has_stack_label, stack_of
+from pyswarm.identity.stack_names import has_stack_label, stack_filter, stack_of
 from pyswarm.identity.workloads import HAS_REVISIONS, keeps_anonymous_volumes, recorded_stack
 from pyswarm.objects import MountContent, Reason, Service, Task, TaskState, Volume, VolumeUse, volume_name
 from pyswarm.objects.anonymous_volumes import clean_path, is_anonymous, mounts_of, renewal_count
@@ -186,7 +186,8 @@ def _judge(
     )
     move_to = next((id for _, id in homes if volume.node_id not in ("", id)), None)
     conflict = _find_conflict(view, volume, heir, use) if heir and target else ""
-    target = "" if conflict else target
+    target = "" if conflict == "version" else target
+    can_copy_first = heir is not None and _can_copy_first(view, volume, target, heir, use)
     notice = reason(
         Code.DATA_LEFT_IN_VOLUME,
         service=use.service,
@@ -195,6 +196,7 @@ def _judge(
         node=volume.node_id and view.hostname(volume.node_id),
         heir=heir.spec.name if heir else "",
         target=target and shlex.quote(target),
+        target_label=stack_filter(use.stack)[1] if can_copy_first else "",
         returned="yes" if _has_earlier_data(view, target, use) else "",
         conflict=conflict,
         writers=volume_copies.mention_writers(view, volume),
@@ -208,12 +210,24 @@ def _contents_in(view: View, service: Service, volume: Volume) -> list[MountCont
 
 
 def _find_conflict(view: View, source: Volume, heir: Service, use: VolumeUse) -> str:
-    """Return why a copy of the left data would do harm, or "": it would replace a database, or be unreadable."""
-    contents = find_contents(view, heir.spec)
-    if any(content.target == use.path for content in server_contents(contents)):
-        return "database"
+    """Return what speaks against a copy of the left data, or "": it would be unreadable, or replace a database."""
     copied = MountContent(target=use.path, has_content=True, database=database_in(source, use.subpath))
-    return "version" if find_unreadable(heir.spec, [copied]) else ""
+    if find_unreadable(heir.spec, [copied]):
+        return "version"
+    contents = server_contents(find_contents(view, heir.spec))
+    return "database" if any(content.target == use.path for content in contents) else ""
+
+
+def _can_copy_first(view: View, source: Volume, name: str, heir: Service, use: VolumeUse) -> bool:
+    """Return whether a user can remove the service, create the volume `name` and fill it before the change.
+
+    Until a service mounts it, a copy cannot know of a subpath, or of volumes for each replica."""
+    target = view.by_name(Volume, name)
+    if target is None or target.owner or source.owner or not use.stack or stack_of(target) != use.stack:
+        return False
+    is_whole = use.subpath == volume_copies.mounted_part(view, name) == "/"
+    is_only_writer = volume_copies.writing_services(view, target) == [heir.spec.name]
+    return is_whole and is_only_writer and not heir.spec.volumes_per_slot
 
 
 def _has_earlier_data(view: View, target: str, use: VolumeUse) -> bool:

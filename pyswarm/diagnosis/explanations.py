@@ -84,9 +84,10 @@ from pyswarm.rules.volumes.volume_state import (
     on_its_way,
 )
 from pyswarm.rules.volumes.volume_writers import shared_database
+from pyswarm.specs import Dependency
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import is_among, reason, task_error, task_waiting, update_state
-from pyswarm.status.wording import advice, plain_text
+from pyswarm.status.wording import advice, plain_text, point_to_dependency
 
 RECENT = 3600.0
 """Seconds for which past failures of a healthy service are still mentioned."""
@@ -180,6 +181,25 @@ def service(found: Service, cluster: Snapshot) -> Answer:
     return judged(found, tasks, health.progress_of(found, tasks, cluster.now, cluster.known), cluster)
 
 
+def advise(service: Service, cluster: Snapshot, *reasons: Reason | None) -> str:
+    """Return the advice for these reasons of a service, in view of the services that it needs."""
+    down = (entry.service for entry in service.spec.depends_on if _is_down(entry, cluster))
+    return advice(*reasons, name=service.spec.name, down_dependency=next(down, ""))
+
+
+def _is_down(entry: Dependency, cluster: Snapshot) -> bool:
+    """Return whether a service that should run is known not to. A snapshot may lack its tasks."""
+    needed = cluster.known.service_named(entry.service)
+    if needed is None or is_job(needed) or entry.condition == "service_completed_successfully":
+        return False
+    tasks = [task for task in cluster.tasks if task.service_id == needed.id]
+    is_up = any(
+        running(task) and wanted(task) and not lost(cluster.known.node(task.node_id)) for task in tasks
+    )
+    is_scaled_to_0 = needed.spec.mode.kind == "replicated" and not needed.replicas
+    return entry.required and not is_up and (bool(tasks) or is_scaled_to_0)
+
+
 def _recent_crashes(tasks: Sequence[Task], now: float) -> int:
     """Return the crashes in a row before a task that has not yet run for long enough to end the loop; 0 for no loop."""
     for task in filter(wanted, tasks):
@@ -200,10 +220,10 @@ def last_failed(tasks: Sequence[Task]) -> Task | None:
     return max(current, key=lambda task: task.status.timestamp, default=None)
 
 
-def _with_crash_loop(answer: Answer, found: Service, tasks: Sequence[Task], now: float) -> Answer:
+def _with_crash_loop(answer: Answer, found: Service, tasks: Sequence[Task], cluster: Snapshot) -> Answer:
     """Keep a crash loop in the diagnosis while the latest task starts or runs, until it has been stable."""
     is_idle = is_job(found) or found.spec.stopped or found.pending_delete
-    crashes, last = _recent_crashes(tasks, now), last_failed(tasks)
+    crashes, last = _recent_crashes(tasks, cluster.now), last_failed(tasks)
     if is_idle or not crashes or last is None or not (answer.well or answer.health.level == "converging"):
         return answer
     answer = replace(answer, crash_loop=CrashLoop(crashes, last))
@@ -212,7 +232,7 @@ def _with_crash_loop(answer: Answer, found: Service, tasks: Sequence[Task], now:
     return replace(
         answer,
         said=(f"Restarting: it runs now, after {crashes} failures in a row.", *answer.said[1:]),
-        todo=tuple(filter(None, (advice(end_reason(last), name=answer.about),))),
+        todo=tuple(filter(None, (advise(found, cluster, end_reason(last)),))),
         log_of=last.id if last.status.container_id else "",
     )
 
@@ -242,7 +262,7 @@ def judged(found: Service, tasks: Sequence[Task], progress: Progress, cluster: S
     """Return the diagnosis of a service, given its tasks and its progress (from `health.progress_of`). A caller that
     does not have those yet uses this module's function `service` instead."""
     answer = _with_full_disks(_judge_tasks(found, tasks, progress, cluster), cluster)
-    return _with_crash_loop(_with_cut_off_tasks(answer, tasks, cluster), found, tasks, cluster.now)
+    return _with_crash_loop(_with_cut_off_tasks(answer, tasks, cluster), found, tasks, cluster)
 
 
 def _with_full_disks(answer: Answer, cluster: Snapshot) -> Answer:
@@ -346,7 +366,8 @@ def _judge_tasks(found: Service, tasks: Sequence[Task], progress: Progress, clus
             health=replace(state, reasons=(reason(Code.UPDATE_STILL_PAUSED),)),
             explained=(*explained, *notices),
         )
-    remedies = tuple(filter(None, _suggest_remedies(found, tasks, last, progress, state, cluster)))
+    suggested = _suggest_remedies(found, tasks, last, progress, state, cluster)
+    remedies = tuple(dict.fromkeys(filter(None, suggested)))
     return Answer(
         about=name,
         well=False,
@@ -436,16 +457,15 @@ def _suggest_remedies(
     state: Health,
     cluster: Snapshot,
 ) -> Iterable[str | None]:
-    name = service.spec.name
     volumes = _volumes_of(service, tasks, cluster)
     yield from dict.fromkeys(held_back_failover(volume, cluster) for volume in volumes)
     if any(_time_until_failover(volume, cluster) for volume in volumes):
         yield "Wait for the automatic failover to a copy, or bring the node back before it starts."
-    restores = [_restore_advice(volume, cluster) for volume in volumes]
     volume_wait = _wait_with_group(state, cluster)
     if state.level == "converging" and not any(_is_held_back(task, cluster.now) for task in tasks):
-        yield advice(volume_wait, *state.reasons, _canary(service), name=name)
-        yield from restores
+        remedy = advise(service, cluster, volume_wait, *state.reasons, _canary(service))
+        yield remedy
+        yield from _other_restores(volumes, cluster, remedy)
         yield _point_to_dependency(health.update_wait(service))
         return  # nothing has gone wrong, so neither an earlier task's failure nor a rollback is relevant
     reasons = (volume_wait, *state.reasons, _canary(service), task_error(failed.status) if failed else None)
@@ -454,13 +474,16 @@ def _suggest_remedies(
         reasons = [why for why in reasons if why and not any(map(why.find, unfinished))]
     held_back = (obstacle for task in tasks for obstacle in obstacles(task, cluster.now))
     image_lost = failed is not None and _lacks_built_image(failed, service)
-    yield _REBUILD if image_lost else advice(*reasons, name=name) or advice(*held_back, name=name)
+    remedy = (
+        _REBUILD if image_lost else advise(service, cluster, *reasons) or advise(service, cluster, *held_back)
+    )
+    yield remedy
     yield _point_to_dependency(state.find(Code.DEPENDENCY_UNMET))
     if state.find(Code.WAITING_FOR_DISK):
         return  # the data is intact, so neither a restore nor a rollback is called for
     if state.find(Code.WAITING_FOR_CLUSTER_RESTORE):
         return  # the cluster's restore brings the data back
-    yield from restores
+    yield from _other_restores(volumes, cluster, remedy)
     stack = recorded_stack(service.spec)
     if any(newest.stack == stack and newest.automatic and newest.restores for newest in cluster.revisions):
         return  # the previous version already runs
@@ -469,9 +492,14 @@ def _suggest_remedies(
         yield f"To return to the previous version, run `{rollback_command(service)}`."
 
 
+def _other_restores(volumes: Iterable[Volume], cluster: Snapshot, remedy: str) -> list[str]:
+    """Return the advice to restore these volumes, except for the commands that `remedy` gives."""
+    return [_restore_advice(volume, cluster) for volume in volumes if _restore_command(volume) not in remedy]
+
+
 def _point_to_dependency(wait: Reason | None) -> str | None:
     unmet = wait and wait.find(Code.DEPENDENCY_UNMET)
-    return unmet and f"Check {unmet.argument('service')} first: `pyswarm why {unmet.argument('service')}`."
+    return unmet and point_to_dependency(unmet.argument("service"))
 
 
 def _wait_with_group(state: Health, cluster: Snapshot) -> Reason | None:
@@ -482,8 +510,9 @@ def _wait_with_group(state: Health, cluster: Snapshot) -> Reason | None:
     if awaited is None:
         return wait
     group = group_messages.members(awaited, cluster.volumes)
-    facts = {"backed_up": next((display_name(member) for member in group if member.backups.at), "")}
-    facts["logged_stack"] = max(map(find_logged_stack, group))
+    facts = {"logged_stack": max(map(find_logged_stack, group))}
+    if saved := next((member for member in group if member.backups.at), None):
+        facts |= {"backed_up": display_name(saved), "backup_age": _describe_backup_age(saved, cluster)}
     if len(group) > 1:
         facts["members"] = ", ".join(map(display_name, group))
         facts["uncopied"] = ", ".join(
@@ -629,11 +658,13 @@ def task(found: Task, cluster: Snapshot) -> Answer:
         why, state = port_wait, Health("converging", (port_wait,), status.started_at)
     text = f"{status.state.name.capitalize()}{f' on {host}' if found.node_id else ''}"
     text += f", for {_duration(cluster.now - (state.since or status.timestamp))}"
+    owner = cluster.known.services.get(found.service_id)
+    remedy = advise(owner, cluster, why) if owner else advice(why, name=found.service_name)
     return Answer(
         about=name,
         well=state.healthy,
         said=(f"{text}: {plain_text(why)}." if why else f"{text}.",),
-        todo=tuple(filter(None, (advice(why, name=found.service_name),))),
+        todo=(remedy,) if remedy else (),
         log_of=found.id if not state.healthy and status.container_id else "",
         health=state,
     )
@@ -1091,9 +1122,17 @@ def _failover_caveats(group: Sequence[Volume], cluster: Snapshot) -> Iterable[st
 def _restore_advice(found: Volume, cluster: Snapshot) -> str:
     if not (found.node_id and found.backups.at and lost(cluster.known.node(found.node_id))):
         return ""
-    if stack := find_logged_stack(found):
-        return f"`pyswarm stack restore {stack}` restores its backup and its log on another node."
-    age = cluster.ago(found.backups.at) + (
-        "" if has_current_backup(found) else ", before its data was replaced"
-    )
-    return f"`pyswarm volume restore --node NODE {found.spec.name}` restores its backup from {age}."
+    if find_logged_stack(found):
+        return f"{_restore_command(found)} restores its backup and its log on another node."
+    return f"{_restore_command(found)} restores its backup{_describe_backup_age(found, cluster)}."
+
+
+def _restore_command(volume: Volume) -> str:
+    if stack := find_logged_stack(volume):
+        return f"`pyswarm stack restore {stack}`"
+    return f"`pyswarm volume restore --node NODE {volume.spec.name}`"
+
+
+def _describe_backup_age(volume: Volume, cluster: Snapshot) -> str:
+    age = f" from {cluster.ago(volume.backups.at)}"
+    return age if has_current_backup(volume) else f"{age}, before its data was replaced"

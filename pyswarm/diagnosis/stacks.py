@@ -426,9 +426,9 @@ def judge_service(service: Service, tasks: Sequence[Task], cluster: Snapshot) ->
     level, state = _service_state(service, progress, answer, up, desired)
     problem = _service_problem(answer, level, tasks) if level in ("warning", "unhealthy") else None
     if answer.crash_loop and desired and (problem is None or (answer.well and not answer.lapse)):
-        level, state, problem = "warning", State.RESTARTING, _crash_loop(spec.name, answer.crash_loop)
+        level, state, problem = "warning", State.RESTARTING, _crash_loop(service, answer.crash_loop, cluster)
     if problem is None and desired:
-        problem = _obstacle(spec.name, tasks, cluster.now) or _overdue_start(service, tasks, cluster.now)
+        problem = _obstacle(service, tasks, cluster) or _overdue_start(service, tasks, cluster.now)
         if problem:
             level, state = problem.level, State.NOT_READY
     return ServiceVerdict(
@@ -540,27 +540,27 @@ def _service_problem(answer: Answer, level: Level, tasks: Sequence[Task]) -> Pro
     )
 
 
-def _crash_loop(name: str, loop: CrashLoop) -> Problem:
+def _crash_loop(service: Service, loop: CrashLoop, cluster: Snapshot) -> Problem:
     crashes, last = loop.crashes, loop.last
     return Problem(
-        about=name,
+        about=service.spec.name,
         level="warning",
         cause=f"restarted after {crashes} failures in a row: {cause_text(end_reason(last))}",
-        remedy=advice(end_reason(last), name=name),
+        remedy=explanations.advise(service, cluster, end_reason(last)),
         log_of=last.id if last.status.container_id else "",
     )
 
 
-def _obstacle(name: str, tasks: Sequence[Task], now: float) -> Problem | None:
+def _obstacle(service: Service, tasks: Sequence[Task], cluster: Snapshot) -> Problem | None:
     """Return what holds back a task that has not failed, such as its health check, as a waiting deploy reports it."""
     for task in filter(wanted, tasks):
-        for root in filter(None, map(root_cause, obstacles(task, now))):
-            cause = Cause(name, root)
+        for root in filter(None, map(root_cause, obstacles(task, cluster.now))):
+            cause = Cause(service.spec.name, root)
             return Problem(
-                about=name,
+                about=service.spec.name,
                 level="warning",
                 cause=": ".join(filter(None, (cause.symptom, cause.detail))),
-                remedy=cause.remedy,
+                remedy=explanations.advise(service, cluster, root),
                 log_of=task.id if task.status.container_id else "",
             )
     return None

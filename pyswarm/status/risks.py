@@ -13,8 +13,9 @@ from pyswarm.api import ALL_RISKS
 from pyswarm.errors import Unconfirmed
 from pyswarm.objects import Reason
 from pyswarm.status.codes import Code
-from pyswarm.status.phrases import join, phrase
+from pyswarm.status.phrases import Phrase, join, phrase, refer
 from pyswarm.status.reasons import quote, worded_reason
+from pyswarm.status.wording import text_before_change
 
 
 class RiskCode(StrEnum):
@@ -211,7 +212,7 @@ def require_accepted(risks: Iterable[Reason], accepted: Collection[str]) -> None
     if refused := [risk for risk in risks if is_refusing(risk) and not _is_accepted(risk, accepted)]:
         cause = "these risks" if len(refused) > 1 else "this risk"
         lines = (
-            phrase("{}: {}{}", risk_name(risk.code), quote(risk), _describe_safe_way(risk))
+            phrase("{}: {}{}", risk_name(risk.code), describe_risk(risk), _describe_safe_way(risk))
             for risk in refused
         )
         raise Unconfirmed(
@@ -219,20 +220,19 @@ def require_accepted(risks: Iterable[Reason], accepted: Collection[str]) -> None
         )
 
 
+def describe_risk(risk: Reason) -> Phrase:
+    """Return the text for a refusal or a question, whose advice works before the change."""
+    quoted, text = quote(risk), text_before_change(risk)
+    if text == risk.text:
+        return quoted
+    return refer(text, (reference for part in quoted.parts for reference in part.references))
+
+
 def _describe_safe_way(risk: Reason) -> str:
     """Return what to do instead, for the risks whose text is also shown after the change, and so cannot say that."""
-    match risk.code:
-        case Code.DATA_LEFT_IN_VOLUME:
-            return (
-                ".\nThat is the state after the change. To avoid it, keep the mount: in a Compose file, a volume with "
-                f"a new key keeps its data with `name: {risk.argument('volume')}`"
-            )
-        case Code.DATA_LEFT_ON_NODE | Code.DATA_LEFT_IN_TRASH:
-            return ".\nThat is the state after the change. To avoid it, keep the mount"
-        case RiskCode.NODE_HAS_DATA | RiskCode.NODE_HAS_IMAGES:
-            return ". To keep it, bring the node back, and move it from there first"
-        case _:
-            return ""
+    if risk.code in (RiskCode.NODE_HAS_DATA, RiskCode.NODE_HAS_IMAGES):
+        return ". To keep it, bring the node back, and move it from there first"
+    return ""
 
 
 def _is_accepted(risk: Reason, accepted: Collection[str]) -> bool:

@@ -40,7 +40,7 @@ OWN_ARGUMENTS: Mapping[str, str] = {
     Code.CONSTRAINT_INVALID: "constraint detail label",
     Code.CONSTRAINT_UNMET: "constraint label",
     Code.DATA_LEFT_IN_TRASH: "path service",
-    Code.DATA_LEFT_IN_VOLUME: "heir path service target volume",
+    Code.DATA_LEFT_IN_VOLUME: "heir path service target target_label volume",
     Code.DATA_LEFT_ON_NODE: "path service source",
     Code.DATABASE_SHARED: "volume",
     Code.DATABASE_UNREADABLE: "directory path remedy",
@@ -122,7 +122,7 @@ OWN_ARGUMENTS: Mapping[str, str] = {
     Code.WAITING_FOR_VOLUME_CHECK: "volume",
     Code.WAITING_FOR_VOLUME_COPY: "volume volume_alias",
     Code.WAITING_FOR_VOLUME_MOVE: "volume volume_alias",
-    Code.WAITING_FOR_VOLUME_NODE: "backed_up logged_stack members uncopied volume volume_alias",
+    Code.WAITING_FOR_VOLUME_NODE: "backed_up backup_age logged_stack members uncopied volume volume_alias",
     Code.WAITING_FOR_VOLUME_REMOVAL: "volume",
     Code.WAITING_FOR_VOLUME_RESTORE: "volume volume_alias",
 }

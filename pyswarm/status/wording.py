@@ -87,20 +87,75 @@ def _other_data(problem: str) -> Template:
     ).format_map(fields)
 
 
-def _data_left_in_volume(fields: Fields) -> str:
-    same_service = fields["heir"] == fields["service"]
+_LEFT_ON_NODE = "service {service} no longer has its data at {path}: it stays in {source} on {node}"
+_LEFT_IN_TRASH = (
+    "service {service} no longer has its anonymous volume at {path}: any data goes to the trash of {node}"
+)
+_RESTORE_TRASH = "`pyswarm volume trash --restore ID` turns it into a volume"
+
+
+def _left_in_volume(fields: Fields) -> str:
+    """Return the template that says where the data is, without advice."""
     text = (
         "service {service} no longer has its data at {path}: it stays in volume {volume}"
-        if same_service
+        if fields["heir"] == fields["service"]
         else "the data that the removed service {service} had at {path} stays in volume {volume}"
     )
-    text += " on {node}. " if fields["node"] else ". "
+    text += " on {node}" if fields["node"] else ""
     if fields["conflict"] == "database":
-        text += "{heir} has another database there now. "
+        text += ". {heir} has another database there now"
     elif fields["conflict"] == "version":
-        text += "The new server could not open a copy of it. "
+        text += ". The new server could not open a copy of it"
+    return text
+
+
+def _before_leaving_volume(fields: Fields) -> str:
+    text = _left_in_volume(fields) + ".\nTo avoid that, keep the "
+    text += "mount" if fields["heir"] == fields["service"] else "service's name and its mount"
+    if ":" not in fields["volume"]:  # SERVICE:PATH is an anonymous volume, which no file can name
+        text += ". In a Compose file, a volume with a new key keeps its data with `name: {volume}`"
+    if fields["conflict"] == "version":
+        text += ".\n`pyswarm database upgrade` changes a database's version"
+    elif fields["target_label"] and not (fields["returned"] or fields["conflict"]):
+        text += (
+            ".\nTo copy the data to {target} instead, run `pyswarm service rm {service}`, "
+            "`pyswarm volume create --label {target_label} {target}` and "
+            "`pyswarm volume copy {volume} {target}`. Then deploy, which brings the service back"
+        )
+    elif fields["target"]:
+        text += (
+            ".\nOr accept the risk, and let {heir} start without this data. "
+            "After that, `pyswarm volume copy {volume} {target}` replaces any data in {target} with it"
+        )
+    return text.format_map(fields)
+
+
+_BEFORE_CHANGE: Mapping[str, Template] = {
+    Code.DATA_LEFT_IN_VOLUME: _before_leaving_volume,
+    Code.DATA_LEFT_ON_NODE: _LEFT_ON_NODE + ".\nTo avoid that, keep the mount. "
+    "Or stop the service, copy the files to their new place, and then accept the risk",
+    Code.DATA_LEFT_IN_TRASH: f"{_LEFT_IN_TRASH}.\nTo avoid that, keep the mount. "
+    f"Or accept the risk: after the change, {_RESTORE_TRASH}",
+}
+"""For the risks that remain as notices. A notice's advice works only once the change is made."""
+
+
+def text_before_change(risk: Reason) -> str:
+    """Return a risk's text for a user who has yet to accept it."""
+    template = _BEFORE_CHANGE.get(risk.code)
+    return risk.text if template is None else _render(template, Fields(risk))
+
+
+def _data_left_in_volume(fields: Fields) -> str:
+    same_service = fields["heir"] == fields["service"]
+    text = _left_in_volume(fields) + ". "
     if fields["returned"]:
         text += "{heir} has the earlier data of {target}. To replace that, run `pyswarm volume copy {volume} {target}`"
+    elif fields["target"] and fields["conflict"] == "database":
+        text += (
+            "To bring the data back, run `pyswarm volume copy {volume} {target}`. "
+            "The database that it replaces becomes a kept volume"
+        )
     elif fields["target"]:
         text += "To bring it over" if same_service else "If {heir} needs it"
         text += ", run `pyswarm volume copy {volume} {target}`, which replaces any data in {target}"
@@ -421,14 +476,8 @@ TEXT: dict[str, Template] = {
         "volume {volume} failed over and went back to {moment}, without its newer data"
     ),
     Code.DATA_LEFT_IN_VOLUME: _data_left_in_volume,
-    Code.DATA_LEFT_ON_NODE: (
-        "service {service} no longer has its data at {path}: it stays in {source} on {node}. "
-        "Copy it from there, or mount that path again"
-    ),
-    Code.DATA_LEFT_IN_TRASH: (
-        "service {service} no longer has its anonymous volume at {path}: any data goes to the trash of {node}. "
-        "`pyswarm volume trash --restore ID` turns it into a volume"
-    ),
+    Code.DATA_LEFT_ON_NODE: f"{_LEFT_ON_NODE}. Copy it from there, or mount that path again",
+    Code.DATA_LEFT_IN_TRASH: f"{_LEFT_IN_TRASH}. {_RESTORE_TRASH}",
     Code.ROLLBACK_COMPLETED: "rollback completed",  # Docker
     Code.ROLLBACK_PAUSED: "rollback paused due to {cause}",  # Docker
     Code.UPDATE_STILL_PAUSED: "it runs now, but an earlier failure has paused its update",
@@ -620,7 +669,7 @@ def _start_elsewhere(fields: Fields) -> str:
             "If NODE has no copy, the volume starts empty."
         )
     if fields["backed_up"] and (fields["uncopied"] or not fields["copy"]):
-        restore = "`pyswarm volume restore --node NODE {backed_up}` restores its backup"
+        restore = "`pyswarm volume restore --node NODE {backed_up}` restores its backup{backup_age}"
         if fields["logged_stack"]:
             restore = "`pyswarm stack restore {logged_stack}` restores its backup and its log"
         text = f"{restore}. Otherwise, {text}"
@@ -790,9 +839,13 @@ def _expiry_advice(fields: Fields) -> str:
     return "" if fields["cause"] else "If the certificate is your own, deploy a newer one."
 
 
+def point_to_dependency(name: str) -> str:
+    return f"Check {name} first: `pyswarm why {name}`."
+
+
 def _requests_advice(fields: Fields) -> str:
     if fields["dependency"]:
-        return "Check {dependency} first: `pyswarm why {dependency}`.".format_map(fields)
+        return point_to_dependency(fields["dependency"])
     return (
         "Look for the error in `pyswarm logs {name}`, and check the services that it needs. If it hangs, run "
         "`pyswarm service update --force {name}`."
@@ -984,17 +1037,20 @@ def plain_text(reason: Reason) -> str:
     return _DIGEST.sub("", words)
 
 
-def advice(*reasons: Reason | None, name: str = "") -> str:
+def advice(*reasons: Reason | None, name: str = "", down_dependency: str = "") -> str:
     """Return advice on how to resolve the problem that `reasons` describe for the service `name`, or "" if there is
     none.
 
-    If several of the reasons or their causes have advice, the one listed first in `ADVICE` is used.
+    If several of the reasons or their causes have advice, the one listed first in `ADVICE` is used. A health check
+    is not blamed while the service has a `down_dependency`.
     """
     by_code: dict[str, Reason] = {}
     for reason in filter(None, reasons):
         for each in reason.walk():
             by_code.setdefault(each.code, each)
     best = next((code for code in ADVICE if code in by_code), None)
+    if down_dependency and best in (Code.UNHEALTHY, Code.HEALTH_CHECK_TIMES_OUT):
+        return point_to_dependency(down_dependency)
     remedy = "" if best is None else _render(ADVICE[best], Fields(by_code[best], name=name))
     # The scheduler does not check the constraints of unavailable nodes, so one of them may match.
     if best == Code.CONSTRAINT_UNMET and by_code.keys() & _NODE_LOST:

@@ -42,7 +42,7 @@ _LAPSE_TITLES = {
 
 def service_alarms(view: View, cluster: Snapshot) -> Iterator[Alarm]:
     verdicts = {
-        service.spec.name: judge_service(service, view.tasks_of_service(service.id), cluster)
+        service.spec.name: _judge(view, service, cluster)
         for service in view.services()
         if not is_switched_off(service)
     }
@@ -52,6 +52,14 @@ def service_alarms(view: View, cluster: Snapshot) -> Iterator[Alarm]:
             yield _alarm_for(view, verdict, verdict.problem, verdicts, cluster)
         elif not verdict.answer.well or _in_crash_loop(verdict, cluster.now):
             yield outage_of(verdict.service.id)  # it has yet to prove that it works
+
+
+def _judge(view: View, service: Service, cluster: Snapshot) -> ServiceVerdict:
+    """The snapshot has no tasks, so add those that show whether the service's dependencies run."""
+    needed = filter(None, (view.service_named(entry.service) for entry in service.spec.depends_on))
+    if tasks := [task for dependency in needed for task in view.tasks_of_service(dependency.id)]:
+        cluster = replace(cluster, tasks=tasks)
+    return judge_service(service, view.tasks_of_service(service.id), cluster)
 
 
 def outage_of(service_id: str) -> Alarm:

@@ -19,9 +19,7 @@ _MAY_STILL_WORK = re.compile(r"may still|may overlap|still be (running|working|w
 _LEAVES_DATA = re.compile(
     r"stays (in|on)|is kept in|starts? empty|with an empty|without its earlier|lacks newer"
 )
-_STAYS = re.compile(
-    r"stays in volume (\S+)(?: on \w+)?\. (?:\w+ has another [\w ]+\. )?To use it again, put the \w+ back"
-)
+_STAYS = re.compile(r"stays in volume (\S+)(?: on \w+)?\. (?:[\w ]+\. )?To use it again, put the \w+ back")
 _REPLACES_DATA = re.compile(
     r"^volume (restore|copy|update)|--renew-anon-volumes|^stack (restore|rollback --with-data|rm --volumes)"
 )

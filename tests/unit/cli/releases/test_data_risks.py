@@ -308,10 +308,13 @@ def test_status_explains_a_database_that_is_down(swarm, project, is_new):
         assert UNREADABLE in answer and "`pyswarm database upgrade shop_db`" in answer
 
 
-def test_no_copy_is_advised_that_is_unreadable_or_replaces_a_database(swarm, project):
+def test_a_copy_is_advised_unless_it_is_unreadable(swarm, project):
     deploy_postgres(swarm, project)
     write_shop(project, db=postgres(16, f"new:{DATA}"))
-    assert "volume copy" in run(swarm, "stack deploy", DECLINED)
+    question = run(swarm, "stack deploy", DECLINED)
+    assert (
+        question.index("`name: shop_data`") < question.index("volume create") < question.index("volume copy")
+    )
     write_shop(project, db=postgres(17, f"new:{DATA}"))
     question = run(swarm, "stack deploy", DECLINED)
     assert "database upgrade" in question and "volume copy" not in question
@@ -320,7 +323,7 @@ def test_no_copy_is_advised_that_is_unreadable_or_replaces_a_database(swarm, pro
     report_content(swarm, "shop_db", DATA, POSTGRES_16)
     for command in ("status shop", "why shop_db"):
         answer = run(swarm, command)
-        assert "stays in volume shop_data" in answer and "volume copy" not in answer
+        assert "has another database" in answer and "`pyswarm volume copy shop_data shop_new`" in answer
 
 
 @pytest.mark.parametrize(

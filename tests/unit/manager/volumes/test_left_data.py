@@ -31,6 +31,7 @@ from pyswarm.rules.volumes import left_data
 from pyswarm.rules.volumes.data_loss import removal_warnings
 from pyswarm.specs import STACK_LABEL, Mount, ServiceSpec, UpdateConfig, VolumeSpec, with_container
 from pyswarm.status.codes import Code
+from pyswarm.status.risks import describe_risk
 from tests.golden.stage import Stage
 
 SHOP = {STACK_LABEL: "shop"}
@@ -105,6 +106,23 @@ def test_the_command_in_the_notice_brings_the_data_over(before, after, source, t
     shop.new_leader()
     assert (shop.mounted, shop.notices) == ([filled.spec.name], [])
     assert not any(volume.move or volume.trouble for volume in shop.view.volumes())
+
+
+@pytest.mark.parametrize(
+    ("before", "after", "copies_first"),
+    [
+        (service(OLD), service(NEW), True),
+        (service(OLD), service(NEW, name="sql"), True),
+        (service(OLD), service(replace(NEW, volume_subpath="content")), False),
+        (service(OLD), service(OLD, volumes_per_slot=True), False),
+        (service(ANONYMOUS), service(ANONYMOUS, name="sql"), False),
+    ],
+)
+def test_a_refusal_says_whether_the_copy_comes_before_or_after_the_change(before, after, copies_first):
+    (risk,) = Shop(before).deploy(after)
+    text = describe_risk(risk)
+    assert ("`pyswarm service rm db`" in text) == copies_first
+    assert ("After that, `pyswarm volume copy" in text) != copies_first
 
 
 @pytest.mark.parametrize("mounts", [[], [replace(OLD, target="/other")], [replace(OLD, volume_subpath="v2")]])

@@ -9,6 +9,7 @@ import pytest
 
 from pyswarm.diagnosis import explanations
 from pyswarm.diagnosis.explanations import Answer, Snapshot
+from pyswarm.diagnosis.stacks import summarize_service
 from pyswarm.objects import (
     Finding,
     LogState,
@@ -32,6 +33,7 @@ from pyswarm.specs import (
     STACK_LABEL,
     BackupSpec,
     ContainerSpec,
+    Dependency,
     Mount,
     RestartPolicy,
     ServiceMode,
@@ -278,3 +280,44 @@ def test_a_service_that_runs_between_crashes_is_listed_as_restarting() -> None:
     (found,) = explanations.everything(crashing)
     assert found.said[0] == "Restarting: it runs now, after 3 failures in a row." and "boom" in found.said[1]
     assert explanations.everything(replace(crashing, now=300.0))[0].about == "cluster"
+
+
+DEAD = replace(NODES["n1"], status=NodeStatus(state=NodeState.DOWN, since=130.0))
+
+
+@pytest.mark.parametrize("is_down", [True, False])
+@pytest.mark.parametrize(
+    "successor",
+    [task(1, TaskState.READY, not_before=170.0), task(1, TaskState.STARTING, node="n2", backoff=3)],
+)
+def test_a_health_check_is_not_blamed_while_a_dependency_is_down(successor: Task, is_down: bool) -> None:
+    web = replace(ONE, spec=replace(ONE.spec, depends_on=(Dependency(service="db"),)))
+    db = replace(ONE, id="d", spec=replace(ONE.spec, name="db"))
+    check = reason(Code.UNHEALTHY, exit_code=1, output="HTTP 500")
+    failed = task(1, FAILED, TaskState.SHUTDOWN, age=10, node="n2", timestamp=150.0, err="x", reason=check)
+    tasks = [failed, successor, replace(task(1, RUNNING, node="n1"), service_id="d")]
+    nodes = {**NODES, "n1": DEAD} if is_down else NODES
+    snapshot = Snapshot(known=Known(nodes, {"s": web, "d": db}), tasks=tasks, now=160.0)
+    status = summarize_service(web, snapshot).problem.remedy
+    why = " ".join(explanations.service(web, snapshot).todo)
+    assert status.startswith("Check db first" if is_down else "Correct the health check")
+    assert not (is_down and "health check" in why)
+
+
+@pytest.mark.parametrize(
+    ("log", "restore"),
+    [
+        (LogState(history="h"), "stack restore shop`"),
+        (LogState(), "data` restores its backup from 50 seconds"),
+    ],
+)
+def test_a_restore_is_advised_once(log: LogState, restore: str) -> None:
+    container = ContainerSpec(mounts=(Mount(source="data", target="/data"),))
+    db = replace(ONE, spec=replace(ONE.spec, task=TaskSpec(container=container)))
+    spec = VolumeSpec(name="data", labels={STACK_LABEL: "shop"})
+    data = Volume(id="v", spec=spec, node_id="n1", backups=VolumeBackups(at=110.0), log=log)
+    wait = reason(Code.WAITING_FOR_VOLUME_NODE, reason(Code.NODE_DOWN), volume="data", node="n1")
+    pending = task(1, TaskState.PENDING, of=db, err=wait.text, reason=wait)
+    todo = " ".join(explanations.service(db, replace(cluster([pending], db, n1=DEAD), volumes=[data])).todo)
+    assert todo.startswith("Bring n1 back") and restore in todo
+    assert todo.count("restores its backup") == 1
