@@ -21,7 +21,7 @@ def install_command() -> str:
     """
     found = metadata.distribution("pyswarm")
     checkout = Path(__file__).parents[2]
-    if (checkout / "packaging").is_dir():
+    if (checkout / "packaging/deb.sh").is_file():  # site-packages has a `packaging` too: the library
         return install_hint(found.version, sys.prefix, {"url": checkout.as_uri()})
     return install_hint(found.version, sys.prefix, packing.origin())
 
@@ -35,7 +35,8 @@ def install_hint(version: str, prefix: str, origin: Mapping[str, Any]) -> str:
     url = str(origin.get("url", ""))
     if prefix == packing.PACKAGED:
         return _PACKAGE.format(version=version)
-    if not url:
+    upgraded_since = url.endswith(".whl") and f"/pyswarm-{version}-" not in url
+    if not url or upgraded_since:
         # A requirement by name would install the unrelated pyswarm from PyPI.
         return f"copy pyswarm's wheel there, and run: {_PIP.format(what=f'./pyswarm-{version}-*.whl')}"
     if not url.startswith("file:"):

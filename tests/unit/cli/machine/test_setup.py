@@ -25,6 +25,12 @@ GIT = {"url": "https://git.example.org/pyswarm", "vcs_info": {"vcs": "git", "com
             {"url": "file:///tmp/pyswarm-1.0-py3-none-any.whl"},
             "copy /tmp/pyswarm-1.0-py3-none-any.whl there",
         ),
+        ("/venv", {"url": "file:///tmp/pyswarm-0.9-py3-none-any.whl"}, "pip install ./pyswarm-1.0-*.whl &&"),
+        (
+            "/venv",
+            {"url": "https://example.org/pyswarm-0.9-py3-none-any.whl"},
+            "pip install ./pyswarm-1.0-*.whl &&",
+        ),
         (
             "/venv",
             {"url": "file:///src/pyswarm", "dir_info": {"editable": True}},
@@ -36,6 +42,19 @@ def test_the_install_hint_matches_this_machines_installation(
     prefix: str, origin: dict[str, object], way: str
 ) -> None:
     assert way in source.install_hint("1.0", prefix, origin)
+
+
+@pytest.mark.parametrize(
+    ("beside", "way"), [("packaging/__init__.py", "pip install git+"), ("packaging/deb.sh", "`make deb`")]
+)
+def test_the_packaging_library_does_not_make_an_installation_a_checkout(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, beside: str, way: str
+) -> None:
+    (tmp_path / "packaging").mkdir()
+    (tmp_path / beside).touch()
+    monkeypatch.setattr(source, "__file__", str(tmp_path / "cli/machine/source.py"))
+    monkeypatch.setattr(source.packing, "origin", lambda: GIT)
+    assert way in source.install_command()
 
 
 @pytest.fixture
