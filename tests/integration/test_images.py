@@ -224,6 +224,21 @@ async def test_push_and_pull(lab: Lab, images: Images, registry: LocalRegistry) 
         await other.stop(remove=True)
 
 
+async def test_layers_are_on_no_mount_that_ends_with_a_pull(images: Images) -> None:
+    """A build that has opened its base image's layers could no longer mount them."""
+    buildah, seen = images.store.library.buildah, []
+
+    def hang_up(_, writer):
+        seen.append(mounts.mounts_below(buildah.root))
+        writer.write(b"HTTP/1.1 404 Not Found\r\nContent-Length: 0\r\n\r\n")
+        writer.close()
+
+    async with await asyncio.start_server(hang_up, "127.0.0.1") as server:
+        with pytest.raises(Invalid):
+            await buildah.run("pull", "--retry=0", f"127.0.0.1:{server.sockets[0].getsockname()[1]}/none")
+    assert seen and not any(seen)
+
+
 async def test_a_failed_pull_shows_the_registrys_message(images: Images, registry: LocalRegistry) -> None:
     with pytest.raises(Invalid, match="manifest unknown"):
         await images.for_tasks.ensure(f"{registry.address}/team/none:1", "", "")

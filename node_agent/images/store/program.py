@@ -116,6 +116,8 @@ class Buildah:
     def _argv(self, command: str, arguments: Sequence[str]) -> Sequence[str]:
         program = require_program("buildah", "buildah", "pyswarm needs it to store images")
         flags = [f"--root={self.root}", f"--runroot={self.runroot}", "--storage-driver=overlay"]
+        # Otherwise each command mounts the layers' directory, and detaches it under a build that is mounting a layer.
+        flags.append("--storage-opt=overlay.skip_mount_home=true")
         policy = self._policy() if command in ("pull", "push", "from") else ()
         return [program, *flags, command, *policy, *arguments]
 
