@@ -25,6 +25,7 @@ from pyswarm.objects import Argument, Reason, Service
 from pyswarm.plumbing.clock import SystemClock
 from pyswarm.specs import with_container
 from pyswarm.status.risks import RISK_NAMES, VERDICTS, RiskCode, Verdict, risk_name
+from pyswarm.status.wording import text_before_change
 from tests.unit.cli_manager import at_terminal
 from tests.unit.leader_parts import call, part
 from tests.unit.manager.releases.git.git_stacks import compose, connect, source
@@ -41,6 +42,13 @@ NAMES = [risk_name(code) for code in REFUSING]
 FLAGS = [word for name in NAMES for word in ("--accept", name)]
 
 
+def risk_of(code):
+    return Reason(code=code, arguments=(Argument(name="volume", value=code),), text=f"<{code}>")
+
+
+QUESTIONS = [text_before_change(risk_of(code)) for code in REFUSING]
+
+
 @pytest.fixture
 def risks(monkeypatch):
     """The codes that the added row finds."""
@@ -49,10 +57,7 @@ def risks(monkeypatch):
     def find(staged):
         for before, after in staged.updated(Service):
             if before.spec.task.container.image != after.spec.task.container.image:
-                for code in codes:
-                    yield Reason(
-                        code=code, arguments=(Argument(name="volume", value=code),), text=f"<{code}>"
-                    )
+                yield from map(risk_of, codes)
 
     monkeypatch.setattr(manager_risks, "ROWS", (*manager_risks.ROWS, find))
     return codes
@@ -159,7 +164,7 @@ def test_a_terminal_asks_instead(shop, risks, monkeypatch):
     risks += REFUSING
     at_terminal(monkeypatch)
     shown = shop("stack", "deploy", input="n\n", code=130).stderr
-    assert all(f"<{code}>" in shown for code in REFUSING)
+    assert all(line in shown for question in QUESTIONS for line in question.splitlines())
     assert image(shop) == pinned(1)
     assert shop("stack", "deploy", input="y\n").stderr.count("Are you sure") == 1
     assert_accepted(shop)
@@ -200,7 +205,7 @@ async def test_the_web_ui_asks(shop, risks):
             ui = WebClient(shop, http, auth)
             await ui("POST", "/api/session", {"token": auth.token()})
             asked = (await ui("POST", "/api/compose/deploy", body, status=409))["risks"]
-            assert sorted(risk["text"] for risk in asked) == sorted(f"<{code}>" for code in REFUSING)
+            assert sorted(risk["text"] for risk in asked) == sorted(QUESTIONS)
             assert image(shop) == pinned(1)
             await ui(
                 "POST", "/api/compose/deploy?" + "&".join(f"accepted={risk['id']}" for risk in asked), body
