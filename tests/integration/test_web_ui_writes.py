@@ -95,3 +95,15 @@ def test_a_removal_names_the_size_of_the_volume_now(manager, page):
         press(page, "Remove uploads")
         expect(page.get_by_role("group", name="Removed")).to_contain_text(text)
         press(page, "Cancel")
+
+
+def test_a_button_keeps_its_action_when_another_appears_beside_it(manager, page):
+    visit(page, "/volumes")
+    press(page, "New volume")
+    page.get_by_label("Name", exact=True).fill("media")
+    press(page, "Create")
+    expect(page.get_by_role("dialog")).to_be_hidden()
+    page.get_by_role("button", name="Remove media").focus()
+    manager.note(manager.objects(lambda view: view.by_name(Volume, "media")), node_id=ATLAS.id)
+    expect(page.get_by_role("button", name="Move media to another node")).to_be_visible()
+    expect(page.get_by_role("button", name="Remove media")).to_be_focused()

@@ -21,11 +21,14 @@ export function cached(key, deps, make) {
   return { make, deps, key };
 }
 
-function flat(children, into) {
-  for (const child of children) {
-    if (Array.isArray(child)) flat(child, into);
+/** A button's default key is its place among the children, with the skipped ones counted. So the button under a user's
+ * finger or focus never turns into its neighbour when that one appears or goes. */
+function flat(children, into, place = "button") {
+  children.forEach((child, i) => {
+    if (Array.isArray(child)) flat(child, into, `${place}.${i}`);
+    else if (child?.tag === "button") into.push({ ...child, key: child.key ?? `${place}.${i}` });
     else if (child !== null && child !== undefined && child !== false && child !== true) into.push(child);
-  }
+  });
   return into;
 }
 
