@@ -90,7 +90,7 @@ def _replica_hostname(service: Service, replica: int | str, earlier: Sequence[Ta
     inherited = [task for task in earlier if task.replica_hostname or task.status.started_at]
     if inherited:
         return inherited[-1].default_hostname
-    return hashlib.sha256(f"{service.spec.name}.{replica}".encode()).hexdigest()[:12]
+    return hexadecimal(hashlib.sha256(f"{service.spec.name}.{replica}".encode()).hexdigest()[:12])
 
 
 def blank_task(view: View, service: Service, *, slot: int, node_id: str) -> Task:

@@ -19,8 +19,11 @@ SHORT_ID_LENGTH = 12
 
 
 def hexadecimal(new_id: str) -> str:
-    """Turn a new id into a task id that can start a container id. About 96 of its random bits remain."""
-    return new_id.translate(_TO_HEX)
+    """Turn a new id into one that can start a container id. About 96 of its random bits remain.
+
+    Its short form is a host name, and thus never a number: the C library would not look that up."""
+    digits = new_id.translate(_TO_HEX)
+    return f"a{digits[1:]}" if digits[:SHORT_ID_LENGTH].isdecimal() else digits
 
 
 def container_id(task: Task) -> str:

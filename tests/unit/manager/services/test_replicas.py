@@ -20,6 +20,7 @@ from manager.volumes.notes import notes_on_protection
 from manager.volumes.replication import replica_shortfall
 from pyswarm.diagnosis import explanations
 from pyswarm.errors import Conflict
+from pyswarm.identity.container_ids import hexadecimal
 from pyswarm.objects import Node, NodeState, Service, Task, TaskState, TaskStatus, TaskStatusUpdate, Volume
 from pyswarm.objects.anonymous_volumes import (
     DISCARD_LABEL,
@@ -52,6 +53,13 @@ def test_each_replica_keeps_its_own_host_name(stage, lines):
     assert running(stage)[0].id != before[0].id
     assert [t.default_hostname for t in running(stage)] == [t.default_hostname for t in before]
     assert before[0].default_hostname != before[1].default_hostname
+
+
+def test_no_default_host_name_is_a_number(stage):
+    play(stage, "create db75 image=a:1")  # its hash starts with twelve digits
+    (task,) = running(stage)
+    assert not task.default_hostname.isdecimal()
+    assert not hexadecimal("0123456789ghijklmnopwxyz0")[:12].isdecimal()
 
 
 def test_a_task_of_an_earlier_release_passes_on_its_host_name(stage):
