@@ -23,7 +23,7 @@ from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
 from pyswarm.status.risks import RiskCode
 
-_FIRST_WRITES = 60.0
+FIRST_WRITES = 60.0
 """Seconds for which a new task's empty mount proves nothing: it may be creating its data, and its node looks only every
 few seconds."""
 
@@ -124,7 +124,7 @@ def _holds_nothing(staged: Staged, notice: Reason) -> bool:
 
     def is_known_empty(task: Task) -> bool:
         content = next((content for content in task.status.contents if content.target == path), None)
-        has_settled = staged.tx.now - task.status.started_at > _FIRST_WRITES and view.is_ready(task.node_id)
+        has_settled = staged.tx.now - task.status.started_at > FIRST_WRITES and view.is_ready(task.node_id)
         return has_settled and content is not None and not is_worth_keeping(content)
 
     return bool(tasks) and all(map(is_known_empty, tasks))

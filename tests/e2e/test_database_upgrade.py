@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import json
 import signal
+import time
 
 import pytest
 
+from manager.volumes.mount_risks import FIRST_WRITES
 from tests import git_server
 from tests.databases import images
 from tests.e2e.cluster import until
@@ -198,6 +200,9 @@ def test_an_anonymous_volume_is_upgraded(make_shop, version_18, name, mounts, ed
     assert f"add `NAME:{DATA}` {edit}" in shop.fail(*UPGRADE)
     shop.file["volumes"]["named"] = {}
     shop.db |= {"image": "postgres:17", "volumes": [f"named:{DATA}"]}
+    if mounts:  # the dropped volume counts as empty only once the task has had time to write to it
+        (task,) = shop.cluster.running(f"{name}_db")
+        until(lambda: time.time() - task.status.started_at > FIRST_WRITES, "the task has settled")
     shop.succeed("deploy")
     shop.assert_serves(17)
     shop.db |= {"image": "postgres:18", "volumes": ["named:/var/lib/postgresql"]}
