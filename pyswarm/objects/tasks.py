@@ -310,7 +310,7 @@ class Task(Message):
     request_failure: Reason | None = None
     """The evidence that the running task fails its visitors. See `manager.tasks.serving.failures`."""
     stopped_by_refill: bool = False
-    """Whether a refill has told it to stop. It is then replaced even with `restart: "no"`."""
+    """Whether a refill, a copy or a restore has told it to stop. It is then replaced even with `restart: "no"`."""
     resumes_after: Interruption | None = None
     """What interrupted its replica, which had served in this version. See `manager.tasks.resumption`."""
     skipped: bool = False

@@ -8,8 +8,6 @@ from typing import TYPE_CHECKING
 from pyswarm.api.node_commands import SeedVolume
 from pyswarm.docker.labels import KEPT_OF
 from pyswarm.errors import Invalid
-from pyswarm.identity.stack_names import stack_of
-from pyswarm.identity.workloads import RETURNS_AFTER_EVICTION
 from pyswarm.objects import Volume
 from pyswarm.objects.anonymous_volumes import clean_path
 from pyswarm.operations.databases.directories import Directory, kept_prefix, replace_files
@@ -42,14 +40,7 @@ async def load_database(
     if target.volume is None:
         return await load_files(client, target, fill, on_event)
     replacement = replace(_describe(target), was_serving=plan.server is not None)
-    replaced = await replace_data(client, replacement, fill, on_event)
-    spec = target.database.service.spec
-    stays_stopped = spec.task.restart.condition == "none" and not RETURNS_AFTER_EVICTION.holds(spec)
-    if stays_stopped and replaced.way_back and not stack_of(spec):  # `volume copy` does not start it
-        return replace(
-            replaced, way_back=f"{replaced.way_back} && pyswarm service update --force {spec.name}"
-        )
-    return replaced
+    return await replace_data(client, replacement, fill, on_event)
 
 
 async def fill_with_dump(

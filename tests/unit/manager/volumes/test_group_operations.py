@@ -117,6 +117,20 @@ def test_a_copy_into_one_member_holds_up_other_operations() -> None:
         stage.do("restore data")
 
 
+@pytest.mark.parametrize("operation", ["copy", "restore"])
+@pytest.mark.parametrize(("mode", "returns"), [("replicated", True), ("job", False)])
+def test_a_server_that_is_stopped_for_new_data_starts_again(operation: str, mode: str, returns: bool) -> None:
+    stage = database("volume old", "bind old n1", "remove db", "tick 1m")
+    stage.do(f"create swarm image=a:1 volume=data restart.condition=none mode={mode}", "tick 1m")
+    (before,) = filter(running, stage.view.tasks())
+    if operation == "copy":
+        copy(stage, "old", "data")
+    else:
+        stage.do("restore data")
+    finish(stage)
+    assert [task.id != before.id for task in stage.view.tasks() if running(task)] == [True] * returns
+
+
 @pytest.mark.parametrize("chosen", ["failover", "first", "second"])
 def test_kept_data_returns_with_the_groups_data_of_the_same_moment(chosen: str) -> None:
     stage = database("copied data n2", "copied wal n2", "bind data n2", "tick 1m")
