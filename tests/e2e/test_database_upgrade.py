@@ -246,7 +246,7 @@ def test_a_compose_project_without_restart_policies_is_upgraded(make_shop, versi
     shop.succeed("compose", "up", "-d")
     shop.assert_serves(16)
 
-    shop.db |= {"image": "postgres:17", "command": "-c no_such_setting=1"}
+    shop.db |= {"image": "postgres:17", "command": "-c work_mem=plenty"}
     assert "is unchanged, and its services run again" in shop.fail(*UPGRADE)
     shop.assert_serves(16)
     del shop.db["command"]
@@ -313,9 +313,9 @@ def test_after_a_fault_at_any_step_a_whole_database_serves(make_shop):
     shop.assert_serves(16)
     shop.db["image"] = "postgres:17"
 
-    shop.db["command"] = "-c no_such_setting=1"
+    shop.db["command"] = "-c work_mem=plenty"
     error = shop.fail(*UPGRADE)
-    assert "no_such_setting" in error and "is unchanged, and its services run again" in error
+    assert "work_mem" in error and "is unchanged, and its services run again" in error
     shop.assert_serves(16)
     del shop.db["command"]
 
