@@ -45,7 +45,7 @@ def test_the_service_records_the_engine_and_version(shared, tmp_path, image, mou
     try:
         (content,) = until(with_version, "the database is recorded", 120)
     finally:
-        shared.cli("stack", "rm", "contents")
+        shared.cli("stack", "rm", "--volumes", "--yes", "contents")
     database = content.database
     assert (database.engine, content.is_on_own_disk) == (engine, "{directory}" in (mount or ""))
     assert f"{database.version}.".startswith(f"{image.partition(':')[2]}.")
