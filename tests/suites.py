@@ -16,6 +16,7 @@ LONG = (
     "sim/dns/test_dns_histories.py",
     "sim/releases/test_release_histories.py",
     "unit/access/test_canary.py",
+    "unit/access/test_marked_values.py",
     "unit/cli/compose/test_compose_containers.py",
     "unit/cli/compose/test_compose_lifecycle.py",
     "unit/cli/compose/test_compose_scope.py",
@@ -33,10 +34,12 @@ LONG = (
     "unit/deployer/test_lasting_notes.py",
     "unit/deployer/test_outside_changes.py",
     "unit/deployer/test_stack_rollback.py",
+    "unit/deployer/test_steps.py",
     "unit/deployer/test_success_screens.py",
     "unit/manager/auth/test_authors.py",
     "unit/manager/users/test_sso.py",
     "unit/manager/releases/git/test_branch_previews.py",
+    "unit/manager/releases/git/test_commit_rights.py",
     "unit/manager/releases/git/test_git_data_risks.py",
     "unit/manager/releases/git/test_git_deploys.py",
     "unit/manager/releases/git/test_git_images.py",
@@ -54,6 +57,7 @@ LONG = (
     "unit/test_parts.py",
     "unit/test_refusals.py",
     "unit/test_risks.py",
+    "unit/test_undeserved_refusals.py",
 )
 """These get the marker `long`. They need no root, but have too many variants for `make test`."""
 

@@ -28,7 +28,7 @@ def engine(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Engine]:
     "session",
     parameters(
         [session for session in SESSIONS if session not in LONG],
-        extended=set(SESSIONS) - {*LONG, "swarm", "docker_py"},
+        extended=set(SESSIONS) - {*LONG, "docker_py"},
     ),
 )
 def test_session(session: str, engine: Engine, tmp_path: Path) -> None:

@@ -165,6 +165,7 @@ def test_every_node_reaches_every_task_and_names_the_client(swarm: LabCluster) -
     )
 
 
+@pytest.mark.extended
 @pytest.mark.timeout(SECONDS + 600)
 def test_no_request_fails_while_services_and_nodes_change(swarm: LabCluster) -> None:
     machines = swarm.lab.machines

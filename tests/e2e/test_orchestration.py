@@ -100,6 +100,7 @@ def test_a_failing_update_rolls_itself_back(cluster: Cluster, change: tuple[str,
     assert "rollback completed" in shown
 
 
+@pytest.mark.extended
 def test_a_failing_update_pauses_and_the_next_one_continues(cluster: Cluster) -> None:
     create(cluster, "web", "--replicas", "2")
     result = cluster.run_cli("service", "update", *PATIENT, "--args", BROKEN, "web")
@@ -115,6 +116,7 @@ def test_a_failing_update_pauses_and_the_next_one_continues(cluster: Cluster) ->
     assert update_state(cluster, "web") == "completed"
 
 
+@pytest.mark.extended
 def test_a_service_is_rolled_back_manually(cluster: Cluster) -> None:
     create(cluster, "web", "--replicas", "2", "--env", "VERSION=1")
     cluster.cli("service", "update", "--env-add", "VERSION=2", "web")
@@ -146,6 +148,7 @@ def test_a_task_with_a_host_port_runs_until_its_successor_can_start(cluster: Clu
     assert [task.id for task in cluster.running("web")] == [new.id]
 
 
+@pytest.mark.extended
 def test_scaling_during_an_update(cluster: Cluster) -> None:
     create(cluster, "web", "--replicas", "3", "--update-delay", "300ms")
     cluster.cli("service", "update", "--detach", "--env-add", "VERSION=2", "web")
@@ -459,6 +462,7 @@ def test_a_crash_loop_backs_off_and_reports_it(cluster: Cluster) -> None:
     assert "non-zero exit (1)" in shown
 
 
+@pytest.mark.extended
 def test_max_attempts_end_a_crash_loop(cluster: Cluster) -> None:
     create(
         cluster,

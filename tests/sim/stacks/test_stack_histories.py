@@ -24,8 +24,8 @@ from tests.sim.stacks.mutants import MUTANTS, storm
 from tests.sim.stacks.project import FEATURES, Project
 from tests.suites import parameters
 
-BATCHES = range(0, 200, 4)
-STORM_BATCHES = range(0, 100, 4)
+BATCHES = range(0, 200, 2)
+STORM_BATCHES = range(0, 100, 2)
 SHORT_MUTANTS = [name for name, mutant in MUTANTS.items() if mutant.shortest]
 SHORT_HISTORIES = {MUTANTS[name].shortest: name for name in SHORT_MUTANTS}
 """Some mutants share one."""
@@ -232,7 +232,7 @@ def test_the_nodes_admit_exactly_the_open_sessions(seed: int) -> None:
 
 
 @pytest.mark.sim
-@pytest.mark.parametrize("seed", parameters(range(16), extended=range(2, 16)))
+@pytest.mark.parametrize("seed", parameters(range(16), extended=range(1, 16)))
 def test_nothing_opens_without_a_request(seed: int) -> None:
     passed(History.generate(FIRST_GUARD_SEED + seed))
 

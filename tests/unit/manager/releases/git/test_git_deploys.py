@@ -39,6 +39,7 @@ from pyswarm.plumbing.clock import SystemClock
 from pyswarm.rules.stacks.git import check_settings
 from pyswarm.transport.rpc import Peer
 from tests import sops_files
+from tests.suites import parameters
 from tests.unit.leader_parts import call, part
 from tests.unit.manager.releases.git.git_stacks import compose, connect, source
 from tests.unit.stack_releases import fail_pulls, history, pinned, report_database, service, specs
@@ -50,6 +51,8 @@ from web.routes import git_webhook
 pytestmark = pytest.mark.needs("git")
 
 ROOT = Peer("admin")
+ROLLBACKS = ["stack rollback shop", "service rollback shop_web"]
+NOT_LIVE = ["paused", "broken", "rolled back"]
 
 
 @pytest.fixture
@@ -140,6 +143,7 @@ def test_a_commit_keeps_a_databases_image_and_names_the_command_that_updates_it(
     assert image(swarm) == pinned(2)
 
 
+@pytest.mark.extended
 def test_a_variable_or_a_commit_that_is_not_live_keeps_a_databases_image(moved_tag, swarm, repository):
     report_database(swarm, "shop_web")
     assert "holds a database" in swarm("stack", "env", "set", "--deploy", "shop", "A=b").stderr
@@ -150,6 +154,7 @@ def test_a_variable_or_a_commit_that_is_not_live_keeps_a_databases_image(moved_t
     assert image(swarm) == pinned(1)
 
 
+@pytest.mark.extended
 def test_a_database_without_tasks_keeps_its_image_under_a_new_name(swarm, repository):
     def push(name: str) -> str:
         services = {name: service(image="app", volumes=["data:/db"])}
@@ -173,6 +178,7 @@ def set_mode(swarm, repository, mode: str) -> None:
     deploy_commit(swarm, repository, mode, compose(1, image="app", environment={"MODE": mode}))
 
 
+@pytest.mark.extended
 def test_a_digest_that_failed_with_new_settings_is_retried_when_they_change(
     moved_tag, swarm, repository, monkeypatch
 ):
@@ -185,6 +191,7 @@ def test_a_digest_that_failed_with_new_settings_is_retried_when_they_change(
     assert image(swarm) == pinned(2)
 
 
+@pytest.mark.extended
 def test_a_commit_that_adds_a_variable_tries_the_failed_digest_once_more(
     moved_tag, swarm, repository, monkeypatch
 ):
@@ -198,6 +205,7 @@ def test_a_commit_that_adds_a_variable_tries_the_failed_digest_once_more(
     assert image(swarm) == pinned(2)
 
 
+@pytest.mark.extended
 def test_a_commit_that_adds_a_variable_tries_a_failed_image_update(swarm, repository, monkeypatch):
     follows_tag = {"image": "app", "x-pyswarm": {"auto_update": {"every": "1h"}}}
     repository.push("First", compose(1, **follows_tag))
@@ -216,6 +224,7 @@ def test_a_commit_that_adds_a_variable_tries_a_failed_image_update(swarm, reposi
     assert image(swarm) == pinned(2)
 
 
+@pytest.mark.extended
 def test_a_commit_that_edits_a_config_tries_the_failed_digest(moved_tag, swarm, repository, monkeypatch):
     def set_config(text: str) -> None:
         services = {"web": service(image="app", configs=["site"])}
@@ -238,7 +247,7 @@ def test_a_digest_that_failed_does_not_fail_the_next_commit(moved_tag, swarm, re
     assert [revision.message for revision in history(swarm) if revision.state == "failed"] == ["One"]
 
 
-@pytest.mark.parametrize("rollback", ["stack rollback shop", "service rollback shop_web"])
+@pytest.mark.parametrize("rollback", parameters(ROLLBACKS, extended=ROLLBACKS[1:]))
 def test_a_commit_or_a_variable_skips_a_rolled_back_digest(moved_tag, swarm, repository, rollback):
     edit_readme(swarm, repository, "One")
     swarm(*rollback.split())
@@ -257,6 +266,7 @@ def fail_next_lookup(swarm, monkeypatch) -> None:
     monkeypatch.setattr(swarm.parts.images, "_resolve", resolve)
 
 
+@pytest.mark.extended
 def test_an_unchanged_tag_is_looked_up_again_after_an_outage(moved_tag, swarm, repository, monkeypatch):
     fail_next_lookup(swarm, monkeypatch)
     monkeypatch.setattr(retries, "MISSING_IMAGE_DELAYS", (0.01,))
@@ -264,6 +274,7 @@ def test_an_unchanged_tag_is_looked_up_again_after_an_outage(moved_tag, swarm, r
     eventually(lambda: image(swarm) == pinned(2))
 
 
+@pytest.mark.extended
 def test_an_outage_fails_a_requested_deploy_but_not_new_variables(moved_tag, swarm):
     swarm.played.answers["image.resolve"] = Unavailable("the registry answered 429")
     swarm("stack", "env", "set", "--deploy", "shop", "A=b")
@@ -675,6 +686,7 @@ def test_a_supplied_env_file_can_be_bound(swarm, repository):
     assert "./.env: shipped read-only (1 file" in connect(swarm, repository, "--env-file", ".env").output
 
 
+@pytest.mark.extended
 def test_changing_one_setting_or_variable_keeps_the_other_inputs(swarm, repository):
     def environment() -> list[str]:
         return sorted(specs(swarm)["shop_web"].task.container.env)
@@ -698,7 +710,7 @@ def test_changing_one_setting_or_variable_keeps_the_other_inputs(swarm, reposito
     assert swarm("stack", "env", "ls", "-q", "shop").stdout == "EARLY\n"
 
 
-@pytest.mark.parametrize("newer", ["paused", "broken", "rolled back"])
+@pytest.mark.parametrize("newer", parameters(NOT_LIVE, extended=NOT_LIVE[1:]))
 def test_a_variable_or_a_setting_is_deployed_with_the_running_commit(swarm, repository, newer):
     first = repository.push("First", compose(1, environment=["A=${A:-}"]))
     connect(swarm, repository)
@@ -728,6 +740,7 @@ def test_a_variable_or_a_setting_is_deployed_with_the_running_commit(swarm, repo
     assert (after.commit, after.failure, after.paused) == (before.commit, before.failure, before.paused)
 
 
+@pytest.mark.extended
 def test_stored_variables_stand_in_for_a_dotenv_that_is_not_committed(swarm, repository):
     repository.push("First", compose(1, env_file=".env"))
     swarm("stack", "env", "set", "shop", "EARLY=1")
@@ -758,6 +771,7 @@ def test_a_generated_value_outlasts_commits_blank_env_files_and_the_connection(s
     assert len(value) == 32 and deployed == {f"KEY={value}"}
 
 
+@pytest.mark.extended
 def test_a_volumes_device_in_the_repository_is_a_relative_bind(swarm, repository):
     volume = "{driver: local, driver_opts: {type: none, o: bind, device: ./data}}"
     text = f"services: {{web: {{image: 'app:1', volumes: ['data:/x']}}}}\nvolumes: {{data: {volume}}}\n"
