@@ -46,6 +46,8 @@ def read_history(page: Page) -> None:
     expect(entries).to_have_count(len(expected))
     for number, (_, detail) in enumerate(expected):
         entries.nth(number).click()
+        if detail.startswith(("+", "-")):  # a line of a diff
+            changes.get_by_role("button", name="Show values").click()
         expect(changes).to_contain_text(detail)
         expect(changes).not_to_contain_text(re.compile(r"key\d"))  # the secret's value
         check(page, f"gitops-history-{number}")
@@ -60,6 +62,7 @@ def roll_back(page: Page) -> None:
     expect(changes.get_by_role("heading", level=2)).to_have_text(
         "Roll back to revision 2: 1 to update, 2 to replace"
     )
+    changes.get_by_role("button", name="Show values").click()
     expect(changes).to_contain_text("+motd1")
     expect(entries.first).to_contain_text("Revision 5current")
     check(page, "gitops-plan")
