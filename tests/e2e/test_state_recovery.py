@@ -92,12 +92,13 @@ def test_the_only_manager_is_restored_in_place_and_from_a_destination(
 
     swarm.first.kill()
     fresh = swarm.lab.machine("w2")
-    output = fresh.pyswarm(
-        *("restore", "--from", str(repository), "--secret-file", str(tmp_path / "secret")),
+    restored = fresh.exec(
+        *("pyswarm", "restore", "--from", str(repository), "--secret-file", str(tmp_path / "secret")),
         *("--advertise-addr", fresh.address, "--cgroup-parent", fresh.cgroup),
         *("--link-prefix", fresh.link.replace("-", "")),
     )
-    assert f"run on w1: pyswarm rejoin {fresh.address}:2378" in output
+    assert restored.returncode == 1 and "volume shop_data: it has no backup" in restored.stderr
+    assert f"run on w1: pyswarm rejoin {fresh.address}:2378" in restored.stdout
     swarm.lab.machine("w1").pyswarm("rejoin", fresh.address)
     shown = fresh.pyswarm("node", "inspect", "--format", "{{.Status.State}} {{.Spec.Labels.disk}}", "w1")
     assert shown.split() == ["ready", "ssd"]
