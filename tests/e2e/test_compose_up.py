@@ -61,6 +61,7 @@ def test_a_project_from_up_to_down(shared: Cluster, project: Path) -> None:
     def compose(*arguments: str, **options: object) -> str:
         return shared.cli("compose", *arguments, cwd=project, **options)  # type: ignore[arg-type]
 
+    volumes = shared.cli("volume", "ls", "-q")
     up = shared.run_cli("compose", "up", "-d", cwd=project)
     assert up.returncode == 0, up.stderr
     lines = [line.strip() for line in up.stderr.splitlines()]
@@ -126,7 +127,7 @@ def test_a_project_from_up_to_down(shared: Cluster, project: Path) -> None:
 
     compose("down", "-v")
     assert compose("ps", "-a", "-q") == ""
-    assert shared.cli("volume", "ls", "-q") == ""
+    assert shared.cli("volume", "ls", "-q") == volumes
     assert "shop_default" not in shared.cli("network", "ls")
 
 

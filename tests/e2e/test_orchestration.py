@@ -21,6 +21,7 @@ import pytest
 
 from pyswarm.objects import Config, Service, Task, TaskState
 from tests.e2e.cluster import DEADLINE, SLEEPER, Cluster, until
+from tests.lane import free_port
 from tests.slow_registry import slow_registry
 
 pytestmark = [pytest.mark.e2e, pytest.mark.root]
@@ -33,7 +34,8 @@ BROKEN = 'sh -c "echo cannot start >&2; exit 3"'
 
 @pytest.fixture
 def cluster(shared: Cluster) -> Iterator[Cluster]:
-    """The shared cluster. The stacks and services that the test created are removed afterwards."""
+    """The shared cluster. The stacks, services and volumes that the test created are removed afterwards."""
+    volumes = _volumes(shared)
     yield shared
     for stack in _stacks(shared):
         shared.run_cli("stack", "rm", stack)
@@ -41,6 +43,12 @@ def cluster(shared: Cluster) -> Iterator[Cluster]:
     if names:
         shared.cli("service", "rm", *names)
     until(lambda: not shared.tasks(), "all tasks are gone")
+    if made := _volumes(shared) - volumes:
+        shared.cli("volume", "rm", "--force", *made)
+
+
+def _volumes(cluster: Cluster) -> set[str]:
+    return {volume.spec.name for volume in cluster.ask(lambda client: client.volumes())}
 
 
 def _services(cluster: Cluster) -> list[Service]:
@@ -201,7 +209,7 @@ SERVER = 'echo $VERSION > /www/index.html; trap "sleep 1; exit 0" TERM; httpd -f
 
 
 def test_a_start_first_update_fails_no_request(cluster: Cluster) -> None:
-    port = 24000 + os.getpid() % 1000
+    port = free_port()
     create(
         cluster,
         "web",
@@ -223,7 +231,7 @@ def test_a_start_first_update_fails_no_request(cluster: Cluster) -> None:
 
 
 def test_start_first_shares_a_volume_unless_it_holds_sqlite(cluster: Cluster) -> None:
-    port = 25000 + os.getpid() % 1000
+    port = free_port()
     create(
         cluster,
         "web",
