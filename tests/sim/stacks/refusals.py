@@ -87,6 +87,8 @@ class Judge:
         staged = Staged(tx, self.factory)
         if command is None and any(before.move for before, _ in staged.updated(Volume)):
             return  # the table takes each step of a move for its start, which has been judged
+        if command is None and any(_is_found_on_disk(*pair) for pair in staged.updated(Volume)):
+            return  # only the record changes, and the data's invariants judge whether it now names the right node
         writer, accepted, revision = _identify(staged, command)
         is_release = revision is not None and revision.applied_at and revision.trigger != "service"
         risks = manager_risks.find(Staged(tx, self.factory, revision.stack if is_release else ""))
@@ -105,6 +107,12 @@ class Judge:
         self.exercised.update(f"acceptance: {writer} with {name}" for name in names)
         if command is not None and writer not in LEADERS_WRITERS:
             command.changed.update(_list_changed(staged))
+
+
+def _is_found_on_disk(before: Volume, after: Volume) -> bool:
+    """Return whether the check of the disks has corrected a restored record's home node."""
+    checked = set(before.unchecked_nodes) - set(after.unchecked_nodes)
+    return after.node_id != before.node_id and after.node_id in checked
 
 
 def _identify(staged: Staged, command: Command | None) -> tuple[str, set[str], StackRevision | None]:
