@@ -35,7 +35,7 @@ from pyswarm.restic.repository import Repository
 from pyswarm.rules.backups.series import copy_of
 from pyswarm.status.risks import RiskCode
 
-_INHERENT_RISKS = (
+INHERENT_RISKS = (
     # The survey has settled which nodes are lost, and `recovery.plan` which source each volume gets.
     RiskCode.HOME_MAY_STILL_WRITE,
     RiskCode.REPLICA_PASSED_OVER,
@@ -205,7 +205,7 @@ class _DataRestore:
 
     async def run(self, survey: Survey) -> Report:
         async with Client.local(self.config.socket) as client:
-            return await self._restore(client.recording(started_work()).accepting(*_INHERENT_RISKS), survey)
+            return await self._restore(client.recording(started_work()).accepting(*INHERENT_RISKS), survey)
 
     async def _restore(self, client: Client, survey: Survey) -> Report:
         source, stacks = self.request.source, self.request.stacks

@@ -17,6 +17,7 @@ from unittest.mock import patch
 from cli.app import App
 from cli.consent import with_consent
 from cli.main import run
+from pyswarm.status.risks import RISK_NAMES
 from pyswarm.transport.rpc import Peer
 from pyswarm.transport.sync_grpc import NotUnderstood
 from tests.sim.stacks.cluster import ADMIN, StackCluster
@@ -45,6 +46,8 @@ class Result:
 
 
 def _list_accepted(text: str) -> list[str]:
+    if text.startswith("volume restore --force"):
+        return list(RISK_NAMES)
     return [name for names in re.findall(r"--accept ([\w,-]+)", text) for name in names.split(",")]
 
 

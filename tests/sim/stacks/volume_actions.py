@@ -7,6 +7,7 @@ from dataclasses import replace
 from random import Random
 
 from cli.backups import recovery, volumes
+from cli.backups.new_machine import INHERENT_RISKS
 from cli.backups.survivors import Survey
 from pyswarm.objects import Node, VolumeBackups
 from pyswarm.plumbing.clock import rfc3339
@@ -15,6 +16,7 @@ from tests.sim.stacks import actions
 from tests.sim.stacks.cluster import ADMIN
 from tests.sim.stacks.model import NOTICE_DELAY, require
 from tests.sim.stacks.project import DATA, LOG, STACK, STAGING
+from tests.sim.stacks.refusals import Command, running
 from tests.sim.stacks.team import Team
 from tests.sim.stacks.terminal import Result
 
@@ -125,7 +127,8 @@ def recover(team: Team, rng: Random):
     team.terminal.wait(NOTICE_DELAY)
 
     async def fetch() -> tuple[str, list[str]]:
-        async with team.cluster.client() as client:
+        async with team.cluster.client() as connection:
+            client = connection.accepting(*INHERENT_RISKS)
             local = await client.get(Node, "self")
             lost = [
                 group for group in await volumes.groups(client) if group[0].node_id == database.node.node_id
@@ -136,7 +139,8 @@ def recover(team: Team, rng: Random):
             await recovery.Downloads(client, None, lambda _: None, lambda _: None).fetch(plan, lost)
             return local.id, list(plan.restored)
 
-    node, restored = team.terminal.loop.run_until_complete(fetch())
+    with running(Command(INHERENT_RISKS)):
+        node, restored = team.terminal.loop.run_until_complete(fetch())
     team.record(f"a recovery has restored {restored} to {node}")
     for volume in restored:
         rows = storage.disks[node].get(volume)
