@@ -269,7 +269,7 @@ KNOWN_SEEDS: dict[str, int] = {
     "a slot that fits nowhere holds up the update": 75,
     "start-first waits for room that the old task has": 46,
     "an update stops a task whose successor fits nowhere": 20,
-    "an update that was paused for lack of capacity never resumes": 1434,
+    "an update that was paused for lack of capacity never resumes": 719,
     "a successor waits for nodes that are down": 444,
     "a command waits for nodes that are paused": 8,
     "a volume waits for the node that it was to move to": 15,
