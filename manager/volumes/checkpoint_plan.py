@@ -33,7 +33,7 @@ class CheckpointPlan:
     """Either all of these are copied, or there is no checkpoint: its files would be older than a database."""
     files: Sequence[Sequence[Volume]] = ()
     left_out: dict[str, str] = field(default_factory=dict[str, str])
-    """Why a volume cannot be copied, by its name."""
+    """The title of each volume that cannot be copied and the cause, by its name."""
     obstacle: str = ""
 
     @property
@@ -48,10 +48,12 @@ class CheckpointPlan:
                     obstacle=f"{title(volume)} cannot be copied: {failures[volume.spec.name]}"
                 )
         files = ([volume for volume in batch if volume.spec.name not in failures] for batch in self.files)
-        return replace(self, files=list(filter(None, files)), left_out={**self.left_out, **failures})
+        titles = {volume.spec.name: title(volume) for volume in self.volumes}
+        left_out = {name: f"{titles.get(name, name)}: {cause}" for name, cause in failures.items()}
+        return replace(self, files=list(filter(None, files)), left_out=self.left_out | left_out)
 
     def summarize(self) -> Checkpoint:
-        left_out = tuple(f"{name}: {cause}" for name, cause in sorted(self.left_out.items()))
+        left_out = tuple(sorted(self.left_out.values()))
         return Checkpoint(volumes=tuple(map(title, self.volumes)), left_out=left_out, obstacle=self.obstacle)
 
 

@@ -10,10 +10,12 @@ import pytest
 from manager.images.plan import collect_request
 from manager.mounts.volume_generations import kept_volume
 from manager.volumes import checkpoints
+from manager.volumes.checkpoint_plan import CheckpointPlan
 from manager.volumes.expiry import delete_expired, list_expired
 from pyswarm.errors import Invalid, NoSpace
-from pyswarm.objects import DatabaseFiles, Node, StackVariables, Volume
+from pyswarm.objects import DatabaseFiles, Node, StackVariables, Volume, VolumeOwner
 from pyswarm.rules.volumes.kept_data import CHECKPOINT_LIFETIME
+from pyswarm.specs import VolumeSpec
 from tests.unit.service_data import DATA, POSTGRES_16, postgres, report_content
 from tests.unit.stack_moments import VERB, intercept, mark_stored, run
 from tests.unit.stack_releases import history, hooked, pinned, service, settled, specs, write
@@ -200,6 +202,12 @@ def test_files_that_fail_are_left_out(shop, project, monkeypatch):
     assert "the checkpoint leaves out shop_uploads: too many files" in run(shop, "deploy")
     (moment,) = moments(shop)
     assert [omission.name for omission in moment.omitted] == ["shop_uploads"] and len(kept(shop)) == 1
+
+
+def test_an_anonymous_volume_is_left_out_under_the_name_that_users_know():
+    owner = VolumeOwner(service="shop_web", replica="1", path="/html")
+    plan = CheckpointPlan(files=[[Volume(id="v", spec=VolumeSpec(name="dc1337"), owner=owner)]])
+    assert plan.without({"dc1337": "too large"}).summarize().left_out == ("shop_web:/html: too large",)
 
 
 def test_a_silent_node_does_not_hold_the_deploy_up(shop, project, monkeypatch):
