@@ -64,7 +64,7 @@ def _deploy_and_roll_back(project: Project) -> None:
     history, _ = project.follow("Roll back a deploy (undo, rollback)")
     assert "failed" in history
     assert project.about()["version"] == good_version
-    project.run("cp -a ../good/. . && rm -r ../good")
+    project.run("cp -af ../good/. . && rm -r ../good")
 
 
 def update_without_pause(team: Team) -> None:
