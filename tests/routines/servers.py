@@ -196,6 +196,7 @@ def move_to_bigger_server(team: Team) -> None:
 
 def uninstall(team: Team) -> None:
     lab = team.lab
+    until(lambda: not any(node.removed_volumes for node in lab.state().nodes), "the apps' data is deleted")
     team.run("pyswarm notification rm ops")
     for server in sorted(lab.servers, key=lambda server: server in lab.managers):
         team.may_warn("empties this node's volume trash")
