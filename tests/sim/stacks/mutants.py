@@ -326,6 +326,13 @@ DATA_MUTANTS = {
         "second writer:",
         History(("named volume",), (Step(scale_database),)),
     ),
+    "an anonymous volume is restored alone": Mutant(
+        volume_changes,
+        "members_to_restore",
+        lambda view, target, *backup: [target] if target.owner else members_to_restore(view, target, *backup),
+        "restore:",
+        History(("cluster backups", "second volume"), (Step(restore, 3),)),
+    ),
 }
 """The faults that the histories for data must find."""
 _WITHOUT_PREVIEW = {"pyswarm.transport.consent.Consent.announce": _always(None)}
@@ -398,13 +405,6 @@ EMPTY = "starts without the data"
 MUTANTS = DATA_MUTANTS | {
     "naming a volume empties the database": Mutant(
         left_data.LeftData, "keys", _always(()), "silent loss:", History((), (Step(name_volume),))
-    ),
-    "an anonymous volume is restored alone": Mutant(
-        volume_changes,
-        "members_to_restore",
-        lambda view, target, *backup: [target] if target.owner else members_to_restore(view, target, *backup),
-        "restore:",
-        History(("cluster backups", "second volume"), (Step(restore, 3),)),
     ),
     "a recovery reports a volume that it left out": Mutant(
         recovery.Downloads,
