@@ -104,7 +104,7 @@ def plan_checkpoint(view: View, stack: str) -> CheckpointPlan:
         for volume in written
         if (obstacle := _find_obstacle(view, stack, volume, writers[volume.id] - own))
     }
-    files = {volume.id for volume in written if volume not in databases and volume.spec.name not in obstacles}
+    files = {volume.id for volume in written if volume not in databases}
     return CheckpointPlan(
         databases=list(group_by(databases, lambda volume: volume.node_id).values()),
         files=sorted(groups(view, lambda volume: volume.id in files), key=lambda batch: title(batch[0])),

@@ -10,7 +10,7 @@ import pytest
 from manager.images.plan import collect_request
 from manager.mounts.volume_generations import kept_volume
 from manager.volumes import checkpoints
-from manager.volumes.checkpoint_plan import CheckpointPlan
+from manager.volumes.checkpoint_plan import CheckpointPlan, plan_checkpoint
 from manager.volumes.expiry import delete_expired, list_expired
 from pyswarm.errors import Invalid, NoSpace
 from pyswarm.objects import DatabaseFiles, Node, StackVariables, Volume, VolumeOwner
@@ -208,6 +208,21 @@ def test_an_anonymous_volume_is_left_out_under_the_name_that_users_know():
     owner = VolumeOwner(service="shop_web", replica="1", path="/html")
     plan = CheckpointPlan(files=[[Volume(id="v", spec=VolumeSpec(name="dc1337"), owner=owner)]])
     assert plan.without({"dc1337": "too large"}).summarize().left_out == ("shop_web:/html: too large",)
+
+
+def test_an_anonymous_volume_on_a_lost_node_is_left_out_under_that_name_too(shop):
+    def plan_without_its_node(view):
+        uploads = view.by_name(Volume, "shop_uploads")
+        lost = replace(
+            uploads, node_id="lost", owner=VolumeOwner(service="shop_web", replica="1", path="/html")
+        )
+        return plan_checkpoint(
+            view.with_only(lost if obj == uploads else obj for obj in view.objects()), "shop"
+        )
+
+    checkpoint = shop.objects(plan_without_its_node).summarize()
+    assert checkpoint.left_out == ("shop_web:/html: no reachable node has its data",)
+    assert checkpoint.volumes == ("shop_data",)
 
 
 def test_a_silent_node_does_not_hold_the_deploy_up(shop, project, monkeypatch):
