@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import AsyncGenerator, Awaitable, Callable, Iterable, Mapping, Sequence
 from contextlib import asynccontextmanager, suppress
-from dataclasses import InitVar, dataclass, field, replace
+from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import TYPE_CHECKING
 
@@ -152,7 +152,6 @@ class Deployment:
     build_node: str = field(default="", kw_only=True)
     running: Sequence[ServiceSpec] = field(default=(), kw_only=True, repr=False)
     """The stack's services when the deploy was prepared."""
-    _loaded: InitVar[object] = field(default=None, kw_only=True)  # ignored, but public in 0.9.0
     _digests: Mapping[str, str] | None = field(default=None, init=False, repr=False)
     """The result of `build`."""
     _unbuilt_images: tuple[str, ...] = field(default=(), init=False, repr=False)

@@ -45,5 +45,4 @@ async def plan_report(
         text=text.rstrip("\n"),
         has_changes=not planned.plan.empty,
         refused=bool(planned.refused),
-        left_data=planned.left_data,
     )

@@ -34,8 +34,6 @@ class Exchange:
         self._batch: list[BuildEvent] = []
         self._batch_size = 0
         self._batch_taken = asyncio.Event()
-        if first.can_compress:
-            self._replies.put_nowait(NodeReply(kind="compress"))
 
     def progress(self, line: str) -> None:
         """Send a line of progress output to the command's caller."""

@@ -121,8 +121,6 @@ class DescriptionMonitor:
             volumes=stored.volumes,
             inherited_volumes=stored.inherited_volumes,
             volume_filesystem=stored.volume_filesystem,
-            preflight=True,
-            project_files=True,
             volume_reflinks=self._has_reflinks,
             reboot_required=self._power.is_reboot_required(),
         )

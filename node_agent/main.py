@@ -43,7 +43,6 @@ from node_agent.logs.answers import LogAnswers
 from node_agent.logs.forwarding import Forwarder
 from node_agent.logs.log_files import Logs
 from node_agent.manager_connection import ManagerConnection
-from node_agent.network import dns_handover
 from node_agent.network.manager import NetworkManager
 from node_agent.node_settings import NodeSettings
 from node_agent.power import power_of
@@ -479,7 +478,6 @@ def _run(config: NodeConfig, flags: Sequence[str]) -> None:
     if os.geteuid() != 0:
         raise Fatal("the agent needs root: it creates namespaces, mounts and containers")
     tmpfs.ensure(config.run)
-    dns_handover.announce_agent(config.run)
     if supervisor.hold(config.run / "agent.lock") is None:
         raise Fatal(f"another agent is already running on {config.state}")
     nodeconfig.keep_copy(config)

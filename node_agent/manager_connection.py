@@ -112,9 +112,7 @@ class ManagerConnection:
     ) -> AsyncGenerator[tuple[str, bytes]]:
         """Stream an image from another node, as (file name, chunk) pairs. Raises NotFound if no node has it."""
         stub, session = self._session(bulk=True)
-        request = FetchImageRequest(
-            session_id=session, reference=reference, have=tuple(have), token=token, compress=True
-        )
+        request = FetchImageRequest(session_id=session, reference=reference, have=tuple(have), token=token)
         pieces = stub.stream(methods.FETCH_IMAGE, request)
         async with aclosing(pieces):
             async for piece in pieces:

@@ -14,7 +14,7 @@ from pathlib import Path
 from types import TracebackType
 from typing import TYPE_CHECKING, Self, TypeVar, cast
 
-from pyswarm import api, previous_release
+from pyswarm import api
 from pyswarm.api import (
     EventMessage,
     methods,
@@ -597,10 +597,6 @@ class Client:
     async def remove_stack(
         self, stack: str, *, only_preview: bool = False, volumes: bool = False
     ) -> api.DeployResponse:
-        if volumes:
-            previous_release.require_upgraded_managers(
-                await self.nodes(), f"deleting the data of stack {stack}"
-            )
         request = api.RemoveStackRequest(stack=stack, only_preview=only_preview, volumes=volumes)
         return await self._send_write(methods.REMOVE_STACK, request)
 
@@ -1023,12 +1019,7 @@ class Client:
 
     def log_batches(self, request: api.LogsRequest) -> AsyncIterator[api.LogMessage]:
         """Stream logs with many lines per message (`LogMessage.lines`), which is faster than one line per message."""
-        if request.search is None:
-            return self._stub.stream(methods.LOGS, replace(request, batches=True))
-        from pyswarm.logs.search import Search  # imported lazily: most commands do not need it
-
-        # A leader of the previous release ignores the search.
-        return Search(request.search).apply(self._stub.stream(methods.LOGS, replace(request, batches=True)))
+        return self._stub.stream(methods.LOGS, replace(request, batches=True))
 
     def exec(self, inputs: AsyncIterator[api.ExecInputMessage]) -> AsyncGenerator[api.ExecOutputMessage]:
         """Run a command in a task. The first input message must set the field `start`, and the output stream ends with

@@ -143,7 +143,7 @@ def _check_this_machine(app: App) -> Report:
     return {
         socket.gethostname(): (
             *more,
-            *_read(health.examine(config, now, Examine(now=now, ways=connections, untested=True))),
+            *_read(health.examine(config, now, Examine(now=now, ways=connections))),
         )
     }
 
@@ -249,7 +249,7 @@ async def _check_node(app: App, client: Client, node: Node, nodes: Sequence[Node
     try:
         response = await ask(
             client,
-            Examine(now=app.now(), ways=tuple(required_ports(node, nodes)), untested=True),
+            Examine(now=app.now(), ways=tuple(required_ports(node, nodes))),
             node=node.id,
         )
     except PyswarmError as error:

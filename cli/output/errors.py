@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 import sys
 
-from pyswarm.errors import Invalid, NoSuchObject, PyswarmError, Unconfirmed
+from pyswarm.errors import Invalid, NoSuchObject, PyswarmError, Unconfirmed, accept_flags
 
 _GLUE = "\uffff"
 """A noncharacter, which stands for a space that must not end a line."""
@@ -38,8 +38,5 @@ def error_text(error: PyswarmError) -> str:
     if isinstance(error, NoSuchObject):
         return f"No such {error.kind}: {error.name}{error.hint}"
     if isinstance(error, Unconfirmed) and error.names:
-        # 0.9.0's `pyswarm upgrade` loads this module beside its own `pyswarm.errors` once its node is upgraded.
-        from pyswarm.errors import accept_flags
-
         return f"{error}\nTo go ahead anyway, repeat the command with `{accept_flags(error.names)}`"
     return str(error)

@@ -10,8 +10,7 @@ from dataclasses import dataclass, field
 from typing import NamedTuple
 from weakref import WeakKeyDictionary
 
-from pyswarm import previous_release
-from pyswarm.api.node_commands import Stats, StatsOfTasks, Struct
+from pyswarm.api.node_commands import StatsOfTasks, Struct
 from pyswarm.client import Client
 from pyswarm.errors import NotFound, PyswarmError
 from pyswarm.objects import ContainerStats, Node, Task, UsageCounters
@@ -69,16 +68,8 @@ async def sample(client: Client, task: Task | None) -> Sample:
 async def _read(client: Client, node_id: str, tasks: Collection[str]) -> dict[str, Sample]:
     nodes = await client.nodes()
     results: dict[str, Struct] = {}
-
-    async def read_one(task: str) -> None:
-        with suppress(NotFound):
-            results[task] = await node_client.ask(client, Stats(task=task, counters=True), node=node_id)
-
-    if previous_release.samples_tasks_singly(node_id, nodes):
-        await asyncio.gather(*map(read_one, tasks))
-    else:
-        with suppress(NotFound):
-            results = await node_client.ask(client, StatsOfTasks(tasks=tuple(sorted(tasks))), node=node_id)
+    with suppress(NotFound):
+        results = await node_client.ask(client, StatsOfTasks(tasks=tuple(sorted(tasks))), node=node_id)
     node = next((node for node in nodes if node.id == node_id), None)
     return {task: Sample(node, _parse(results[task]) if task in results else None) for task in tasks}
 

@@ -36,7 +36,7 @@ jobs:
 
       - name: Install pyswarm
         env:
-          REPO: ${{ vars.PYSWARM_REPO }} # pyswarm's git URL with your cluster's version, as in URL@v0.10.0
+          REPO: ${{ vars.PYSWARM_REPO }} # pyswarm's git URL with your cluster's version, as in URL@v0.11.0
         run: pipx install "git+$REPO"
 
       - name: Import the context

@@ -44,7 +44,7 @@ _WITHOUT_VALUES = frozenset(
     request.verb
     for request in (
         ask.Health,  # its output is masked like a log
-        *(ask.Stats, ask.StatsOfTasks, ask.Sizes, ask.DiskUse, ask.ReplacedBinds),
+        *(ask.StatsOfTasks, ask.Sizes, ask.DiskUse, ask.ReplacedBinds),
         *(ask.ListImages, ask.IdentifyImages, ask.VolumeCopies, ask.ListTrash, ask.ReadAccessLog),
     )
 )

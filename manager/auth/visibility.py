@@ -39,7 +39,7 @@ _DESCRIPTION_FIELDS = (
     *("hostname", "platform", "resources", "engine_version", "engine_labels", "plugins", "kernel", "os_name"),
     *("root_ca", "store_roots", "certificate_issuer", "wireguard_key", "subnets", "mtu"),
     *("cgroup", "missing_controllers", "devices", "volume_filesystem", "volume_reflinks"),
-    *("docker_socket", "preflight", "project_files"),
+    "docker_socket",
 )
 _TOTALS = ("total", "active", "size", "reclaimable")
 _VOLUME_KEYS = ("Name", "Driver", "Mountpoint", "CreatedAt", "Labels", "Options", "Scope", "Anonymous")

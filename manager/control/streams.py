@@ -167,7 +167,7 @@ class AgentStreams:
             first = await self.controller.read(
                 partial(git_builds.confined, factory=self.factory, command=first)
             )
-        demand = Demand(id="", command=first, reads_events=True)
+        demand = Demand(id="", command=first)
         await self._record(demand, node_id, peer)
         async with (
             self.broker.ask(node_id, demand, COMMAND_DEPTH) as conversation,

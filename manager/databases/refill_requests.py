@@ -27,7 +27,6 @@ from manager.volumes import copies as volume_copies
 from manager.volumes.groups import staged_group
 from manager.volumes.replacements import begin_replaced_moment
 from manager.volumes.swaps import give_up_if_stuck
-from pyswarm import previous_release
 from pyswarm.api import LEASE, RefillRequest
 from pyswarm.api.refills import scratch_name
 from pyswarm.docker.labels import BACKUP_LABEL, KEPT_PATH, KEPT_SOURCE
@@ -100,8 +99,6 @@ def stage_refill(
 def _begin(tx: Transaction, subject: Subject, request: RefillRequest) -> list[Volume]:
     if not _ID.fullmatch(request.id) or not request.volumes:
         raise Invalid("a refill needs a volume, and an id of 8 to 32 lower-case letters and digits")
-    if request.stack or request.fills_first or request.node:
-        previous_release.require_upgraded_managers(tx.view.nodes(), f"replacing the data of {subject.name}")
     names = sorted(set(request.volumes))
     _refuse_during_delivery(tx.view, subject)
     may_create = subject.service is None or request.node

@@ -277,20 +277,15 @@ class Dispatcher:
         self.broker.wake_waiters()
 
     def _session_message(self, session: Session, node: Node) -> SessionMessage:
-        managers = tuple(self._managers())
-        # Every manager is listed, because 0.9.0 ignores an empty list.
-        hosts = dict.fromkeys(managers, ()) | node_addresses.manager_hosts(
-            self._controller.state.view.nodes()
-        )
+        hosts = node_addresses.manager_hosts(self._controller.state.view.nodes())
         return SessionMessage(
             session_id=session.id,
             node=node,
-            managers=managers,
+            managers=tuple(self._managers()),
             manager_hosts=tuple(ManagerHosts(api=api, hosts=hosts[api]) for api in hosts),
             heartbeat_period=self._announce_period(session),
             data_path_port=self._spec().data_path_port,
             root_ca=self._trust(),
-            takes_descriptions=True,
         )
 
     def _trust(self) -> str:

@@ -130,7 +130,6 @@ class ImageRelay:
                     at=transfer_address(view, source, node_id),
                     token=token,
                     arriving=source in distribution.received,
-                    compress=True,
                 )
                 distribution.sending[source] += 1
                 try:

@@ -26,7 +26,6 @@ from manager.raft.roles import (
     with_health,
 )
 from manager.raft.versions import check_group
-from pyswarm import previous_release
 from pyswarm.api import JoinRaftRequest, JoinRaftResponse, RaftMember
 from pyswarm.errors import Conflict, Invalid, NotFound, PermissionDenied, Unavailable
 from pyswarm.objects import Node
@@ -117,8 +116,6 @@ class RoleManager:
             raise Invalid(
                 f"{request.peer_url!r} is not an address for etcd: it must have the form https://host:port"
             )
-        if peer.protocol is None:
-            previous_release.check_joining_manager(peer.node_id, await self._nodes())
         self._admit(request.schema_version)
         joiner = Joiner(
             peer.node_id, request.peer_url, request.member_id, request.join_addr, request.api_addr

@@ -12,7 +12,6 @@ from manager.volumes.checkpoint_plan import (
     list_database_services,
     plan_checkpoint,
 )
-from pyswarm import previous_release
 from pyswarm.objects import Checkpoint, Volume
 from pyswarm.rules.data.contents import holds_database
 from pyswarm.rules.data.mounts import share_data
@@ -34,8 +33,6 @@ def plan(view: View, stack: str, before: Baseline) -> Checkpoint | None:
         return Checkpoint(obstacle=NO_DATABASE)
     if in_progress(live) and views(live).guarded:  # this deploy takes that rollback over, and so cannot wait
         return Checkpoint(obstacle=f"revision {live.number} may still be rolled back")
-    if any(previous_release.lacks_checkpoints(node) for node in view.nodes() if node.role == "manager"):
-        return Checkpoint(obstacle="a manager has not been upgraded yet")
     return plan_checkpoint(view, stack).summarize()
 
 

@@ -9,7 +9,6 @@ from manager.core.state import View
 from manager.services.rollouts.capacity import CapacityCheck
 from manager.tasks import overlaps
 from manager.tasks.slots import ServiceContext, group
-from pyswarm import previous_release
 from pyswarm.api import DeployAction
 from pyswarm.objects import Service, Task
 from pyswarm.rules.services.rollouts import rollout_config, rolls_back
@@ -51,12 +50,8 @@ def _find_data_obstacle(context: ServiceContext, tasks: list[Task]) -> str | Non
         # The order would be obeyed, as it is for SQLite in a node's directory, so it must not be recommended.
         is_unsafe = not context.starts_first and overlaps.has_database(context.view, context.service)
         return reason(Code.VOLUME_HOLDS_DATABASE).text if is_unsafe else None
-    if obstacle := overlaps.find_obstacle(context.view, context.service, tasks):
-        return obstacle.text
-    nodes = filter(None, (context.view.node(task.node_id) for task in tasks))
-    return (
-        reason(Code.VOLUME_UNCHECKED).text if any(map(previous_release.lacks_database_check, nodes)) else None
-    )
+    obstacle = overlaps.find_obstacle(context.view, context.service, tasks)
+    return obstacle.text if obstacle else None
 
 
 def _find_lack_of_room(context: ServiceContext, tasks: list[Task]) -> str | None:

@@ -12,7 +12,6 @@ from manager.core.planner import Transaction
 from manager.core.state import View
 from manager.networks.members import serves_ingress
 from manager.stacks.maintenance import Stop, find_page, find_stop
-from pyswarm import previous_release
 from pyswarm.api import MaintenanceRequest, MaintenanceResponse
 from pyswarm.errors import Invalid, NoSuchObject
 from pyswarm.objects import Maintenance, ProxyReport, Service
@@ -61,7 +60,6 @@ def _switch(tx: Transaction, members: Sequence[Service], request: MaintenanceReq
                 f"stack {request.stack} has no domain, and only the proxy can show a maintenance page: "
                 "see `x-pyswarm.domains`"
             )
-        previous_release.require_upgraded_managers(tx.view.nodes(), "a maintenance page")
         since = min((each.maintenance.since for each in members if each.maintenance), default=tx.now)
         wanted = Maintenance(since=since, message=request.message)
     for service in members:
@@ -78,17 +76,13 @@ def _read_back(
     digests = {id: maintenance_page.digest(page.html) for id, page in pages.items() if page}
     nodes = [node for node in view.nodes() if sites and serves_ingress(view, node)]
     absent = [node for node in nodes if not view.is_ready(node.id)]
-    outdated = [
-        n for n in nodes if digests and n not in absent and previous_release.lacks_maintenance_page(n)
-    ]
-    asked = [node for node in nodes if node not in absent and node not in outdated]
+    asked = [node for node in nodes if node not in absent]
     confirmed = [node for node in asked if _confirms(reports.get(node.id, ProxyReport()), sites, digests)]
     return MaintenanceResponse(
         is_on=any(service.maintenance for service in members),
         is_shown=bool(digests),
         confirmed=tuple(sorted(node.hostname_or_id for node in confirmed)),
         pending=tuple(sorted(node.hostname_or_id for node in asked if node not in confirmed)),
-        outdated=tuple(sorted(node.hostname_or_id for node in outdated)),
         absent=tuple(sorted(node.hostname_or_id for node in absent)),
     )
 

@@ -14,7 +14,6 @@ from manager.mounts.backup_series import destination_of
 from manager.volumes.backup_attempts import Outcome
 from manager.volumes.backup_runs import BackupRun
 from manager.volumes.backup_steps import Part
-from pyswarm.previous_release import backs_up_at_once
 
 ADMISSION_TIME = 300.0
 """Seconds for which a round starts runs. This bounds the age of its checks, and gives other work a turn."""
@@ -22,24 +21,10 @@ MAX_RUNS = 8
 """How many runs of a round work at once. Each restic reads the locks of all others."""
 
 
-@dataclass(frozen=True, slots=True)
-class RoundKey:
-    """What the runs of a round have in common."""
-
-    repositories: frozenset[str]
-    only: str = ""
-    """The id of a volume whose run needs the repositories for itself, because a node prunes without being told."""
-
-    @classmethod
-    def of(cls, view: View, run: BackupRun) -> RoundKey:
-        repositories = frozenset(destination_of(view, volume) for volume in run.volumes)
-        return cls(repositories, run.volumes[0].id if list_old_nodes(view, run) else "")
-
-
 @dataclass(eq=False)
 class Round:
     id: str
-    key: RoundKey
+    repositories: frozenset[str]
     admits_until: float | None = None
     """A monotonic time; None until the round has its repositories."""
     has_queue: bool = False
@@ -74,9 +59,8 @@ class Round:
         task.add_done_callback(self.runs.pop)
 
 
-def list_old_nodes(view: View, run: BackupRun) -> set[str]:
-    """Return the ids of the run's nodes that freeze, upload and prune as soon as they are asked."""
-    return {id for id in run.nodes if (node := view.node(id)) and backs_up_at_once(node)}
+def list_repositories(view: View, run: BackupRun) -> frozenset[str]:
+    return frozenset(destination_of(view, volume) for volume in run.volumes)
 
 
 def in_turn(runs: Sequence[BackupRun]) -> list[BackupRun]:

@@ -21,7 +21,7 @@ from manager.mounts.backup_series import destination_of, expects_repository
 from manager.volumes.backup_attempts import Attempt, Outcome
 from manager.volumes.backup_dumps import await_dumps, record_dump
 from manager.volumes.backup_pruning import Pruning, is_current
-from manager.volumes.backup_rounds import ADMISSION_TIME, Round, RoundKey, in_turn, list_old_nodes
+from manager.volumes.backup_rounds import ADMISSION_TIME, Round, in_turn, list_repositories
 from manager.volumes.backup_runs import BackupRun, merge_freezes, plan_runs
 from manager.volumes.backup_steps import Part, on_all_nodes
 from manager.volumes.locks import Holder, Waiting
@@ -73,34 +73,34 @@ Unseal = Callable[[bytes], bytes]
 class BackupScheduler(ScheduledWork):
     """Runs due backups while this manager is the leader."""
 
-    _rounds: dict[RoundKey, Round] = field(init=False, default_factory=dict[RoundKey, Round])
+    _rounds: dict[frozenset[str], Round] = field(init=False, default_factory=dict[frozenset[str], Round])
     _queue: Waiting = field(init=False, default_factory=Waiting)
     """This scheduler's entries in `_waiting`."""
 
     async def _start_due(self, group: asyncio.TaskGroup) -> float:
         """A run is planned anew until it starts, so that it also serves the requests that arrive while it waits."""
 
-        def plan(view: View) -> tuple[list[tuple[BackupRun, RoundKey]], float]:
+        def plan(view: View) -> tuple[list[tuple[BackupRun, frozenset[str]]], float]:
             runs, soonest = plan_runs(view, self._clock.now())
-            return [(run, RoundKey.of(view, run)) for run in in_turn(runs)], soonest
+            return [(run, list_repositories(view, run)) for run in in_turn(runs)], soonest
 
         runs, soonest = await self._controller.read(plan)
         now, queue = self._clock.monotonic(), Waiting()
         for round in self._rounds.values():
             round.has_queue = False
-        for run, key in runs:
+        for run, repositories in runs:
             if not self._idle(run.volumes):
                 continue
             holder = Holder("backup", run.volumes[0])
-            if (round := self._rounds.get(key)) is None:
-                round = self._rounds[key] = Round(self._ids.new_id(), key)
+            if (round := self._rounds.get(repositories)) is None:
+                round = self._rounds[repositories] = Round(self._ids.new_id(), repositories)
                 group.create_task(self._hold_round(group, round, holder))
             if round.admits(run, now) and round.has_room(run):
-                self._locks.pass_on(key.repositories, holder)
+                self._locks.pass_on(repositories, holder)
                 round.add(run, self._start(group, run.volumes, self._back_up(run, round, self._clock.now())))
             else:
                 round.has_queue |= round.admits(run, now)
-                find_holder = partial(self._find_holder, run.volumes, key.repositories)
+                find_holder = partial(self._find_holder, run.volumes, repositories)
                 queue |= {volume.spec.name: find_holder for volume in run.volumes}
         for round in self._rounds.values():
             if round.admits_until is not None and not round.runs:
@@ -124,7 +124,7 @@ class BackupScheduler(ScheduledWork):
 
     async def _hold_round(self, group: asyncio.TaskGroup, round: Round, holder: Holder) -> None:
         """Hold the repositories while the round's runs use them, and then prune, which needs exclusive access."""
-        async with self._locks.hold(round.key.repositories, holder), self._concurrency_slot():
+        async with self._locks.hold(round.repositories, holder), self._concurrency_slot():
             round.admits_until = self._clock.monotonic() + ADMISSION_TIME
             self._wakeup.set()
             await round.closed.wait()
@@ -145,7 +145,7 @@ class BackupScheduler(ScheduledWork):
                 pruning.record(tx)
 
             await self._submit(record)
-        del self._rounds[round.key]
+        del self._rounds[round.repositories]
         self._wakeup.set()
 
     async def _submit(self, record: Callable[[Transaction], None]) -> None:
@@ -164,11 +164,9 @@ class BackupScheduler(ScheduledWork):
         async with AsyncExitStack() as commands:
             parts = await self._save(commands, attempt, round)
         failures = {part: await self._explain(part, attempt) for part in parts}
-        old_nodes = await self._controller.read(lambda view: list_old_nodes(view, run))
         for part in parts:
             # After a failed dump, the older backups have the last good ones.
-            is_prunable = not failures[part] and any(request.keep for request in part.requests)
-            if is_prunable and part.volumes[0].node_id not in old_nodes:
+            if not failures[part] and any(request.keep for request in part.requests):
                 round.to_prune.append(part)
                 failures[part] = _find_prune_failure(part)  # it stands until the pruning succeeds
         outcome = Outcome(attempt, failures)
@@ -185,12 +183,11 @@ class BackupScheduler(ScheduledWork):
             group[0].id: await await_dumps(self._controller, self._clock, group) for group in groups
         }
         attempt.at = self._clock.now()
-        if not await self._controller.read(lambda view: list_old_nodes(view, attempt.run)):
-            merged = await self._controller.read(lambda view: merge_freezes(view, groups))
-            parts = await self._save_together(commands, attempt, round, list(map(Part, merged)))
-            if len(groups) == 1 or not any(isinstance(part.error, NoSpace) for part in parts):
-                return parts
-            await commands.aclose()
+        merged = await self._controller.read(lambda view: merge_freezes(view, groups))
+        parts = await self._save_together(commands, attempt, round, list(map(Part, merged)))
+        if len(groups) == 1 or not any(isinstance(part.error, NoSpace) for part in parts):
+            return parts
+        await commands.aclose()
         # One after another, the order still holds, and a node needs room for only one temporary copy.
         return [
             part
@@ -286,8 +283,8 @@ class BackupScheduler(ScheduledWork):
         if causes := [*dumps.obstacles, *errors.values()]:
             detail = f"{'; '.join(causes)} (only the files were saved)"
             return await self._failure(Code.BACKUP_FAILED, detail, volumes)
-        if cause := part.error or part.report["prune_error"]:
-            return await self._failure(Code.PRUNE_FAILED, cause, volumes)
+        if part.error:
+            return await self._failure(Code.PRUNE_FAILED, part.error, volumes)
         return None
 
     @asynccontextmanager

@@ -66,7 +66,7 @@ class Steps(Generic[_Report]):
 class Part(Steps[GroupBackedUp]):
     """The backup of the volumes of one freeze."""
 
-    report: GroupBackedUp = field(default_factory=lambda: {"snapshots": (), "freeze": 0.0, "prune_error": ""})
+    report: GroupBackedUp = field(default_factory=lambda: {"snapshots": (), "freeze": 0.0})
     requests: Sequence[BackUpVolume] = ()
     """What the node was asked for each volume."""
 

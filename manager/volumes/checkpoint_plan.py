@@ -8,7 +8,6 @@ from dataclasses import dataclass, field, replace
 from manager.core.state import View
 from manager.volumes.copies import writing_services
 from manager.volumes.groups import groups
-from pyswarm import previous_release
 from pyswarm.identity.stack_names import stack_of
 from pyswarm.identity.workloads import ONE_OFF, recorded_stack, workload_of
 from pyswarm.objects import Checkpoint, Service, StackMoment, Volume
@@ -134,8 +133,6 @@ def _find_obstacle(view: View, stack: str, volume: Volume, strangers: set[str]) 
         return "its data is not on a single node's own disk"
     if home is None or not view.is_ready(home.id) or not has_data(volume):
         return "no reachable node has its data"
-    if previous_release.lacks_checkpoints(home):
-        return f"node {home.hostname_or_id} has not been upgraded yet"
     if volume.move is not None:
         return f"its data is {on_its_way(volume)}"
     return ""

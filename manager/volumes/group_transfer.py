@@ -68,7 +68,7 @@ async def send_group(
             break
     at, number = clock.now(), ids.new_id()
     hooks = {volume.spec.name: freeze_hooks_of(volume.spec) for volume in volumes}
-    request = SnapshotVolumes(number=number, since=known, hooks=hooks, blocks=True)
+    request = SnapshotVolumes(number=number, since=known, hooks=hooks)
     async with open_command(broker, volumes[0].node_id, request, eof=False) as snapshot:
         freeze = float(await first_data(snapshot))
         for copy in copies:

@@ -211,12 +211,10 @@ class Copy:
             since=since,
             to=self._target,
             at=self._at,
-            blocks=True,
             staged=staged,
-            compress=True,
             moving=self._moving,
         )
-        receive = ReceiveVolume(name=self._into, number=number, since=since, source=self.source, blocks=True)
+        receive = ReceiveVolume(name=self._into, number=number, since=since, source=self.source)
         async with (
             open_command(self._broker, self._target, receive, eof=False) as receiving,
             open_command(self._broker, self.source, send) as sending,

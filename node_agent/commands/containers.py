@@ -50,7 +50,6 @@ class ContainerCommands:
             **on(ask.Pause, self._pause),
             **on(ask.Resize, self._resize),
             **on(ask.ForwardPort, self._forward_port),
-            **on(ask.Stats, self._stats),
             **on(ask.StatsOfTasks, self._stats_of_tasks),
             **on(ask.Health, self._health),
             **on(ask.CheckUser, self._user),
@@ -97,9 +96,6 @@ class ContainerCommands:
             with await port_forward.connect(open_socket, request.port) as connection:
                 await port_forward.relay(connection, exchange)
         return {}
-
-    async def _stats(self, request: ask.Stats, exchange: Exchange) -> ask.Struct:
-        return dict(await self._containers.stats(request.task))
 
     async def _stats_of_tasks(self, request: ask.StatsOfTasks, exchange: Exchange) -> dict[str, ask.Struct]:
         stats: dict[str, ask.Struct] = {}

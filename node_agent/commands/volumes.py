@@ -67,7 +67,6 @@ class VolumeCommands:
             **on(ask.DiscardVolume, self._discard),
             **on(ask.SaveVolume, self._save),
             **on(ask.LoadVolume, self._load),
-            **on(ask.BackUpVolume, self._back_up),
             **on(ask.BackUpVolumes, self._back_up_group),
             **on(ask.PruneBackups, self._prune_backups),
             **on(ask.ListBackups, self._list_backups),
@@ -230,12 +229,6 @@ class VolumeCommands:
         await asyncio.to_thread(self._moves.keep_replica, request.name)  # an archive continues nothing
         return {"kept": await self._moves.settle(request.name, request.labels)}
 
-    async def _back_up(self, request: ask.BackUpVolume, exchange: Exchange) -> ask.BackedUp:
-        done = await self._back_up_group(ask.BackUpVolumes(volumes=(request.arguments(),)), exchange)
-        if done["prune_error"]:
-            raise Invalid(done["prune_error"])
-        return {"snapshot": done["snapshots"][0]}
-
     async def _back_up_group(self, request: ask.BackUpVolumes, exchange: Exchange) -> ask.GroupBackedUp:
         volumes = [ask.read(ask.BackUpVolume, each) for each in request.volumes]
         dumps = BackupDumps(self._databases)
@@ -261,18 +254,12 @@ class VolumeCommands:
         freeze = self._moves.hold(
             {volume.name: _freeze_hooks(volume.still) for volume in volumes}, freezes.append
         )
-        pace = Pace(exchange if request.stepwise else None)
         with self._moves.backups.metering(*(volume.name for volume in volumes)) as meter:
-            snapshots = await self._moves.backups.save(jobs, freeze, meter, pace)
-        errors: Mapping[str, str] = {}
-        # Prune last: the previous backups must stay until all volumes have a newer one. They have the last good dumps.
-        if not request.stepwise and not dumps.errors:
-            errors = (await self._moves.backups.prune(jobs))["errors"]
+            snapshots = await self._moves.backups.save(jobs, freeze, meter, Pace(exchange))
         new = [job for job, volume in zip(jobs, volumes, strict=True) if volume.is_new]
         return {
             "snapshots": snapshots,
             "freeze": sum(freezes),
-            "prune_error": next(iter(errors.values()), ""),
             "dump_errors": dumps.errors,
             "without_predecessor": [job.repository.volume for job in new if await self._is_first(job)],
         }

@@ -11,8 +11,7 @@ To add a migration, append a function to `steps.MIGRATIONS`, and raise `NEWEST`.
 - is quick, because the node sends no heartbeat meanwhile, and disturbs no running container.
 
 Some forms cannot be migrated once, and are converted by the function that reads them: those of volumes, whose disk may
-be absent, of running containers, and of what backups and other nodes send. The same goes for a form that 0.9.0 still
-writes, because that release does not reset the count."""
+be absent, of running containers, and of what backups and other nodes send."""
 
 from __future__ import annotations
 

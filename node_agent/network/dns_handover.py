@@ -30,7 +30,6 @@ from pyswarm.plumbing.concurrency import unbroken
 _log = logging.getLogger(__name__)
 
 _RUN_AFTER_INPUT_ENDS = 'read _; "$@" &'
-_ANNOUNCEMENT = "dns-handover.pid"
 _TIMEOUT = 10.0
 """Seconds that one side of a handover waits for the other. The stand-in may still be starting."""
 _MAX_TASK_ID = 1024
@@ -248,11 +247,3 @@ def inherited_socket(descriptor: int) -> socket.socket:
     inherited.setblocking(False)
     inherited.set_inheritable(False)
     return inherited
-
-
-def announce_agent(node_run: Path) -> None:
-    """Record that this process will ask a stand-in for its sockets. Call this before taking the agent's lock.
-
-    Only 0.9.0's stand-in reads the record. Without it, that one closes the sockets as soon as the lock is taken."""
-    with suppress(OSError):  # the agent must start on a full tmpfs
-        (node_run / _ANNOUNCEMENT).write_text(str(os.getpid()))

@@ -205,7 +205,7 @@ class SandboxedBuilds:
         if request.context == "-":
             await asyncio.to_thread(os.link, directory / CONTEXT, directory / "work" / CONTEXT)
             await in_thread(os.chown, directory / "work" / CONTEXT, jail.FIRST_ID, jail.FIRST_ID)
-        has_bases = request.local_bases or request.supplied_bases or request.own_stacks
+        has_bases = request.supplied_bases or request.own_stacks
         copied = await self._copy_bases(request, directory) if has_bases else {}
         request = with_host_gateway(request, self._network.host_address())
         inner_ids = await in_thread(bases.copied, directory / _BUILT)

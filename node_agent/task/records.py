@@ -29,7 +29,7 @@ from pyswarm.plumbing.concurrency import Background
 from pyswarm.transport import wire
 
 _ASSIGNMENT_MARKS = b"\0\1"
-"""The bytes that 0.9.0 may put before an assignment, also after a rollback. No protobuf message starts with one."""
+"""The bytes that releases up to 0.9.0 put before an assignment. No protobuf message starts with one."""
 
 _log = logging.getLogger(__name__)
 _T = TypeVar("_T")

@@ -33,7 +33,6 @@ from pyswarm.plumbing import hostport
 from pyswarm.plumbing.clock import Clock
 from pyswarm.plumbing.concurrency import Background, run_concurrently, until_first, within
 from pyswarm.transport import pki
-from pyswarm.transport.compression import ZSTD
 from pyswarm.transport.congestion import request_bbr
 
 log = logging.getLogger(__name__)
@@ -252,7 +251,6 @@ class PeerTransfers:
         context = ssl.SSLContext(side)
         context.minimum_version = ssl.TLSVersion.TLSv1_3
         context.verify_mode = ssl.CERT_REQUIRED
-        context.set_alpn_protocols([ZSTD])  # read only by 0.9.0, which otherwise exchanges no pieces
         context.load_cert_chain(self._certs / "node.pem", self._certs / "node.key")
         context.load_verify_locations(self._certs / "ca.pem")
         return context

@@ -342,8 +342,6 @@ class DeployResponse(Message):
     stack_revision: StackRevision | None = None
     """The revision that this request added to the stack's history. If the request only repeated the stack's newest
     revision, none is added, and this is that newest revision. None for a dry run of a deploy."""
-    keeps_revisions: bool = False
-    """Always set. Read only by 0.9.0."""
     restored: RevisionContent | None = None
     """For a dry run of a rollback: the stack as it would be afterwards."""
     dns_records: tuple[PlannedRecords, ...] = ()
@@ -382,11 +380,6 @@ class DeployResponse(Message):
     def all_risks(self) -> tuple[Reason, ...]:
         """Return the `risks` with the `left_data`, which a script is told only after the rollout."""
         return (*self.left_data, *self.risks)
-
-    @property
-    def other_warnings(self) -> tuple[str, ...]:
-        """Return the `plain_warnings`. Public in 0.9.0."""
-        return self.plain_warnings or ()
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

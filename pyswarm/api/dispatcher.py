@@ -65,8 +65,6 @@ class SessionMessage(Message):
     """host:port of every manager's API, for reconnecting."""
     heartbeat_period: float = 1.0
     data_path_port: int = 4789
-    takes_descriptions: bool = False
-    """Always set. Read only by 0.9.0."""
     root_ca: str = ""
     """The root CAs (PEM) that the node must trust from now on; "" leaves them unchanged."""
     manager_hosts: tuple[ManagerHosts, ...] = ()
@@ -133,8 +131,6 @@ class Demand(Message):
     logs: LogsRequest | None = None
     exec: ExecStart | None = None
     command: NodeCommand | None = None
-    reads_events: bool = False
-    """Always set. Read only by 0.9.0."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -168,8 +164,6 @@ class FetchImageRequest(Message):
     token: str = ""
     """If set, the requesting node also accepts the image directly from another node, over a connection on which the
     sending node presents this token."""
-    compress: bool = False
-    """Always set. Read only by 0.9.0."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

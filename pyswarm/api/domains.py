@@ -98,7 +98,5 @@ class MaintenanceResponse(Message):
     confirmed: tuple[str, ...] = ()
     """The host names of the nodes whose proxies report this state."""
     pending: tuple[str, ...] = ()
-    outdated: tuple[str, ...] = ()
-    """The nodes whose version cannot show the page."""
     absent: tuple[str, ...] = ()
     """The nodes that are not ready."""

@@ -82,8 +82,6 @@ class PlanReport(Message):
     has_changes: bool = False
     refused: bool = False
     """Whether the managers would refuse the deploy."""
-    left_data: tuple[str, ...] = ()
-    """The warnings about data that would stay behind, which 0.9.0's `stack git connect` asks about."""
     risks: tuple[Reason, ...] = ()
     """For a commit: `DeployResponse.all_risks`."""
     commit: str = ""

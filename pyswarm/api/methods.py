@@ -445,10 +445,5 @@ METHODS: tuple[AnyMethod, ...] = tuple(value for value in globals().values() if 
 METHOD: Mapping[str, AnyMethod] = {method.full_name: method for method in METHODS}
 
 
-def resolve(method: AnyMethod | str) -> AnyMethod:
-    """Return a method, given itself or its full name. Public in 0.9.0."""
-    return METHOD[method] if isinstance(method, str) else method
-
-
 def of_service(service: str) -> tuple[AnyMethod, ...]:
     return tuple(method for method in METHODS if method.service == service)

@@ -67,7 +67,7 @@ class LogsRequest(Message):
     overlapping: bool = False
     """With `batches`: whether the caller sorts the lines of batches that overlap in time (`LogMessage.horizon`)."""
     leader_sorts: bool = False
-    """The same, from the leader to a node. A leader of 0.9.0 would pass `overlapping` on without knowing it."""
+    """The same, from the leader to a node."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -163,10 +163,6 @@ class NodeCommand(Message):
     data: bytes = b""
     """A chunk of the input that follows the first message, such as a build context's tar archive."""
     eof: bool = False
-    can_compress: bool = False
-    """Set only by 0.9.0, which compresses its input once the agent has replied `compress`."""
-    reads_events: bool = False
-    """Set by a caller that follows a build's events. Read only by 0.9.0."""
     accepted_risks: tuple[str, ...] = ()
     """As for any write. Only the removal of an image has a risk."""
 
@@ -177,7 +173,7 @@ class NodeReply(Message):
     come first, and the last is a `result` (JSON) or an `error`. A deploy's build sends `layers` with the id of an image
     whose layers its result will have."""
 
-    kind: Literal["progress", "layers", "data", "result", "error", "compress", "events"]
+    kind: Literal["progress", "layers", "data", "result", "error", "events"]
     text: str = ""
     data: bytes = b""
     error_class: str = ""

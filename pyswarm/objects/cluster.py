@@ -143,10 +143,6 @@ class User(Message):
         """The id by which records name her as their author. It outlives her credentials."""
         return self.first_id or self.id
 
-    def is_author(self, author_id: str) -> bool:
-        """Return whether a record with this author is hers. Public in 0.9.0."""
-        return author_id in (self.identity, self.id)
-
 
 SCHEMA_VERSION = 2
 """The newest schema of stored state that this version knows (see `manager.store.schema`)."""

@@ -97,7 +97,7 @@ class NodeDescription(Message):
     """The named volumes that held data on this node when its agent connected. The managers use this list to locate a
     volume's data if they have no record of which node holds it. That is the case for volumes of removed stacks."""
     volume_filesystem: str = ""
-    """The type of the file system that holds the node's volumes. 0.9.0 takes "" for an outdated agent."""
+    """The type of the file system that holds the node's volumes."""
     volume_reflinks: bool = False
     """Whether the file system that holds the node's volumes can clone files (reflinks). If so, a volume's snapshot
     pauses its containers only briefly."""
@@ -106,10 +106,6 @@ class NodeDescription(Message):
     inherited_volumes: StrMap = field(default_factory=dict[str, str])
     """The volumes that remain on the machine from an earlier membership in a cluster. Maps each volume's name to the
     node id that the machine had at that time."""
-    preflight: bool = False
-    """Always set. Read only by 0.9.0."""
-    project_files: bool = False
-    """Always set. Read only by 0.9.0."""
     mtu: int = 0
     """The MTU of the interface that carries overlay traffic; 0 if unknown."""
     missing_controllers: tuple[str, ...] = ()

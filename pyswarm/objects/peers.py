@@ -66,8 +66,6 @@ class PeerEntry(Message):
     observed_addr: str = ""
     """Its observed IPv4 address, if that is not `local_addr`, also in a cluster without tunnels. A masquerading router
     gives its plain VXLAN packets this source."""
-    answers_probes: bool = False
-    """Always set. Read only by 0.9.0."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

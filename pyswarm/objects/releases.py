@@ -422,6 +422,3 @@ class ImageWatch(Message):
     """Why the service does not get its tag's newest image."""
     skips_newest: bool = False
     """Whether the `trouble` is only that this image is rejected, which the deploy or rollback has reported."""
-
-
-Guard = InheritedChanges  # public in 0.9.0

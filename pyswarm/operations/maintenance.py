@@ -30,11 +30,6 @@ async def switch_maintenance(client: Client, request: MaintenanceRequest) -> Mai
         raise Conflict(
             f"{stored}, but the proxy on {', '.join(state.pending)} has not confirmed that: see `pyswarm domain ls`"
         )
-    if state.is_on and state.outdated:
-        raise Conflict(
-            f"{stored}, but visitors still reach the site through {', '.join(state.outdated)}, whose version has no "
-            "maintenance page: run `pyswarm upgrade`"
-        )
     if state.is_on and not state.confirmed:
         raise Conflict(f"{stored}, but no node runs a proxy: see `pyswarm domain ls`")
     return state

@@ -4,10 +4,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pyswarm import previous_release
 from pyswarm.api import ChangeGitRequest, ConnectGitRequest
 from pyswarm.objects import GitSource
-from pyswarm.rules.stacks.repositories import holds_back_commit
 
 if TYPE_CHECKING:
     from pyswarm.client import Client
@@ -16,8 +14,6 @@ if TYPE_CHECKING:
 async def redeploy_commit(client: Client, source: GitSource, *, asks: bool) -> None:
     """Request the deploy, which keeps the changes outside the files. With `asks`, first ask about its risks."""
     stack = source.id
-    if holds_back_commit(source, await client.revisions(stack)):
-        previous_release.require_upgraded_managers(await client.nodes(), "deploying the running commit again")
     if asks:
         await client.expect_commit(
             ConnectGitRequest(stack=stack, settings=source.settings, keeps_commit=True)

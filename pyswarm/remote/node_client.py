@@ -7,7 +7,6 @@ from __future__ import annotations
 import json
 from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Iterable
 from contextlib import aclosing, suppress
-from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
 from pyswarm.api import BuildEvent, Empty, NodeCommand, NodeReply
@@ -179,7 +178,6 @@ async def _replies(
     on_build: BuildCallback | None = None,
 ) -> AsyncGenerator[NodeReply]:
     """Yield the replies up to and including the result. Raises the agent's error if one comes instead."""
-    command = replace(command, reads_events=on_build is not None)
 
     async def inputs() -> AsyncIterator[NodeCommand]:
         yield command

@@ -40,23 +40,6 @@ _PIP = ("-m", "pip", "install", "-q", "--disable-pip-version-check", "--no-index
 Phase = Literal["none", "installing", "trying", "done", "taken back", "failed"]
 
 _ENTRY_POINT = ("-m", "pyswarm.self_update")
-_PREVIOUS_ENTRY_POINT = """
-import sys
-from pathlib import Path
-from pyswarm.host import daemons, nodeconfig, tmpfs
-if sys.argv[1] == "check":
-    import manager.main, node_agent.main
-    sys.exit()
-config = nodeconfig.load(Path(sys.argv[2]))
-if config.service_manager == "systemd":
-    daemons.systemctl("stop", *(name for name in daemons.units(config) if (daemons.UNIT_DIR / name).exists()))
-else:
-    daemons.stop(config)
-config.session_file.unlink(missing_ok=True)
-tmpfs.ensure(config.run)
-daemons.start(config)
-"""
-"""Stands in for the entry point after a downgrade to 0.9.0, which has none. The next release deletes it."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -212,9 +195,7 @@ def _run_pip(target: staging.Environment, wheels: Sequence[str], *, is_rollback:
 
 def _enter(python: str, *arguments: str) -> None:
     """Call the entry point (see `__main__.py`) of the version that `python` has."""
-    version = _run(python, "-c", "import pyswarm; print(pyswarm.__version__)")
-    entry_point = ("-c", _PREVIOUS_ENTRY_POINT) if version.startswith("0.9.") else _ENTRY_POINT
-    _run(python, *entry_point, *arguments)
+    _run(python, *_ENTRY_POINT, *arguments)
 
 
 def _restart(python: str, job: Job) -> None:

@@ -108,7 +108,7 @@ def started(new: Reason | None, previous: Reason | None, now: float) -> Reason |
 
 
 def _paired(stored: Reason | None, text: str) -> Reason | None:
-    """Return the reason beside a text. A 0.9.0 leader may send only the text, which is then shown as it is."""
+    """Return the reason beside a text. A record that no migration has reached has only the text."""
     if not text:
         return None
     return stored or reason(Code.ERROR, detail=restore(text, ()))

@@ -58,7 +58,6 @@ from pyswarm.errors import (
     Untrusted,
 )
 from pyswarm.plumbing.message import Message
-from pyswarm.previous_release import ServerCheck
 from pyswarm.transport import error_metadata, request_budget, wire
 from pyswarm.transport.congestion import BULK_SOCKETS
 from pyswarm.transport.error_metadata import CLASS_KEY
@@ -347,6 +346,7 @@ def _unary(
     async def handle(request: Any, context: grpc.aio.ServicerContext[Any, Any]) -> Any:
         try:
             peer = _admit(method, context, identify)
+            # Read only by 0.10.0, whose clients otherwise ask for the version in a call of its own.
             context.set_trailing_metadata(_stating(protocol.PROTOCOL))
             return await call(await decode_request(method.request, request), peer)
         except (asyncio.CancelledError, grpc.aio.AbortError):
@@ -517,7 +517,6 @@ class Stub:
         self._origin: Peer | None = None
         self._started_work: StartedWork | None = None
         self._calls: dict[str, Any] = {}
-        self._server_check = None if forwards else ServerCheck()
 
     def speaking_for(self, origin: Peer) -> Stub:
         """Return a stub on the same connection that calls on behalf of `origin`. A manager accepts such calls from its
@@ -563,14 +562,9 @@ class Stub:
 
         async def call() -> ResponseT:
             with _translate_errors():
-                pending = self._call(method)(
+                return await self._call(method)(
                     data, timeout=timeout or self._timeout, wait_for_ready=wait, metadata=metadata
                 )
-                response = await pending
-                if self._server_check and self._server_check.is_due(method, request):
-                    trailers = dict(tuple(await pending.trailing_metadata()))
-                    await self._server_check.run(response, trailers, self.unary)
-                return response
 
         if self._started_work is None:
             return await call()

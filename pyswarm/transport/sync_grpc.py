@@ -20,7 +20,6 @@ from google.protobuf.message import DecodeError
 from pyswarm import protocol
 from pyswarm.api.methods import Duplex, Method, RequestT, ResponseT, ServerStream, Unary
 from pyswarm.errors import DEADLINE_EXCEEDED, Disconnected, Unreachable, of_status
-from pyswarm.previous_release import ServerCheck
 from pyswarm.transport import error_metadata, wire
 
 T = TypeVar("T")
@@ -51,9 +50,6 @@ class LocalStub:
         self._path = path
         self._timeout = timeout
         self._idle: list[_Connection] = []
-        self._trailers: dict[str, str] = {}
-        """Those of the last call that has succeeded."""
-        self._server_check = ServerCheck()
 
     async def unary(
         self, method: Unary[RequestT, ResponseT], request: RequestT, *, timeout: float | None = None
@@ -61,8 +57,6 @@ class LocalStub:
         answers = [*self._call(method, [request], timeout or self._timeout)]
         if len(answers) != 1:
             raise NotUnderstood(f"the manager sent {len(answers)} responses to one request")
-        if self._server_check.is_due(method, request):
-            await self._server_check.run(answers[0], self._trailers, self.unary)
         return answers[0]
 
     async def stream(
@@ -111,7 +105,6 @@ class LocalStub:
             try:
                 for answer in connection.call(method.path, data, timeout):
                     yield wire.from_bytes(method.response, answer)
-                self._trailers = connection.trailers
             finally:
                 # Only a connection over SSH costs enough to be worth keeping.
                 if connection.finished and callable(self._path):
@@ -147,7 +140,6 @@ class _Connection:
         """Bytes of all requests so far."""
         self.finished = False
         """Whether the server has ended the last call."""
-        self.trailers: dict[str, str] = {}
 
     def close(self) -> None:
         self._file.close()
@@ -177,8 +169,7 @@ class _Connection:
                 if flags & _END_HEADERS:
                     if stream_ended:
                         self.finished = True
-                        self.trailers = _fields(block)
-                        return _check(self.trailers)
+                        return _check(_fields(block))
                     block = b""
             elif kind in (_SETTINGS, _PING) and not flags & _ACK:
                 self._socket.sendall(_frame(kind, _ACK, 0, data if kind == _PING else b""))

@@ -316,12 +316,11 @@ class DeployAction(_message.Message):
     def __init__(self, kind: _Optional[str] = ..., name: _Optional[str] = ..., id: _Optional[str] = ..., action: _Optional[str] = ..., image: _Optional[str] = ..., retry: _Optional[bool] = ..., recreates: _Optional[bool] = ..., migrates: _Optional[bool] = ..., pause: _Optional[str] = ...) -> None: ...
 
 class DeployResponse(_message.Message):
-    __slots__ = ("actions", "warnings", "revision", "stack_revision", "keeps_revisions", "restored", "dns_records", "left_data", "image_warnings", "added_writers", "openings", "kept_protection", "notes", "known_notes", "other_risks", "plain_warnings", "undone_changes", "completed", "checkpoint")
+    __slots__ = ("actions", "warnings", "revision", "stack_revision", "restored", "dns_records", "left_data", "image_warnings", "added_writers", "openings", "kept_protection", "notes", "known_notes", "other_risks", "plain_warnings", "undone_changes", "completed", "checkpoint")
     ACTIONS_FIELD_NUMBER: _ClassVar[int]
     WARNINGS_FIELD_NUMBER: _ClassVar[int]
     REVISION_FIELD_NUMBER: _ClassVar[int]
     STACK_REVISION_FIELD_NUMBER: _ClassVar[int]
-    KEEPS_REVISIONS_FIELD_NUMBER: _ClassVar[int]
     RESTORED_FIELD_NUMBER: _ClassVar[int]
     DNS_RECORDS_FIELD_NUMBER: _ClassVar[int]
     LEFT_DATA_FIELD_NUMBER: _ClassVar[int]
@@ -340,7 +339,6 @@ class DeployResponse(_message.Message):
     warnings: _containers.RepeatedScalarFieldContainer[str]
     revision: int
     stack_revision: _objects_pb2.StackRevision
-    keeps_revisions: bool
     restored: RevisionContent
     dns_records: _containers.RepeatedCompositeFieldContainer[PlannedRecords]
     left_data: _containers.RepeatedCompositeFieldContainer[_objects_pb2.Reason]
@@ -355,7 +353,7 @@ class DeployResponse(_message.Message):
     undone_changes: _containers.RepeatedScalarFieldContainer[str]
     completed: RevisionContent
     checkpoint: _objects_pb2.Checkpoint
-    def __init__(self, actions: _Optional[_Iterable[_Union[DeployAction, _Mapping]]] = ..., warnings: _Optional[_Iterable[str]] = ..., revision: _Optional[int] = ..., stack_revision: _Optional[_Union[_objects_pb2.StackRevision, _Mapping]] = ..., keeps_revisions: _Optional[bool] = ..., restored: _Optional[_Union[RevisionContent, _Mapping]] = ..., dns_records: _Optional[_Iterable[_Union[PlannedRecords, _Mapping]]] = ..., left_data: _Optional[_Iterable[_Union[_objects_pb2.Reason, _Mapping]]] = ..., image_warnings: _Optional[_Iterable[_Union[_objects_pb2.Reason, _Mapping]]] = ..., added_writers: _Optional[_Iterable[_Union[_objects_pb2.Reason, _Mapping]]] = ..., openings: _Optional[_Iterable[_Union[_objects_pb2.Reason, _Mapping]]] = ..., kept_protection: _Optional[_Iterable[_Union[_objects_pb2.Reason, _Mapping]]] = ..., notes: _Optional[_Iterable[_Union[_objects_pb2.Reason, _Mapping]]] = ..., known_notes: _Optional[_Iterable[_Union[_objects_pb2.Reason, _Mapping]]] = ..., other_risks: _Optional[_Iterable[_Union[_objects_pb2.Reason, _Mapping]]] = ..., plain_warnings: _Optional[_Union[_objects_pb2.StringList, _Mapping]] = ..., undone_changes: _Optional[_Iterable[str]] = ..., completed: _Optional[_Union[RevisionContent, _Mapping]] = ..., checkpoint: _Optional[_Union[_objects_pb2.Checkpoint, _Mapping]] = ...) -> None: ...
+    def __init__(self, actions: _Optional[_Iterable[_Union[DeployAction, _Mapping]]] = ..., warnings: _Optional[_Iterable[str]] = ..., revision: _Optional[int] = ..., stack_revision: _Optional[_Union[_objects_pb2.StackRevision, _Mapping]] = ..., restored: _Optional[_Union[RevisionContent, _Mapping]] = ..., dns_records: _Optional[_Iterable[_Union[PlannedRecords, _Mapping]]] = ..., left_data: _Optional[_Iterable[_Union[_objects_pb2.Reason, _Mapping]]] = ..., image_warnings: _Optional[_Iterable[_Union[_objects_pb2.Reason, _Mapping]]] = ..., added_writers: _Optional[_Iterable[_Union[_objects_pb2.Reason, _Mapping]]] = ..., openings: _Optional[_Iterable[_Union[_objects_pb2.Reason, _Mapping]]] = ..., kept_protection: _Optional[_Iterable[_Union[_objects_pb2.Reason, _Mapping]]] = ..., notes: _Optional[_Iterable[_Union[_objects_pb2.Reason, _Mapping]]] = ..., known_notes: _Optional[_Iterable[_Union[_objects_pb2.Reason, _Mapping]]] = ..., other_risks: _Optional[_Iterable[_Union[_objects_pb2.Reason, _Mapping]]] = ..., plain_warnings: _Optional[_Union[_objects_pb2.StringList, _Mapping]] = ..., undone_changes: _Optional[_Iterable[str]] = ..., completed: _Optional[_Union[RevisionContent, _Mapping]] = ..., checkpoint: _Optional[_Union[_objects_pb2.Checkpoint, _Mapping]] = ...) -> None: ...
 
 class RemoveStackRequest(_message.Message):
     __slots__ = ("stack", "only_preview", "accepted_risks", "volumes")
@@ -796,13 +794,12 @@ class PlanGitRequest(_message.Message):
     def __init__(self, connection: _Optional[_Union[ConnectGitRequest, _Mapping]] = ..., name_only: _Optional[bool] = ..., format: _Optional[str] = ..., unchanged: _Optional[bool] = ..., reveal: _Optional[bool] = ...) -> None: ...
 
 class PlanReport(_message.Message):
-    __slots__ = ("stack", "notes", "text", "has_changes", "refused", "left_data", "risks", "commit", "subject")
+    __slots__ = ("stack", "notes", "text", "has_changes", "refused", "risks", "commit", "subject")
     STACK_FIELD_NUMBER: _ClassVar[int]
     NOTES_FIELD_NUMBER: _ClassVar[int]
     TEXT_FIELD_NUMBER: _ClassVar[int]
     HAS_CHANGES_FIELD_NUMBER: _ClassVar[int]
     REFUSED_FIELD_NUMBER: _ClassVar[int]
-    LEFT_DATA_FIELD_NUMBER: _ClassVar[int]
     RISKS_FIELD_NUMBER: _ClassVar[int]
     COMMIT_FIELD_NUMBER: _ClassVar[int]
     SUBJECT_FIELD_NUMBER: _ClassVar[int]
@@ -811,11 +808,10 @@ class PlanReport(_message.Message):
     text: str
     has_changes: bool
     refused: bool
-    left_data: _containers.RepeatedScalarFieldContainer[str]
     risks: _containers.RepeatedCompositeFieldContainer[_objects_pb2.Reason]
     commit: str
     subject: str
-    def __init__(self, stack: _Optional[str] = ..., notes: _Optional[_Iterable[str]] = ..., text: _Optional[str] = ..., has_changes: _Optional[bool] = ..., refused: _Optional[bool] = ..., left_data: _Optional[_Iterable[str]] = ..., risks: _Optional[_Iterable[_Union[_objects_pb2.Reason, _Mapping]]] = ..., commit: _Optional[str] = ..., subject: _Optional[str] = ...) -> None: ...
+    def __init__(self, stack: _Optional[str] = ..., notes: _Optional[_Iterable[str]] = ..., text: _Optional[str] = ..., has_changes: _Optional[bool] = ..., refused: _Optional[bool] = ..., risks: _Optional[_Iterable[_Union[_objects_pb2.Reason, _Mapping]]] = ..., commit: _Optional[str] = ..., subject: _Optional[str] = ...) -> None: ...
 
 class ChangeGitRequest(_message.Message):
     __slots__ = ("stack", "action", "keep_changes", "accepted_risks", "commit", "keeps_commit")
@@ -1355,24 +1351,20 @@ class ExecOutputMessage(_message.Message):
     def __init__(self, kind: _Optional[str] = ..., data: _Optional[bytes] = ...) -> None: ...
 
 class NodeCommand(_message.Message):
-    __slots__ = ("node", "verb", "args", "data", "eof", "can_compress", "reads_events", "accepted_risks")
+    __slots__ = ("node", "verb", "args", "data", "eof", "accepted_risks")
     NODE_FIELD_NUMBER: _ClassVar[int]
     VERB_FIELD_NUMBER: _ClassVar[int]
     ARGS_FIELD_NUMBER: _ClassVar[int]
     DATA_FIELD_NUMBER: _ClassVar[int]
     EOF_FIELD_NUMBER: _ClassVar[int]
-    CAN_COMPRESS_FIELD_NUMBER: _ClassVar[int]
-    READS_EVENTS_FIELD_NUMBER: _ClassVar[int]
     ACCEPTED_RISKS_FIELD_NUMBER: _ClassVar[int]
     node: str
     verb: str
     args: str
     data: bytes
     eof: bool
-    can_compress: bool
-    reads_events: bool
     accepted_risks: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, node: _Optional[str] = ..., verb: _Optional[str] = ..., args: _Optional[str] = ..., data: _Optional[bytes] = ..., eof: _Optional[bool] = ..., can_compress: _Optional[bool] = ..., reads_events: _Optional[bool] = ..., accepted_risks: _Optional[_Iterable[str]] = ...) -> None: ...
+    def __init__(self, node: _Optional[str] = ..., verb: _Optional[str] = ..., args: _Optional[str] = ..., data: _Optional[bytes] = ..., eof: _Optional[bool] = ..., accepted_risks: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class NodeReply(_message.Message):
     __slots__ = ("kind", "text", "data", "error_class", "error_kind", "error_arguments", "events")
@@ -1589,20 +1581,18 @@ class MaintenanceRequest(_message.Message):
     def __init__(self, stack: _Optional[str] = ..., action: _Optional[str] = ..., message: _Optional[str] = ...) -> None: ...
 
 class MaintenanceResponse(_message.Message):
-    __slots__ = ("is_on", "is_shown", "confirmed", "pending", "outdated", "absent")
+    __slots__ = ("is_on", "is_shown", "confirmed", "pending", "absent")
     IS_ON_FIELD_NUMBER: _ClassVar[int]
     IS_SHOWN_FIELD_NUMBER: _ClassVar[int]
     CONFIRMED_FIELD_NUMBER: _ClassVar[int]
     PENDING_FIELD_NUMBER: _ClassVar[int]
-    OUTDATED_FIELD_NUMBER: _ClassVar[int]
     ABSENT_FIELD_NUMBER: _ClassVar[int]
     is_on: bool
     is_shown: bool
     confirmed: _containers.RepeatedScalarFieldContainer[str]
     pending: _containers.RepeatedScalarFieldContainer[str]
-    outdated: _containers.RepeatedScalarFieldContainer[str]
     absent: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, is_on: _Optional[bool] = ..., is_shown: _Optional[bool] = ..., confirmed: _Optional[_Iterable[str]] = ..., pending: _Optional[_Iterable[str]] = ..., outdated: _Optional[_Iterable[str]] = ..., absent: _Optional[_Iterable[str]] = ...) -> None: ...
+    def __init__(self, is_on: _Optional[bool] = ..., is_shown: _Optional[bool] = ..., confirmed: _Optional[_Iterable[str]] = ..., pending: _Optional[_Iterable[str]] = ..., absent: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class SetUpDnsRequest(_message.Message):
     __slots__ = ("settings", "secret_data", "allow_untested", "resume")
@@ -1758,13 +1748,12 @@ class ManagerHosts(_message.Message):
     def __init__(self, api: _Optional[str] = ..., hosts: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class SessionMessage(_message.Message):
-    __slots__ = ("session_id", "node", "managers", "heartbeat_period", "data_path_port", "takes_descriptions", "root_ca", "manager_hosts")
+    __slots__ = ("session_id", "node", "managers", "heartbeat_period", "data_path_port", "root_ca", "manager_hosts")
     SESSION_ID_FIELD_NUMBER: _ClassVar[int]
     NODE_FIELD_NUMBER: _ClassVar[int]
     MANAGERS_FIELD_NUMBER: _ClassVar[int]
     HEARTBEAT_PERIOD_FIELD_NUMBER: _ClassVar[int]
     DATA_PATH_PORT_FIELD_NUMBER: _ClassVar[int]
-    TAKES_DESCRIPTIONS_FIELD_NUMBER: _ClassVar[int]
     ROOT_CA_FIELD_NUMBER: _ClassVar[int]
     MANAGER_HOSTS_FIELD_NUMBER: _ClassVar[int]
     session_id: str
@@ -1772,10 +1761,9 @@ class SessionMessage(_message.Message):
     managers: _containers.RepeatedScalarFieldContainer[str]
     heartbeat_period: float
     data_path_port: int
-    takes_descriptions: bool
     root_ca: str
     manager_hosts: _containers.RepeatedCompositeFieldContainer[ManagerHosts]
-    def __init__(self, session_id: _Optional[str] = ..., node: _Optional[_Union[_objects_pb2.Node, _Mapping]] = ..., managers: _Optional[_Iterable[str]] = ..., heartbeat_period: _Optional[float] = ..., data_path_port: _Optional[int] = ..., takes_descriptions: _Optional[bool] = ..., root_ca: _Optional[str] = ..., manager_hosts: _Optional[_Iterable[_Union[ManagerHosts, _Mapping]]] = ...) -> None: ...
+    def __init__(self, session_id: _Optional[str] = ..., node: _Optional[_Union[_objects_pb2.Node, _Mapping]] = ..., managers: _Optional[_Iterable[str]] = ..., heartbeat_period: _Optional[float] = ..., data_path_port: _Optional[int] = ..., root_ca: _Optional[str] = ..., manager_hosts: _Optional[_Iterable[_Union[ManagerHosts, _Mapping]]] = ...) -> None: ...
 
 class HeartbeatRequest(_message.Message):
     __slots__ = ("session_id", "restarting")
@@ -1838,18 +1826,16 @@ class ListenRequest(_message.Message):
     def __init__(self, session_id: _Optional[str] = ...) -> None: ...
 
 class Demand(_message.Message):
-    __slots__ = ("id", "logs", "exec", "command", "reads_events")
+    __slots__ = ("id", "logs", "exec", "command")
     ID_FIELD_NUMBER: _ClassVar[int]
     LOGS_FIELD_NUMBER: _ClassVar[int]
     EXEC_FIELD_NUMBER: _ClassVar[int]
     COMMAND_FIELD_NUMBER: _ClassVar[int]
-    READS_EVENTS_FIELD_NUMBER: _ClassVar[int]
     id: str
     logs: LogsRequest
     exec: ExecStart
     command: NodeCommand
-    reads_events: bool
-    def __init__(self, id: _Optional[str] = ..., logs: _Optional[_Union[LogsRequest, _Mapping]] = ..., exec: _Optional[_Union[ExecStart, _Mapping]] = ..., command: _Optional[_Union[NodeCommand, _Mapping]] = ..., reads_events: _Optional[bool] = ...) -> None: ...
+    def __init__(self, id: _Optional[str] = ..., logs: _Optional[_Union[LogsRequest, _Mapping]] = ..., exec: _Optional[_Union[ExecStart, _Mapping]] = ..., command: _Optional[_Union[NodeCommand, _Mapping]] = ...) -> None: ...
 
 class AnswerMessage(_message.Message):
     __slots__ = ("demand_id", "log", "exec", "reply")
@@ -1872,18 +1858,16 @@ class AnswerInput(_message.Message):
     def __init__(self, exec: _Optional[_Union[ExecInputMessage, _Mapping]] = ..., command: _Optional[_Union[NodeCommand, _Mapping]] = ...) -> None: ...
 
 class FetchImageRequest(_message.Message):
-    __slots__ = ("session_id", "reference", "have", "token", "compress")
+    __slots__ = ("session_id", "reference", "have", "token")
     SESSION_ID_FIELD_NUMBER: _ClassVar[int]
     REFERENCE_FIELD_NUMBER: _ClassVar[int]
     HAVE_FIELD_NUMBER: _ClassVar[int]
     TOKEN_FIELD_NUMBER: _ClassVar[int]
-    COMPRESS_FIELD_NUMBER: _ClassVar[int]
     session_id: str
     reference: str
     have: _containers.RepeatedScalarFieldContainer[str]
     token: str
-    compress: bool
-    def __init__(self, session_id: _Optional[str] = ..., reference: _Optional[str] = ..., have: _Optional[_Iterable[str]] = ..., token: _Optional[str] = ..., compress: _Optional[bool] = ...) -> None: ...
+    def __init__(self, session_id: _Optional[str] = ..., reference: _Optional[str] = ..., have: _Optional[_Iterable[str]] = ..., token: _Optional[str] = ...) -> None: ...
 
 class ImagePiece(_message.Message):
     __slots__ = ("file", "data")

@@ -1304,7 +1304,7 @@ class Finding(_message.Message):
     def __init__(self, check: _Optional[str] = ..., text: _Optional[str] = ..., remedy: _Optional[str] = ..., severe: _Optional[bool] = ..., shortage: _Optional[_Union[DiskShortage, _Mapping]] = ...) -> None: ...
 
 class NodeDescription(_message.Message):
-    __slots__ = ("hostname", "platform", "resources", "engine_version", "engine_labels", "plugins", "root_ca", "store_roots", "certificate_issuer", "kernel", "os_name", "cgroup", "wireguard_key", "devices", "subnets", "findings", "volumes", "volume_filesystem", "volume_reflinks", "docker_socket", "inherited_volumes", "preflight", "project_files", "mtu", "missing_controllers", "reboot_required", "firewall")
+    __slots__ = ("hostname", "platform", "resources", "engine_version", "engine_labels", "plugins", "root_ca", "store_roots", "certificate_issuer", "kernel", "os_name", "cgroup", "wireguard_key", "devices", "subnets", "findings", "volumes", "volume_filesystem", "volume_reflinks", "docker_socket", "inherited_volumes", "mtu", "missing_controllers", "reboot_required", "firewall")
     class EngineLabelsEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -1340,8 +1340,6 @@ class NodeDescription(_message.Message):
     VOLUME_REFLINKS_FIELD_NUMBER: _ClassVar[int]
     DOCKER_SOCKET_FIELD_NUMBER: _ClassVar[int]
     INHERITED_VOLUMES_FIELD_NUMBER: _ClassVar[int]
-    PREFLIGHT_FIELD_NUMBER: _ClassVar[int]
-    PROJECT_FILES_FIELD_NUMBER: _ClassVar[int]
     MTU_FIELD_NUMBER: _ClassVar[int]
     MISSING_CONTROLLERS_FIELD_NUMBER: _ClassVar[int]
     REBOOT_REQUIRED_FIELD_NUMBER: _ClassVar[int]
@@ -1367,13 +1365,11 @@ class NodeDescription(_message.Message):
     volume_reflinks: bool
     docker_socket: bool
     inherited_volumes: _containers.ScalarMap[str, str]
-    preflight: bool
-    project_files: bool
     mtu: int
     missing_controllers: _containers.RepeatedScalarFieldContainer[str]
     reboot_required: bool
     firewall: str
-    def __init__(self, hostname: _Optional[str] = ..., platform: _Optional[_Union[Platform, _Mapping]] = ..., resources: _Optional[_Union[Resources, _Mapping]] = ..., engine_version: _Optional[str] = ..., engine_labels: _Optional[_Mapping[str, str]] = ..., plugins: _Optional[_Iterable[str]] = ..., root_ca: _Optional[str] = ..., store_roots: _Optional[str] = ..., certificate_issuer: _Optional[str] = ..., kernel: _Optional[str] = ..., os_name: _Optional[str] = ..., cgroup: _Optional[str] = ..., wireguard_key: _Optional[str] = ..., devices: _Optional[_Iterable[str]] = ..., subnets: _Optional[_Iterable[str]] = ..., findings: _Optional[_Iterable[_Union[Finding, _Mapping]]] = ..., volumes: _Optional[_Iterable[str]] = ..., volume_filesystem: _Optional[str] = ..., volume_reflinks: _Optional[bool] = ..., docker_socket: _Optional[bool] = ..., inherited_volumes: _Optional[_Mapping[str, str]] = ..., preflight: _Optional[bool] = ..., project_files: _Optional[bool] = ..., mtu: _Optional[int] = ..., missing_controllers: _Optional[_Iterable[str]] = ..., reboot_required: _Optional[bool] = ..., firewall: _Optional[str] = ...) -> None: ...
+    def __init__(self, hostname: _Optional[str] = ..., platform: _Optional[_Union[Platform, _Mapping]] = ..., resources: _Optional[_Union[Resources, _Mapping]] = ..., engine_version: _Optional[str] = ..., engine_labels: _Optional[_Mapping[str, str]] = ..., plugins: _Optional[_Iterable[str]] = ..., root_ca: _Optional[str] = ..., store_roots: _Optional[str] = ..., certificate_issuer: _Optional[str] = ..., kernel: _Optional[str] = ..., os_name: _Optional[str] = ..., cgroup: _Optional[str] = ..., wireguard_key: _Optional[str] = ..., devices: _Optional[_Iterable[str]] = ..., subnets: _Optional[_Iterable[str]] = ..., findings: _Optional[_Iterable[_Union[Finding, _Mapping]]] = ..., volumes: _Optional[_Iterable[str]] = ..., volume_filesystem: _Optional[str] = ..., volume_reflinks: _Optional[bool] = ..., docker_socket: _Optional[bool] = ..., inherited_volumes: _Optional[_Mapping[str, str]] = ..., mtu: _Optional[int] = ..., missing_controllers: _Optional[_Iterable[str]] = ..., reboot_required: _Optional[bool] = ..., firewall: _Optional[str] = ...) -> None: ...
 
 class NodeStatus(_message.Message):
     __slots__ = ("state", "message", "addr", "since", "restarting_since", "answers", "reason", "boot_id")
@@ -2225,7 +2221,7 @@ class EncryptionState(_message.Message):
     def __init__(self, policy: _Optional[_Union[EncryptionPolicy, _Mapping]] = ..., failures: _Optional[_Iterable[_Union[Reason, _Mapping]]] = ...) -> None: ...
 
 class PeerEntry(_message.Message):
-    __slots__ = ("node_id", "hostname", "node_addr", "local_addr", "number", "private", "key", "addresses", "endpoints", "relay", "down", "mtu", "observed_addr", "answers_probes")
+    __slots__ = ("node_id", "hostname", "node_addr", "local_addr", "number", "private", "key", "addresses", "endpoints", "relay", "down", "mtu", "observed_addr")
     NODE_ID_FIELD_NUMBER: _ClassVar[int]
     HOSTNAME_FIELD_NUMBER: _ClassVar[int]
     NODE_ADDR_FIELD_NUMBER: _ClassVar[int]
@@ -2239,7 +2235,6 @@ class PeerEntry(_message.Message):
     DOWN_FIELD_NUMBER: _ClassVar[int]
     MTU_FIELD_NUMBER: _ClassVar[int]
     OBSERVED_ADDR_FIELD_NUMBER: _ClassVar[int]
-    ANSWERS_PROBES_FIELD_NUMBER: _ClassVar[int]
     node_id: str
     hostname: str
     node_addr: str
@@ -2253,8 +2248,7 @@ class PeerEntry(_message.Message):
     down: bool
     mtu: int
     observed_addr: str
-    answers_probes: bool
-    def __init__(self, node_id: _Optional[str] = ..., hostname: _Optional[str] = ..., node_addr: _Optional[str] = ..., local_addr: _Optional[str] = ..., number: _Optional[int] = ..., private: _Optional[bool] = ..., key: _Optional[str] = ..., addresses: _Optional[_Iterable[str]] = ..., endpoints: _Optional[_Iterable[str]] = ..., relay: _Optional[bool] = ..., down: _Optional[bool] = ..., mtu: _Optional[int] = ..., observed_addr: _Optional[str] = ..., answers_probes: _Optional[bool] = ...) -> None: ...
+    def __init__(self, node_id: _Optional[str] = ..., hostname: _Optional[str] = ..., node_addr: _Optional[str] = ..., local_addr: _Optional[str] = ..., number: _Optional[int] = ..., private: _Optional[bool] = ..., key: _Optional[str] = ..., addresses: _Optional[_Iterable[str]] = ..., endpoints: _Optional[_Iterable[str]] = ..., relay: _Optional[bool] = ..., down: _Optional[bool] = ..., mtu: _Optional[int] = ..., observed_addr: _Optional[str] = ...) -> None: ...
 
 class PeerTable(_message.Message):
     __slots__ = ("complete", "policy", "peers", "removed")

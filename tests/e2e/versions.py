@@ -13,7 +13,6 @@ from pathlib import Path
 
 from cli.machine.lab import Machine
 from pyswarm import __version__
-from pyswarm.host import syscalls
 from pyswarm.protocol import PROTOCOL, release_of
 
 ROOT = Path(__file__).parents[2]
@@ -21,13 +20,6 @@ PREVIOUS_RELEASE = release_of(PROTOCOL - 1)
 PREVIOUS_CODE = ROOT / f"tests/fixtures/code-{PREVIOUS_RELEASE}.tar.xz"
 """See tests/fixtures/record_code.sh."""
 PACKAGES = ("cli", "deployer", "engine_api", "pyswarm", "manager", "node_agent", "compose", "web")
-_ADD_SYSCALLS = (
-    "import os, signal, _syscalls; "
-    "vars(os).setdefault('pidfd_open', _syscalls.pidfd_open); "
-    "vars(os).setdefault('memfd_create', _syscalls.memfd_create); "
-    "vars(signal).setdefault('pidfd_send_signal', _syscalls.pidfd_send_signal)\n"
-)
-"""0.9.0 needs a Python with these functions, as Debian's is. The one that runs the tests may lack them."""
 
 
 def previous_wheel(directory: Path, version: str = PREVIOUS_RELEASE) -> Path:
@@ -36,7 +28,7 @@ def previous_wheel(directory: Path, version: str = PREVIOUS_RELEASE) -> Path:
         files = {
             member.name: archive.extractfile(member).read()  # type: ignore[union-attr]
             for member in archive.getmembers()
-            if member.isfile()
+            if member.isfile() and member.name.partition("/")[0] in PACKAGES
         }
     first = files["pyswarm/__init__.py"].replace(f'"{PREVIOUS_RELEASE}"'.encode(), f'"{version}"'.encode())
     return build_wheel(directory, version, files | {"pyswarm/__init__.py": first})
@@ -90,7 +82,5 @@ def create_environment(environment: Path, wheel: Path, python: str = sys.executa
     subprocess.run([python, "-m", "venv", "--without-pip", environment], check=True)
     (site,) = (environment / "lib").glob("python*/site-packages")
     (site / "dependencies.pth").write_text(sysconfig.get_path("purelib") + "\n")
-    shutil.copy(syscalls.__file__, site / "_syscalls.py")
-    (site / "syscalls.pth").write_text(_ADD_SYSCALLS)
     pip = [environment / "bin/python", "-m", "pip", "install", "-q", "--no-index", "--no-deps"]
     subprocess.run([*pip, "--disable-pip-version-check", wheel], check=True)

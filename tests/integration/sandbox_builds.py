@@ -88,13 +88,12 @@ async def build_as_from_git(
     request: BuildImage,
     say: Callable[[str], None] = print,
     *,
-    bases: str = "local_bases",
     network_type=EmptyNetwork,
 ) -> None:
     """Pack the request's contexts and build them in a sandbox, as a deploy from git does."""
     folders = {name: f"{PACKED}/{name}" for name in request.additional_contexts}
     extra_contexts = [(folders[name], Path(path)) for name, path in request.additional_contexts.items()]
-    changes = {"context": "-", "additional_contexts": folders, "owner": "ci", bases: True}
+    changes = {"context": "-", "additional_contexts": folders, "owner": "ci", "supplied_bases": True}
     sandboxed = read(BuildInSandbox, json.dumps(json.loads(request.arguments()) | changes))
     with context_archive.pack(Path(request.context), "", None, extra_contexts) as context:
         packed = context.read()

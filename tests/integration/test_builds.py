@@ -73,11 +73,11 @@ async def test_a_preview_builds_on_a_loaded_image_but_not_on_a_deploys(lab, imag
     await _provide_base(lab, images, base_archive)
     request, *_ = builds(CASES["heredocs"], lab.directory / "case")
     request = replace(request, network="none")
-    await build_as_from_git(lab, images, request, bases="supplied_bases")
+    await build_as_from_git(lab, images, request)
     shutil.rmtree(lab.paths.state / "sandboxes")
     await images.store.library.ownership.record_copy(images.store.library.get("base").id)
     with pytest.raises(Invalid, match="base"):
-        await build_as_from_git(lab, images, request, bases="supplied_bases")
+        await build_as_from_git(lab, images, request)
 
 
 @pytest.mark.extended

@@ -109,7 +109,7 @@ def current_wheel(debian: Debian) -> Path:
 
 
 def unpack_previous_release(project: Path) -> None:
-    """Write a project that pip installs as the previous release. Its recorded code has no pyproject.toml."""
+    """Write a project that pip installs as the previous release."""
     project.mkdir(parents=True)
     run("tar", "-xf", PREVIOUS_CODE, "-C", project)
     (project / "pyproject.toml").write_text(

@@ -7,7 +7,7 @@ import asyncio
 import json
 import threading
 import time
-from collections.abc import AsyncIterator, Callable, Sequence
+from collections.abc import AsyncGenerator, AsyncIterator, Callable, Sequence
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 from types import SimpleNamespace
@@ -44,6 +44,7 @@ from pyswarm.api import (
 )
 from pyswarm.api.node_commands import BuildImage
 from pyswarm.errors import NotFound, PyswarmError
+from pyswarm.logs.search import searched
 from pyswarm.objects import Cluster, Node, Object, ProxyReport, Task, TaskStatus
 from pyswarm.plumbing.clock import RandomIds, SystemClock
 from pyswarm.transport.compression import unpack
@@ -80,7 +81,12 @@ class ScriptedStreams(AgentStreams):
 
     async def logs(self, request: LogsRequest, peer: Peer) -> AsyncIterator[LogMessage]:
         self.played.log_requests.append(request)
-        for message in _tails(self.played.logs, request):
+
+        async def lines() -> AsyncGenerator[LogMessage]:
+            for message in _tails(self.played.logs, request):
+                yield message
+
+        async for message in searched(request.search, lines()):
             yield message
 
     async def command(self, messages: AsyncIterator[NodeCommand], peer: Peer) -> AsyncIterator[NodeReply]:

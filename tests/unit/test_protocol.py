@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 from contextlib import asynccontextmanager
-from dataclasses import replace
 
 import grpc.aio
 import pytest
@@ -12,25 +11,21 @@ import pytest
 from manager.dispatcher.registration import release_finding
 from manager.networks.data_path.claims import with_finding
 from manager.nodes.changes import update_node
-from manager.raft.role_manager import RoleManager
 from pyswarm import __version__, protocol
 from pyswarm.api import (
     AssignmentsRequest,
-    InfoResponse,
-    JoinRaftRequest,
     ListRequest,
     ListResponse,
     SessionRequest,
     methods,
 )
 from pyswarm.client import Client
-from pyswarm.errors import Conflict, NotAdmitted, NotFound, Unavailable
+from pyswarm.errors import Conflict, NotAdmitted, NotFound
 from pyswarm.objects import Cluster, Node, NodeDescription, NodeState, NodeStatus
 from pyswarm.operations.upgrades.rolling import check_releases
-from pyswarm.plumbing.clock import SystemClock
 from pyswarm.protocol import PROTOCOL, release_of
 from pyswarm.specs import NodeSpec
-from pyswarm.transport import rpc, wire
+from pyswarm.transport import rpc
 from pyswarm.transport.handlers import Handlers, bind
 from pyswarm.transport.sync_grpc import without_loop
 from tests.unit.cli_manager import CliManager
@@ -96,27 +91,6 @@ async def test_a_node_that_is_too_old_is_not_promoted():
             )
 
 
-class Admitted(Exception):
-    pass
-
-
-@pytest.mark.parametrize(
-    ("version", "outcome"), [(TOO_OLD, NotAdmitted), ("", Unavailable), (PREVIOUS, Admitted)]
-)
-async def test_a_manager_that_states_no_protocol_joins_raft_by_its_agents_version(version, outcome):
-    async def nodes():
-        return [running(version)]
-
-    def admit(schema_version):
-        raise Admitted
-
-    roles = RoleManager(None, nodes, None, tuple, SystemClock(), admit=admit)
-    with pytest.raises(outcome):
-        await roles.join(
-            JoinRaftRequest(peer_url="https://127.0.0.1:2380"), replace(peer("w"), protocol=None)
-        )
-
-
 # ------------------------------------------------------------------------------ upgrades
 
 
@@ -161,22 +135,6 @@ def current_manager(callers):
     return lambda server: rpc.add_servicer(server, "Control", handlers, lambda context: rpc.Peer("admin"))
 
 
-def silent_manager(version, calls):
-    """A manager that neither states a protocol nor reads one."""
-
-    def answering(name, response):
-        async def handle(request, context):
-            calls.append(name)
-            return wire.to_bytes(response)
-
-        return grpc.unary_unary_rpc_method_handler(handle)
-
-    answers = {"Info": InfoResponse(version=version), "List": ListResponse()}
-    handlers = {name: answering(name, response) for name, response in answers.items()}
-    service = grpc.method_handlers_generic_handler("pyswarm.v1.Control", handlers)
-    return lambda server: server.add_generic_rpc_handlers([service])
-
-
 @pytest.fixture(params=["grpc", "blocking"])
 def list_twice(request):
     async def work(socket):
@@ -194,19 +152,6 @@ async def test_a_client_states_its_protocol_without_another_call(tmp_path, list_
     async with serving(tmp_path / "s", current_manager(callers)):
         await list_twice(tmp_path / "s")
     assert callers == [PROTOCOL, PROTOCOL]
-
-
-async def test_a_client_asks_a_silent_manager_for_its_version_once(tmp_path, list_twice):
-    calls = []
-    async with serving(tmp_path / "s", silent_manager(PREVIOUS, calls)):
-        await list_twice(tmp_path / "s")
-    assert calls == ["List", "Info", "List"]
-
-
-async def test_a_client_refuses_a_cluster_that_is_too_old(tmp_path, list_twice):
-    async with serving(tmp_path / "s", silent_manager(TOO_OLD, [])):
-        with pytest.raises(NotAdmitted, match=f"runs pyswarm {TOO_OLD}.* go through {PREVIOUS}"):
-            await list_twice(tmp_path / "s")
 
 
 async def test_a_manager_judges_the_original_caller_of_a_forwarded_call(tmp_path):

@@ -8,7 +8,6 @@ from dataclasses import replace
 
 from aiohttp import web
 
-from pyswarm import previous_release
 from pyswarm.api import ChangeGitRequest, ConnectGitRequest, GitInputs, RemoveRequest, SourceFile
 from pyswarm.client import Client
 from pyswarm.errors import AlreadyExists, Invalid, NotFound, PermissionDenied, Unconfirmed
@@ -16,7 +15,6 @@ from pyswarm.identity.stack_names import stack_labels
 from pyswarm.objects import GitSettings, GitSource
 from pyswarm.rules.stacks.git import uses_ssh
 from pyswarm.rules.stacks.names import check_name
-from pyswarm.rules.stacks.repositories import holds_back_commit
 from pyswarm.specs import SecretSpec
 from web.consent import asks_for_plan, describe_plan
 from web.forms import Form
@@ -45,8 +43,6 @@ async def change_settings(call: Call) -> web.StreamResponse:
     if source is None:
         raise NotFound(f"stack {call.part('name')} has no repository: connect one")
     call.require_seen(version_of(source.settings), f"the repository of {source.id}")
-    if holds_back_commit(source, await call.client.revisions(source.id)):
-        previous_release.require_upgraded_managers(await call.client.nodes(), "keeping the running commit")
     await _save(call, source.settings)
     await _remove_unused_credentials(call.client, source.settings.secret)
     return json_response({})

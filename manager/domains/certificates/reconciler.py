@@ -8,8 +8,7 @@ from dataclasses import replace
 
 from manager.core.state import Changed, Key, Plan, View
 from manager.domains.routing import certificate_sources
-from pyswarm.objects import Certificate, CertificateOrder, CertificateSource, Cluster, Node, Secret, Service
-from pyswarm.previous_release import needs_ui_key
+from pyswarm.objects import Certificate, CertificateOrder, CertificateSource, Cluster, Secret, Service
 from pyswarm.rules.backups.rehearsal import is_rehearsal
 from pyswarm.specs import Route
 
@@ -47,9 +46,6 @@ class CertificateReconciler:
                 affected = True
             case Secret() | Cluster():
                 affected = bool(view.settings.ui_domain) or next(view.all(Certificate), None) is not None
-            case Node():
-                before, after = (node is not None and needs_ui_key(node) for node in change.of(Node))
-                affected = before != after
             case _:
                 affected = False
         return (_KEY,) if affected else ()

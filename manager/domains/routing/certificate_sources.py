@@ -52,7 +52,7 @@ def wanted(view: View) -> dict[str, CertificateSource]:
     secure.sort(key=lambda route: (_PRECEDENCE.index(route.tls), route.path), reverse=True)
     sources = {route.host: source_of(route, view.settings.acme) for route in secure}
     if host := view.settings.ui_domain:
-        sources[host] = replace(sources[host], managers_only=ui_domain.should_withhold_key(view))
+        sources[host] = replace(sources[host], managers_only=True)
     return sources
 
 

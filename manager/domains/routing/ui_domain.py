@@ -8,7 +8,6 @@ from dataclasses import replace
 
 from manager.core.state import View
 from manager.domains.routing.targets import proxy_nodes
-from pyswarm import previous_release
 from pyswarm.api import DomainState
 from pyswarm.objects import (
     Certificate,
@@ -47,11 +46,6 @@ def is_key_withheld(view: View) -> bool:
     """Return whether workers pass the domain's TLS on to the managers, instead of having its key."""
     record = view.get(Certificate, view.settings.ui_domain or "")
     return record is not None and record.source.managers_only
-
-
-def should_withhold_key(view: View) -> bool:
-    """Once the key is withheld it stays so, or a worker would get it by claiming an old version."""
-    return is_key_withheld(view) or not any(map(previous_release.needs_ui_key, view.nodes()))
 
 
 def targets(view: View) -> tuple[ProxyTarget, ...]:

@@ -136,7 +136,6 @@ def _plain_entry(node: Node) -> PeerEntry:
         number=node.number,
         private=is_private(node),
         observed_addr="" if observed == node.data_path_addr or ":" in observed else observed,
-        answers_probes=True,
     )
 
 

@@ -130,7 +130,6 @@ class DeployService:
         response = replace(
             response,
             warnings=(*response.warnings, *existing),
-            keeps_revisions=True,
             revision=self.controller.state.revision,
         )
         return with_all_warnings(response)

@@ -15,8 +15,8 @@ class BackedUp(TypedDict):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class BackUpVolume(NodeRequest[BackedUp]):
-    """Make a point-in-time backup of a volume. See `pyswarm.specs.BackupSpec`."""
+class BackUpVolume(NodeRequest[Nothing]):
+    """One volume's part of `BackUpVolumes` or `PruneBackups`, never sent alone. See `pyswarm.specs.BackupSpec`."""
 
     verb = "volume.backup"
     name: str
@@ -59,8 +59,6 @@ class GroupBackedUp(TypedDict):
     """The backups' ids, in the order of the request."""
     freeze: float
     """Seconds for which the volume's containers were paused."""
-    prune_error: str
-    """Why old backups could not be removed afterwards."""
     dump_errors: NotRequired[Mapping[str, str]]
     """By a service's name, why its dump is missing. No old backup was removed then."""
     at: NotRequired[float]
@@ -71,14 +69,16 @@ class GroupBackedUp(TypedDict):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class BackUpVolumes(NodeRequest[GroupBackedUp]):
-    """Back up several volumes at the same point in time, so that their backups are consistent with each other."""
+    """Back up several volumes at the same point in time, so that their backups are consistent with each other.
+
+    Before freezing and before uploading, the node sends the known part of the result as JSON, and waits for a message.
+    Pruning is left to `PruneBackups`."""
 
     verb = "volume.backup-group"
     volumes: tuple[str, ...]
-    """One entry per volume: the arguments of a `BackUpVolume` command, as JSON."""
+    """One entry per volume: the arguments of a `BackUpVolume`, as JSON."""
     stepwise: bool = False
-    """Before freezing and before uploading, send the known part of the result as JSON, and wait for a message. Leave
-    the pruning to `PruneBackups`."""
+    """Always set. Read only by 0.10.0."""
     round: str = ""
     """The commands with the same id share one unlocking, check and listing of each repository."""
 

@@ -107,11 +107,9 @@ class BuildInSandbox(BuildImage):
     owner: str
     """The name of the sandbox, which also selects its build cache. It is the user's id or, for a deploy from git, an id
     derived from the stack."""
-    local_bases: bool = False
-    """Whether the build may use all of the node's images as base images. Sent only by 0.9.0."""
     supplied_bases: bool = False
-    """Like `local_bases`, but only for the images that no deploy has built."""
+    """Whether the build may use the node's images that no deploy has built as base images."""
     own_stacks: tuple[str, ...] = ()
-    """Like `local_bases`, but only for the images that are named after these stacks."""
+    """The build may use the node's images that are named after these stacks as base images."""
     nested_stacks: tuple[str, ...] = ()
     """The other stacks whose names begin like those images, as `shop-admin` does beside `shop`."""

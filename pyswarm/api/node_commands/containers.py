@@ -85,17 +85,8 @@ class Resize(TaskRequest[Nothing]):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Stats(TaskRequest[Struct]):
-    """Return the task's stats, as the fields of `pyswarm.objects.ContainerStats`."""
-
-    verb = "task.stats"
-    counters: bool = False
-    """Always set. Read only by 0.9.0."""
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
 class StatsOfTasks(NodeRequest[dict[str, Struct]]):
-    """Return the result of `Stats` for each of these tasks that runs, by id."""
+    """Return the fields of `pyswarm.objects.ContainerStats` for each of these tasks that runs, by id."""
 
     verb = "task.stats-of"
     tasks: tuple[str, ...] = ()

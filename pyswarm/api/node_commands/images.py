@@ -275,8 +275,6 @@ class SendImage(NodeRequest[Nothing]):
     token: str = ""
     arriving: bool = False
     """Whether the sending node has only just received the image itself, and may still be unpacking it."""
-    compress: bool = False
-    """Always set. Read only by 0.9.0."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

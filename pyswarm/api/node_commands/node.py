@@ -34,8 +34,6 @@ class Examine(NodeRequest[Sequence[Struct]]):
     now: float
     """The managers' current time."""
     ways: tuple[Way, ...] = ()
-    untested: bool = False
-    """Always set. Read only by 0.9.0."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

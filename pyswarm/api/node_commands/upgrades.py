@@ -61,6 +61,3 @@ class ConfirmUpgrade(NodeRequest[Nothing]):
     verb = "node.judge"
     good: bool
     text: str = ""
-
-
-Judge = ConfirmUpgrade  # public in 0.9.0

@@ -118,13 +118,9 @@ class SendVolume(NodeRequest[Nothing]):
     at: str = ""
     """The address at which the receiving node listens. If it is unreachable, the chunks are returned to the caller
     instead."""
-    blocks: bool = False
-    """Always set. Read only by 0.9.0."""
     staged: bool = False
     """Instead of the live volume, send the snapshot that `SnapshotVolumes` has prepared for the same transfer id
     (`number`)."""
-    compress: bool = False
-    """Always set. Read only by 0.9.0."""
     moving: bool = False
     """Whether the volume is leaving this node, which must be possible even if its disk is full."""
 
@@ -143,8 +139,6 @@ class SnapshotVolumes(NodeRequest[Nothing]):
     since: Mapping[str, str]
     """The id of each volume's previous transfer, by volume name."""
     hooks: Mapping[str, Still]
-    blocks: bool = False
-    """Always set. Read only by 0.9.0."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -171,8 +165,6 @@ class ReceiveVolume(NodeRequest[Nothing]):
     since: str = ""
     source: str = ""
     """The id of the sending node, which may also deliver the data over a direct connection."""
-    blocks: bool = False
-    """Always set. Read only by 0.9.0."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

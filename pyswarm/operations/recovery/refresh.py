@@ -9,7 +9,6 @@ from contextlib import aclosing, asynccontextmanager
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
-from pyswarm import previous_release
 from pyswarm.api import (
     CopiedDatabase,
     CopyVolumesRequest,
@@ -66,7 +65,6 @@ class Refresh:
 
 async def plan_refresh(client: Client, request: PlanRefreshRequest, on_event: OnEvent = ignore) -> Refresh:
     """Match the stacks' volumes, and choose the data. Changes nothing. Raises Invalid if it is known not to work."""
-    previous_release.require_upgraded_managers(await client.nodes(), f"refreshing stack {request.stack}")
     await wait_for_refills(client, request.stack, on_event)
     plan = await client.plan_refresh(request)
     return Refresh(

@@ -9,7 +9,6 @@ from dataclasses import dataclass
 from functools import partial
 from typing import TYPE_CHECKING
 
-from pyswarm import previous_release
 from pyswarm.api import DownloadRequest, PlanRestoreRequest, RestoredVolume, RestorePlan
 from pyswarm.api.node_commands import FetchedLog, FetchLog, SeedVolume
 from pyswarm.docker import human
@@ -53,7 +52,6 @@ async def plan_restore(
     client: Client, request: PlanRestoreRequest, on_event: OnEvent = ignore
 ) -> RestorePlan:
     """Choose the time, the code and each volume's data. Changes nothing. Raises NotFound if there is none to choose."""
-    previous_release.require_upgraded_managers(await client.nodes(), f"restoring stack {request.stack}")
     await wait_for_refills(client, request.stack, on_event)
     return await client.plan_restore(request)
 

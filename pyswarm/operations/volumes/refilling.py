@@ -11,7 +11,6 @@ from dataclasses import dataclass, replace
 from functools import partial
 from typing import TYPE_CHECKING, Literal
 
-from pyswarm import previous_release
 from pyswarm.api import LEASE, RefillRequest, RestoredCode
 from pyswarm.api.node_commands import FindSwapObstacle
 from pyswarm.api.refills import scratch_name
@@ -175,9 +174,6 @@ class _Refill:
 
     async def check(self) -> None:
         """Refuse what is known to fail, and have the client's user accept the risks, before anything stops."""
-        if self._begin.stack or self._begin.node:
-            work = f"replacing the data of {self._replacement.name}"
-            previous_release.require_upgraded_managers(await self._client.nodes(), work)
         for volume in await self._client.volumes():
             if volume.spec.name in self._begin.volumes and (obstacle := await self._find_obstacle(volume)):
                 raise Invalid(obstacle)
@@ -350,7 +346,7 @@ async def _find_way_back(client: Client, places: Sequence[ReplacedData], fallbac
     """Return the command that undoes a replacement, or "". Only a stack with revisions has a moment for that."""
     kept = {data.kept_in: data.volume for data in places if data.kept_in}
     for stack in {stack_of(volume) for volume in kept.values()} - {""}:
-        with suppress(PyswarmError):  # the previous release's managers have no moments
+        with suppress(Unavailable):  # the data is replaced, so missing advice must not fail the command
             moments = (await client.moments(stack, only_recorded=True)).moments
             if any(entry.kept in kept for moment in moments for entry in moment.volumes):
                 return f"pyswarm stack restore {stack} --undo"

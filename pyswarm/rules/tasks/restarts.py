@@ -116,7 +116,7 @@ def returns_after_eviction(task: Task) -> bool:
 
 def _predates_replicas(task: Task) -> bool:
     """Return whether a stack's task is from before replicas kept their identity. It may have been stopped long ago, and
-    an upgrade must not run it again. No migration can fill in the host name: a 0.9.0 leader would then run the task."""
+    an upgrade must not run it again. Only the missing host name marks such a task, so no migration may fill it in."""
     return not task.replica_hostname
 
 

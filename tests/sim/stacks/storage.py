@@ -282,7 +282,7 @@ class VolumeCommands:
 
     def backup_group(self, volumes, **_):
         ids = [self._back_up(**json.loads(volume)) for volume in volumes]
-        return {"snapshots": ids, "freeze": 0.1, "prune_error": "", "at": VirtualClock().now()}
+        return {"snapshots": ids, "freeze": 0.1, "at": VirtualClock().now()}
 
     def backup_prune(self, groups):
         """Simulated repositories keep every backup."""

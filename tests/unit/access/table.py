@@ -272,7 +272,6 @@ VERBS = (
     Verb("- - - + + - -", "container.forget"),
     Verb("- - - + + - -", "container.prune"),
     Verb("- - - + + - -", "container.update", TASK),
-    Verb("+ + - + + - -", "task.stats", TASK),
     Verb("+ + - + + - -", "task.health", TASK),
     Verb("+ + - + + - -", "task.replaced-binds", TASK),
     Verb("+ + - + + - -", "task.top", TASK),

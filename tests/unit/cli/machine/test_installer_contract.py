@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import ast
 import importlib.util
 import os
 import subprocess
@@ -14,11 +13,8 @@ from pathlib import Path
 import pytest
 
 from pyswarm.host import nodeconfig
-from pyswarm.objects import Node, NodeDescription
-from pyswarm.protocol import PROTOCOL, release_of
 from pyswarm.self_update import installing
 from tests.e2e.versions import PREVIOUS_CODE, ROOT
-from tests.unit.cli_manager import CliManager
 
 STAND_INS = """
 import sys
@@ -36,6 +32,16 @@ def recorder(name):
 daemons.stop, tmpfs.ensure, daemons.start = map(recorder, ("stop", "mount", "start"))
 """
 """Every Python process of a test loads this as `sitecustomize`, so that it only records what it would do."""
+RESTART = """
+import sys
+for name in [name for name in sys.modules if name.partition(".")[0] == "pyswarm"]:
+    del sys.modules[name]  # `sitecustomize` has imported the machine's code
+sys.path.insert(0, sys.argv[1])
+from pyswarm.self_update import installing
+
+assert installing.__file__.startswith(sys.argv[1])
+installing._restart(sys.executable, installing.Job(sys.argv[2], sys.argv[2], ()))
+"""
 
 
 @pytest.fixture(scope="module")
@@ -61,11 +67,8 @@ class Machine:
         return (self.state / "steps").read_text().split()
 
     def run_installer_of(self, release: Path) -> subprocess.CompletedProcess[str]:
-        """Run the script with which that release's installer restarts the daemons."""
-        module = ast.parse((release / "pyswarm/self_update/installing.py").read_text())
-        assignments = (each for each in module.body if isinstance(each, ast.Assign))
-        (script,) = (each.value.value for each in assignments if each.targets[0].id == "_RESTART")
-        command = [sys.executable, "-c", script, self.state]
+        """Let that release's installer restart the daemons of this machine's code."""
+        command = [sys.executable, "-c", RESTART, release, self.state]
         return subprocess.run(command, cwd="/", capture_output=True, text=True, check=False)
 
 
@@ -80,23 +83,6 @@ def test_the_previous_installer_restarts_this_release(previous, tmp_path, monkey
     machine = Machine(tmp_path, ROOT, monkeypatch)
     done = machine.run_installer_of(previous)
     assert (done.returncode, machine.steps()) == (0, ["stop", "mount", "start"]), done.stderr
-
-
-@pytest.mark.parametrize("socket", [nodeconfig.AGENT_SOCKET, "pyswarm.sock"])
-def test_the_previous_installer_stops_no_daemon_while_a_node_is_too_old(
-    socket, previous, tmp_path, monkeypatch
-):
-    machine = Machine(tmp_path, ROOT, monkeypatch)
-    forgotten = Node(
-        id="w", description=NodeDescription(hostname="w", engine_version=release_of(PROTOCOL - 2))
-    )
-    (daemon := tmp_path / "daemon").mkdir()
-    (tmp_path / socket).parent.mkdir(exist_ok=True)
-    (tmp_path / socket).symlink_to(daemon / "pyswarm.sock")
-    with CliManager(daemon, objects=[forgotten]):
-        done = machine.run_installer_of(previous)
-    assert (done.returncode, machine.steps()) == (1, [])
-    assert f"go through {release_of(PROTOCOL - 1)}" in done.stderr
 
 
 REPORT_AFTER_REPLACEMENT = """

@@ -13,7 +13,7 @@ from manager.volumes import checkpoints
 from manager.volumes.checkpoint_plan import CheckpointPlan, plan_checkpoint
 from manager.volumes.expiry import delete_expired, list_expired
 from pyswarm.errors import Invalid, NoSpace
-from pyswarm.objects import DatabaseFiles, Node, StackVariables, Volume, VolumeOwner
+from pyswarm.objects import DatabaseFiles, StackVariables, Volume, VolumeOwner
 from pyswarm.rules.volumes.kept_data import CHECKPOINT_LIFETIME
 from pyswarm.specs import VolumeSpec
 from tests.unit.service_data import DATA, POSTGRES_16, postgres, report_content
@@ -184,14 +184,6 @@ def test_the_plan_says_that_a_removed_stacks_data_gets_none(shop, project):
     )
 
 
-def test_the_previous_release_gets_no_such_step(shop, project):
-    for node in shop.objects(lambda view: list(view.all(Node))):
-        shop.note(node, description=replace(node.description, engine_version="0.9.0"))
-    write_shop(project, service(2))
-    assert "has not been upgraded yet" in run(shop, "deploy -d")
-    assert history(shop)[-1].applied_at
-
-
 def test_files_that_fail_are_left_out(shop, project, monkeypatch):
     async def refuse_files(arguments):
         if "uploads" in arguments:
@@ -306,13 +298,6 @@ def test_a_stack_is_removed_with_all_that_it_owns(shop, project):
         "shop_uploads",
     ]
     assert not shop.objects(lambda view: list(view.all(StackVariables)))
-
-
-def test_no_leader_is_asked_that_would_ignore_the_volumes(shop):
-    for node in shop.objects(lambda view: list(view.all(Node))):
-        shop.note(node, description=replace(node.description, engine_version="0.9.0"))
-    assert "run `pyswarm upgrade`" in run(shop, "stack rm -v --yes shop", 1)
-    assert "shop_web" in specs(shop)
 
 
 def test_the_data_of_a_removed_stack_can_be_deleted_later(shop):

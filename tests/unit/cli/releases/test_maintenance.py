@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
-
 import pytest
 
 from manager.dispatcher.proxy_table import ProxyTracker
@@ -76,12 +74,6 @@ def test_the_command_reports_only_what_the_proxies_confirm(swarm, project):
         assert "has not confirmed" in flat(swarm("stack", "maintenance", *words, code=1).stderr)
         play_proxies(swarm)
         swarm("stack", "maintenance", *words)
-
-    node = swarm.objects(lambda view: next(node for node in view.nodes() if view.is_ready(node.id)))
-    swarm.note(node, description=replace(node.description, engine_version="0.9.0"))
-    assert "needs a newer version" in swarm("stack", "maintenance", "on", code=1).stderr
-    swarm.note(node, role="worker", spec=replace(node.spec, role="worker"))
-    assert f"through {node.hostname_or_id}" in flat(swarm("stack", "maintenance", "on", code=1).stderr)
 
 
 def test_bad_input_changes_nothing(swarm, project):

@@ -94,7 +94,6 @@ def assignments(leader: Leader, session: SessionMessage, node_id: str) -> Any:
 async def test_a_description_is_updated_within_the_session_and_checked_like_a_registration() -> None:
     async with leading(objects=[node("n1")]) as leader:
         first, _ = await register(leader, "n1")
-        assert first.takes_descriptions
 
         async def describe(subnet: str) -> None:
             description = replace(REQUEST.description, subnets=(subnet,))

@@ -12,9 +12,8 @@ from manager.dispatcher.assignments import Tracker
 from manager.dispatcher.proxy_table import ProxyTracker
 from manager.domains.certificates import status
 from manager.domains.certificates.reconciler import CertificateReconciler
-from manager.domains.routing.certificate_sources import certified_name
+from manager.domains.routing.certificate_sources import certified_name, inputs
 from manager.domains.routing.ui_domain import for_node
-from pyswarm import __version__
 from pyswarm.api import Domain, Empty, RotateCARequest, SpecBox, UpdateRequest
 from pyswarm.errors import Conflict, Invalid, PermissionDenied
 from pyswarm.objects import (
@@ -22,7 +21,6 @@ from pyswarm.objects import (
     Cluster,
     Grant,
     ManagerStatus,
-    Node,
     ProbeResult,
     ProxyReport,
     Service,
@@ -105,31 +103,29 @@ async def test_a_ca_rotation_replaces_the_links_keys() -> None:
         assert state.view.cluster.ui_link.root != before.root
 
 
-def with_version(node: Node, version: str) -> Node:
-    return replace(node, description=replace(node.description, engine_version=version))
-
-
 def issue(rounds: Rounds, host: str) -> None:
     record = rounds.view.get(Certificate, host)
     issued = {"chain": "chain", "key": b"key", "renew_at": rounds.now + 1000, "not_after": rounds.now + 2000}
     rounds.put(replace(record, order=None, issued_by=record.source, **issued))
 
 
-def test_only_managers_get_its_key_once_all_nodes_can_do_without() -> None:
+def test_only_managers_get_its_key() -> None:
     rounds, worker = Rounds(CertificateReconciler()), replace(NODE, id="w1", role="worker")
     cluster = Cluster(id="c1", spec=ClusterSpec(ui_domain=HOST), ui_link=UiLink())
-    rounds.put(cluster, MANAGER, with_version(worker, "0.9.0"))
+    rounds.put(cluster, MANAGER, worker)
     issue(rounds, HOST)
 
     def sent(node_id: str) -> tuple[bool, list[str]]:
         table = for_node(rounds.view, ProxyTracker(rounds.view).value, node_id)
         return table.services[0].passthrough, [each.id for each in table.certificates]
 
-    assert sent("w1") == sent("n1") == (False, [HOST])
-    for version in (__version__, "0.9.0"):
-        rounds.put(with_version(rounds.view.node("w1"), version))
-        assert (sent("w1"), sent("n1")) == ((True, []), (False, [HOST]))
-        assert rounds.view.get(Certificate, HOST).order is not None, "the worker knows the present key"
+    assert (sent("w1"), sent("n1")) == ((True, []), (False, [HOST]))
+
+    record = rounds.view.get(Certificate, HOST)
+    shared = replace(record.source, managers_only=False)  # as releases before 0.10.0 have stored it
+    rounds.put(replace(record, source=shared, issued_by=shared, inputs=inputs(rounds.view, shared)))
+    assert (sent("w1"), sent("n1")) == ((True, []), (False, [HOST]))
+    assert rounds.view.get(Certificate, HOST).order is not None, "the worker knows the present key"
 
     tracker, before = Tracker(), rounds.view.node("n1")
     tracker.open(rounds.view, "n1")

@@ -99,8 +99,8 @@ async def test_an_interrupted_transfer_can_be_resumed() -> None:
             with pytest.raises(Unavailable, match="broke off"):
                 async for _ in ImageRelay(leader.controller, leader.broker).copy(NEW, "w"):
                     pass
-        _, verb, arguments = await agents.asked.get()
-        assert (verb, arguments["compress"]) == ("image.send", True)
+        _, verb, _ = await agents.asked.get()
+        assert verb == "image.send"
 
 
 async def test_the_nodes_of_a_service_prefetch_its_new_image() -> None:

@@ -128,14 +128,11 @@ async def test_a_tail_does_not_begin_inside_a_long_line(tmp_path):
         assert await cluster.texts(tail=3) == (["error", "a long line", "last"], [])
 
 
-@pytest.mark.parametrize("is_old", [False, True])
-async def test_a_node_sends_only_matches_and_the_leader_searches_for_one_that_cannot(
-    tmp_path, monkeypatch, is_old
-):
+async def test_a_node_sends_only_matches(tmp_path, monkeypatch):
     answer, sent = LogAnswers.answer, []
 
     async def recorded(self, request):
-        async for message in answer(self, replace(request, search=None) if is_old else request):
+        async for message in answer(self, request):
             sent.append(message.lines)
             yield message
 
@@ -143,7 +140,7 @@ async def test_a_node_sends_only_matches_and_the_leader_searches_for_one_that_ca
     async with log_cluster(tmp_path, WEB) as cluster:
         await cluster.ran("t1", WEB, "n1", {0: "other", 1: "before", 2: "match"})
         assert await cluster.texts(search=LogSearch(pattern="match", before=1)) == (["before", "match"], [])
-        assert (b"other" in b"".join(sent)) == is_old
+        assert b"other" not in b"".join(sent)
 
 
 async def test_a_tail_has_its_length_while_the_log_grows(tmp_path, monkeypatch):
@@ -362,6 +359,6 @@ async def test_closely_interleaved_replicas_travel_in_whole_batches(tmp_path):
         expected = [str(number) for number in range(90)]
         assert await cluster.texts(tail=20) == (expected[30:], [])
         assert await cluster.texts() == (expected, [])
-        # A client of the previous release prints the messages as they come.
+        # A client that does not sort prints the messages as they come.
         older = unpacked(cluster.leader.control.logs(LogsRequest(batches=True), Peer("admin")))
         assert [each.data.decode().strip() async for each in older] == expected

@@ -18,6 +18,7 @@ from manager.store import Put, backup
 from manager.store.layout import MAX_OPERATIONS
 from pyswarm import __version__
 from pyswarm.objects import Cluster, ManagerStatus, Meta, Node, NodeDescription, Service, Task, TaskStatus
+from tests.e2e.versions import PREVIOUS_CODE, PREVIOUS_RELEASE
 from tests.fixtures.record_state import summary
 from tests.unit.manager.migrations.stores import NOW, UNSEALED, migrated_records, records, store_with
 
@@ -32,9 +33,9 @@ NEWEST = len(MIGRATIONS)
     [
         (0, "manager", __version__, True),
         (NEWEST, "manager", __version__, False),
-        (NEWEST, "worker", "0.9.0", False),
-        (NEWEST, "manager", "0.9.0", True),
-        (NEWEST + 1, "manager", "0.9.0", False),
+        (NEWEST, "worker", PREVIOUS_RELEASE, False),
+        (NEWEST, "manager", PREVIOUS_RELEASE, True),
+        (NEWEST + 1, "manager", PREVIOUS_RELEASE, False),
     ],
 )
 async def test_migrations_run_if_missing_or_if_the_previous_release_may_have_led(count, role, version, runs):
@@ -116,15 +117,15 @@ async def test_recorded_state_is_migrated_whole_and_replaces_no_task(path):
 REWRITE = """
 import sys
 from pathlib import Path
-from manager.changes.factory import ObjectFactory
-from manager.changes.sealed import unpack
+from manager.core.factory import ObjectFactory
+from manager.core.sealed import unpack
 from manager.keys.sealer import Sealer
 from manager.store import Put, backup
 from pyswarm import __version__
 from pyswarm.objects import StackRevision
 
-assert __version__ == "0.9.0"
-for path in map(Path, sys.argv[1:]):
+assert __version__ == sys.argv[1]
+for path in map(Path, sys.argv[2:]):
     state = backup.load(path)
     factory = ObjectFactory(None, None, Sealer(*state.seal_keys).open)
     assert all(unpack(factory, obj.content).services for obj in state.objects if isinstance(obj, StackRevision))
@@ -133,7 +134,7 @@ for path in map(Path, sys.argv[1:]):
 
 
 def test_the_previous_release_reads_migrated_records_and_keeps_all_of_their_fields(tmp_path):
-    with tarfile.open(FIXTURES / "code-0.9.0.tar.xz") as archive:
+    with tarfile.open(PREVIOUS_CODE) as archive:
         for member in archive:
             if member.isfile() and member.name.startswith(("manager/", "pyswarm/")):
                 (tmp_path / member.name).parent.mkdir(parents=True, exist_ok=True)
@@ -143,5 +144,7 @@ def test_the_previous_release_reads_migrated_records_and_keeps_all_of_their_fiel
         state, objects = asyncio.run(open_recorded(path))
         written[tmp_path / path.name] = replace(state, objects=tuple(objects))
         backup.save(written[tmp_path / path.name], tmp_path / path.name)
-    subprocess.run([sys.executable, "-B", "-c", REWRITE, *written], cwd=tmp_path, check=True)
+    subprocess.run(
+        [sys.executable, "-B", "-c", REWRITE, PREVIOUS_RELEASE, *written], cwd=tmp_path, check=True
+    )
     assert {path: backup.load(path) for path in written} == written

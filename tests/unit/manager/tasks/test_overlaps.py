@@ -5,7 +5,7 @@ from dataclasses import replace
 import pytest
 
 from manager.services.pauses import explain_pause
-from pyswarm.objects import DatabaseFiles, MountContent, Node, Service, TaskState
+from pyswarm.objects import DatabaseFiles, MountContent, Service, TaskState
 from pyswarm.specs import with_container
 from tests.unit.manager.tasks.replica_steps import mounted, play, running, write
 
@@ -142,8 +142,5 @@ def test_a_plan_does_not_name_the_setting_where_it_would_not_help(stage, options
         return with_container(spec, mounts=(replace(spec.task.container.mounts[0], bundle="new"),))
 
     assert predict(stage, ship_files) == "the update writes project files into its volume"
-    node = stage.view.get(Node, running(stage)[0].node_id)
-    stage._put(replace(node, description=replace(node.description, engine_version="0.9.0")))
-    assert predict(stage) == "its node cannot tell whether its volume holds a database"
     stage._put(replace(web(stage), contents=(SQLITE,)))
     assert predict(stage) == "its volume holds a database"

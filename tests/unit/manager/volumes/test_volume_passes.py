@@ -196,9 +196,7 @@ async def test_backups_to_the_same_place_take_turns() -> None:
             await asyncio.sleep(0.05)
             active.remove(demand.id)
             made.release()
-            yield AnswerMessage(
-                reply=NodeReply(kind="result", text='{"snapshots": ["1"], "freeze": 0.0, "prune_error": ""}')
-            )
+            yield AnswerMessage(reply=NodeReply(kind="result", text='{"snapshots": ["1"], "freeze": 0.0}'))
 
         async for _ in broker.answer("n1", messages()):
             pass

@@ -50,4 +50,3 @@ def test_doctor_warns_of_another_nodes_programs(tmp_path):
         pyswarm.played.answers["node.doctor"] = [*map(health.as_struct, untested({"crun": "9.1"}))]
         result = pyswarm("doctor", "w1", code=0)
     assert result.stdout == "w1: no problems\n" and "warning: w1: crun 9.1 is newer" in result.stderr
-    assert pyswarm.played.asked[-1][1]["untested"]

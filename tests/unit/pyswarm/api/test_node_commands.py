@@ -41,7 +41,7 @@ REQUESTS = sorted(
         for each in vars(node_commands).values()
         if inspect.isclass(each) and issubclass(each, NodeRequest) and "verb" in vars(each)
     }
-    - {node_commands.BuildSubject},  # no command of its own, but the part of BuildImage that the leader reads
+    - {node_commands.BuildSubject, node_commands.BackUpVolume},  # these are only parts of other commands
     key=lambda each: each.verb,
 )
 RELEASED = {
@@ -71,7 +71,6 @@ RELEASED = {
     "task.read": "task path",
     "task.restart": "task timeout",
     "task.stat": "task path",
-    "task.stats": "task counters",
     "task.top": "task args",
     "task.write": "task path keep",
     "volume.ls": "",

@@ -1,7 +1,6 @@
 """Bulk data is compressed to suit its link, and unpacking is bounded."""
 
 import random
-from dataclasses import replace
 from pathlib import Path
 from types import SimpleNamespace
 
@@ -91,15 +90,6 @@ async def test_an_upload_is_compressed_unless_it_is_a_forwarded_connection(asked
     await node_client.ask(SimpleNamespace(command=command), asked, data=upload())
     assert arrived == TEXT
     assert len(sent) < len(TEXT) / 2 if compressed else sent == TEXT
-
-
-async def test_a_client_of_0_9_0_is_told_that_it_may_compress():
-    async def handle(request, exchange):
-        return {}
-
-    first = replace(LoadImages().command(), can_compress=True)
-    replies = Commands(on(LoadImages, handle)).run(first, None)
-    assert [reply.kind async for reply in replies] == ["compress", "result"]
 
 
 async def test_an_image_is_relayed_compressed():

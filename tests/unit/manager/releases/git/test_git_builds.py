@@ -76,7 +76,6 @@ async def test_an_administrators_repository_builds_in_a_sandbox_of_its_own(shop)
             assert command.verb == BuildInSandbox.verb
             sent = read(BuildInSandbox, command.args)
             assert sent.tags == BUILD.tags and sent.supplied_bases and sent.owner.isalnum()
-            assert not sent.local_bases
             owners.add(sent.owner)
     assert len(owners) == 2
 
@@ -91,7 +90,7 @@ async def test_an_operators_repository_does_not_get_the_nodes_images(shop):
     ann = await shop.user("ann", SHOP, Grant(role="operator", stack="blog"))
     async with building(shop, replace(BUILD, tags=("shop-web",)), ann) as command:
         sent = read(BuildInSandbox, command.args)
-        assert (sent.own_stacks, sent.local_bases) == (("shop",), False)
+        assert (sent.own_stacks, sent.supplied_bases) == (("shop",), False)
         assert sent.owner != ann.node_id  # that sandbox has the builds of her other stacks
 
 
