@@ -204,7 +204,7 @@ def _target(name: str, engine: Engine, workdir: Path, marker: str) -> Target:
 def _print_row(name: str, baseline: Target, candidate: Target) -> None:
     theirs, ours = (1000 * statistics.median(target.seconds[name]) for target in (baseline, candidate))
     used = [1000 * statistics.mean(target.cpu[name]) for target in (baseline, candidate)]
-    ratio = statistics.median(map(truediv, candidate.seconds[name], baseline.seconds[name]))
+    ratio = statistics.median(map(truediv, candidate.seconds[name], baseline.seconds[name], strict=False))
     columns = f"{theirs:>9.0f}{ours:>9.0f}{ratio:>8.2f}        {used[0]:>9.0f}{used[1]:>9.0f}"
     print(f"{name:<28}{columns}", flush=True)
 

@@ -38,9 +38,8 @@ def run_and_exit(command: Callable[[Sequence[str]], int], args: Sequence[str]) -
 
 def import_lazily() -> None:
     """From now on, let a top-level import load its module when the name is first used (PEP 810)."""
-    if sys.version_info >= (3, 15):
-        sys.set_lazy_imports_filter(_may_defer)
-        sys.set_lazy_imports("all")
+    sys.set_lazy_imports_filter(_may_defer)
+    sys.set_lazy_imports("all")
 
 
 def _may_defer(importer: str | None, *_: object) -> bool:

@@ -221,7 +221,7 @@ def settle(node: Node) -> Node:
         return Node(entries, node.pos, node.keys, "", node.via)
     if isinstance(value, list):
         items = [settle(item) for item in value if item.tag != "!reset"]
-        if not node.tag and len(items) == len(value) and all(map(operator.is_, items, value)):
+        if not node.tag and len(items) == len(value) and all(map(operator.is_, items, value, strict=True)):
             return node
         return Node(items, node.pos, None, "", node.via)
     return node if not node.tag else Node(value, node.pos, None, "", node.via)

@@ -49,7 +49,7 @@ def _take_masks(wanted: Any, shown: Any) -> Any:  # Any: the same part of two sp
     if isinstance(wanted, Mapping):
         return {key: _take_masks(text, shown.get(key)) for key, text in wanted.items()}
     if isinstance(wanted, tuple) and len(wanted) == len(shown):
-        return tuple(map(_take_masks, wanted, shown))
+        return tuple(map(_take_masks, wanted, shown, strict=True))
     if isinstance(wanted, str) and _MASK in shown:
         return shown if fnmatchcase(wanted, "*".join(map(glob.escape, shown.split(_MASK)))) else wanted
     return wanted

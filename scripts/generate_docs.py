@@ -10,6 +10,7 @@ import itertools
 import pkgutil
 import re
 import sys
+from annotationlib import Format
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from enum import Enum
 from pathlib import Path
@@ -191,7 +192,7 @@ def _signature(name: str, value: Any) -> str:
     parameters: list[str] = []
     if inspect.isclass(value) and issubclass(value, Exception):
         return f"`{name}`"
-    for each in inspect.signature(value).parameters.values():
+    for each in inspect.signature(value, annotation_format=Format.STRING).parameters.values():
         if each.kind is each.KEYWORD_ONLY and "*" not in parameters:
             parameters.append("*")
         if each.name != "self":

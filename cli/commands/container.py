@@ -160,7 +160,7 @@ async def processes(client: Client, task: Task, options: str = "") -> str:
     found = await node_client.ask(client, Top(task=task.id, args=options or "-ef"), node=task.node_id)
     rows: list[list[str]] = [found["titles"], *found["rows"]]
     widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
-    lines = ("   ".join(map(str.ljust, row, widths)).rstrip() for row in rows)
+    lines = ("   ".join(map(str.ljust, row, widths, strict=True)).rstrip() for row in rows)
     return "\n".join(lines)
 
 

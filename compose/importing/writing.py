@@ -121,7 +121,7 @@ class _Patcher:
 
     def _items(self, nodes: list[Any], old: list[Any], new: list[Any]) -> list[Any]:
         if len(new) >= len(old):
-            return [*map(self.patch, nodes, old, new), *map(_build, new[len(old) :])]
+            return [*map(self.patch, nodes, old, new, strict=False), *map(_build, new[len(old) :])]
         unchanged = {repr(item): node for item, node in zip(old, nodes, strict=True)}
         return [self.patch(unchanged.get(repr(item)) or _build(item), item, item) for item in new]
 

@@ -69,7 +69,7 @@ def _matches(name: str, repository: str, patterns: Sequence[str]) -> bool:
 def _glob(text: str, pattern: str) -> bool:
     """Match as Go's path.Match does, where a star does not match a slash."""
     parts, wanted = text.split("/"), pattern.split("/")
-    return len(parts) == len(wanted) and all(map(fnmatchcase, parts, wanted))
+    return len(parts) == len(wanted) and all(map(fnmatchcase, parts, wanted, strict=True))
 
 
 _LEGACY_FIELDS = ("Container", "ContainerConfig")

@@ -378,7 +378,7 @@ class DnsServer:
         client.rotation += 1
         zones = [self._zones[network] for network in client.search if network in self._zones]
         known = client.cache.get(data[2:])
-        if known is not None and len(known.zones) == len(zones) and all(map(is_, known.zones, zones)):
+        if known is not None and len(known.zones) == len(zones) and all(map(is_, known.zones, zones, strict=True)):
             return data[:2] + known.answers[client.rotation % len(known.answers)]
         try:
             query = parse(data)

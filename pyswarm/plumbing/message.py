@@ -7,11 +7,11 @@ known fields (`pyswarm.transport.wire`) and survive every `dataclasses.replace`.
 
 from __future__ import annotations
 
+import annotationlib
 import dataclasses
-import inspect
 from collections.abc import Callable, Mapping
 from dataclasses import field
-from typing import TYPE_CHECKING, Any, TypeVar, cast
+from typing import TYPE_CHECKING, Any, ClassVar, TypeVar, cast, get_origin
 
 _UNKNOWN = "unknown"
 
@@ -34,7 +34,8 @@ else:
 def _with_slots(cls: Any) -> Any:  # Any: a class and its replacement
     """Recreate the class with slots, which cannot be added to an existing class."""
     known = frozenset(name for base in cls.__mro__[1:] for name in _DEFAULTS.get(base, ()))
-    names = [name for name, hint in inspect.get_annotations(cls).items() if "ClassVar" not in hint]
+    hints = annotationlib.get_annotations(cls, format=annotationlib.Format.FORWARDREF)
+    names = [name for name, hint in hints.items() if get_origin(hint) is not ClassVar]
     defaults = {name: cls.__dict__.get(name, dataclasses.MISSING) for name in names}
     namespace = {name: value for name, value in cls.__dict__.items() if name not in names}
     namespace |= {

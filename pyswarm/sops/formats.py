@@ -9,7 +9,7 @@ import json
 import re
 from collections.abc import Iterator, Mapping
 from decimal import Decimal
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 
 import yaml
 
@@ -17,7 +17,7 @@ from pyswarm.sops import Plaintext
 from pyswarm.sops.values import Decryptor, KeyPath, Value
 
 ERRORS = (ValueError, OverflowError, RecursionError, yaml.YAMLError)
-_Json: TypeAlias = "dict[str, _Json] | list[_Json] | str | int | float | bool | None"
+type _Json = dict[str, _Json] | list[_Json] | str | int | float | bool | None
 _Location = tuple[str | int, ...]
 """The mapping keys and list positions that lead to a value."""
 _MAX_PATH = 1024

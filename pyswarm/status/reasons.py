@@ -89,7 +89,7 @@ def same(first: Reason | None, second: Reason | None) -> bool:
     return (
         (first.code, first.arguments) == (second.code, second.arguments)
         and len(first.causes) == len(second.causes)
-        and all(map(same, first.causes, second.causes))
+        and all(map(same, first.causes, second.causes, strict=True))
     )
 
 

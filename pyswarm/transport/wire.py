@@ -14,8 +14,6 @@ Only values that differ from the default are written. Unknown fields of a newer 
 from __future__ import annotations
 
 import dataclasses
-import inspect
-import sys
 import types
 import typing
 from collections.abc import Callable, Iterable, Mapping
@@ -96,20 +94,9 @@ def _describe(field: dataclasses.Field[Any], hint: Any) -> Field:
 
 
 @cache
-def _hint(module: str, text: str) -> Any:
-    """Evaluate an annotation, with caching. Most annotations repeat, and `typing.get_type_hints` would recompile each,
-    adding a tenth to a short command's run time."""
-    return eval(text, vars(sys.modules[module]))
-
-
-@cache
 def fields_of(cls: type) -> tuple[Field, ...]:
     """Return the encoding of each field of a dataclass, in definition order."""
-    hints = {
-        name: _hint(base.__module__, text)
-        for base in reversed(cls.__mro__)
-        for name, text in inspect.get_annotations(base).items()
-    }
+    hints = typing.get_type_hints(cls)
     return tuple(_describe(field, hints[field.name]) for field in own_fields(cls))
 
 

@@ -30,7 +30,7 @@ def show(results: Sequence[Result], not_run: int) -> None:
 
 def table(rows: Sequence[Sequence[str]]) -> str:
     widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
-    return "\n".join("  ".join(map(str.ljust, row, widths)).rstrip() for row in rows)
+    return "\n".join("  ".join(map(str.ljust, row, widths, strict=True)).rstrip() for row in rows)
 
 
 def _rows(result: Result) -> Iterator[tuple[str, ...]]:

@@ -46,7 +46,7 @@ class Match:
             return self.host_key == other.host_key
         hosts = [re.findall(r"\$\{\w+\}|.", match.host_key) for match in (self, other)]
         for _end in ("left", "right"):
-            shared = sum(takewhile(bool, map(eq, hosts[0], hosts[1])))
+            shared = sum(takewhile(bool, map(eq, hosts[0], hosts[1], strict=False)))
             hosts = [host[shared:][::-1] for host in hosts]
         if not all(hosts):
             return not any(hosts)

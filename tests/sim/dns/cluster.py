@@ -230,7 +230,5 @@ class Term:
 
 
 async def _until_deposed(run: Callable[[], Awaitable[None]]) -> None:
-    try:
+    with suppress(Deposed):
         await run()
-    except* Deposed:
-        pass

@@ -4,8 +4,6 @@ import os
 import subprocess
 import sys
 
-import pytest
-
 from tests.unit.cli_manager import live_manager
 
 LIST_MODULES = """
@@ -40,7 +38,6 @@ def imported_by(directory, *words):
     return set(done.stdout.splitlines()[-1].split())
 
 
-@pytest.mark.skipif(sys.version_info < (3, 15), reason="needs lazy imports")
 def test_a_deploy_imports_only_the_modules_that_it_uses(tmp_path):
     (tmp_path / "compose.yml").write_text("services: {web: {image: nginx}}")
     with live_manager(tmp_path / "run"):

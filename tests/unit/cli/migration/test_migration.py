@@ -194,7 +194,7 @@ def test_a_volume_in_use_on_several_nodes_stays_on_each(docker: Inventory) -> No
     container_spec(docker, "shop_agent")["Mounts"] = [
         {"Type": "volume", "Source": "shop_logs", "Target": "/logs"}
     ]
-    for each in map(machine, [docker] * 3, ("m1", "w1", "w2")):
+    for each in map(machine, [docker] * 3, ("m1", "w1", "w2"), strict=True):
         each.volumes["shop_logs"] = {"Driver": "local"}
         agent = next(c for c in each.containers if c["Names"][0].startswith("/shop_agent"))
         agent["Mounts"].append({"Name": "shop_logs", "Destination": "/logs", "RW": True})

@@ -54,7 +54,7 @@ def test_a_backup_records_the_volumes_that_are_written_and_saved_together():
 
 @pytest.mark.parametrize(("homes", "node"), [(("n2", "n2"), "n2"), (("", ""), "n1"), (("", "n2"), "n2")])
 def test_volumes_without_a_service_go_back_together_even_if_recreated(homes, node):
-    stage = staged(volumes=map(unused, BOTH, homes))
+    stage = staged(volumes=map(unused, BOTH, homes, strict=True))
     assert restore(stage, BOTH) == (dict.fromkeys(BOTH, node), [])
 
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import inspect
 import json
+from annotationlib import Format, get_annotations
 from dataclasses import MISSING
 from pathlib import Path
 from types import SimpleNamespace
@@ -112,7 +113,10 @@ VALUES: dict[str, st.SearchStrategy[Any]] = {
 def test_commands_survive_encoding_and_decoding(
     request_: type[NodeRequest[Any]], data: st.DataObject
 ) -> None:
-    chosen = {each.name: data.draw(VALUES[str(each.type)]) for each in own_fields(request_)}
+    hints: dict[str, str] = {}
+    for base in reversed(request_.__mro__):
+        hints |= get_annotations(base, format=Format.STRING)
+    chosen = {each.name: data.draw(VALUES[hints[each.name]]) for each in own_fields(request_)}
     made = request_(**chosen)
     assert read(request_, made.command().args) == made
 
