@@ -320,7 +320,7 @@ class Pyswarm:
 
         try:
             self._run(create())
-        except (PyswarmError, TimeoutError):
+        except PyswarmError, TimeoutError:
             return False
         return True
 

@@ -81,7 +81,7 @@ def measure_move(swarm: LabCluster) -> tuple[float, float]:
         for path in (source_file, target_file):
             try:
                 now = float(path.read_text().split()[0])
-            except (OSError, IndexError):  # the file is on the other node, or is being written
+            except OSError, IndexError:  # the file is on the other node, or is being written
                 continue
             if now > seen:
                 gap, last, seen = max(gap, time.monotonic() - last), time.monotonic(), now

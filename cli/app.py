@@ -215,7 +215,7 @@ class App:
 
         try:
             config = nodeconfig.load(self.state_dir)
-        except (PyswarmError, OSError):
+        except PyswarmError, OSError:
             return ""
         if config.role == "manager" and (disk := full_disk.problem(config.state)):
             return f"this node's manager is not running, because {disk}"

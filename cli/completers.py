@@ -74,7 +74,7 @@ def complete_from(names: Callable[[Client], Any]) -> Complete:
         del param
         try:
             found = _app(ctx).run(names_in_time)
-        except (PyswarmError, OSError, TimeoutError):
+        except PyswarmError, OSError, TimeoutError:
             return []
         return [CompletionItem(name) for name in found if name.startswith(incomplete)]
 

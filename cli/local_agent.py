@@ -31,7 +31,7 @@ def node_config(state: Path, run: Path) -> NodeConfig | None:
     """Return this node's settings if this user can reach its agent, and otherwise None."""
     try:
         config = nodeconfig.load(state)
-    except (PyswarmError, OSError):
+    except PyswarmError, OSError:
         return None
     deadline = time.monotonic() + AGENT_WAIT
     while not (os.access(run / AGENT_SOCKET, os.W_OK) and supervisor.holder(run / "agent.lock")):
@@ -51,7 +51,7 @@ async def manager_answers(config: NodeConfig) -> bool:
     try:
         async with Client.local(config.socket, at_once=True) as client:
             await client.managers(timeout=timeout)
-    except (Unavailable, NotUnderstood):
+    except Unavailable, NotUnderstood:
         return False
     return True
 

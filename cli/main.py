@@ -148,7 +148,7 @@ class _Root(LazyGroup):
         """Run the command. If it is interrupted, say which of its work goes on."""
         try:
             return super().invoke(ctx)
-        except (click.Abort, KeyboardInterrupt):
+        except click.Abort, KeyboardInterrupt:
             from cli.app import App
             from cli.interrupts import interrupt_note
 
@@ -250,7 +250,7 @@ def run(args: Sequence[str], obj: object = None) -> int:
     except click.ClickException as error:
         error.show()
         return 1
-    except (click.Abort, KeyboardInterrupt):
+    except click.Abort, KeyboardInterrupt:
         click.echo(err=True)
         return 130
     except BrokenPipeError:

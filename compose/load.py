@@ -168,7 +168,7 @@ def list_variables(
 
 
 @contextmanager
-def _gc_disabled() -> Generator[None, None, None]:
+def _gc_disabled() -> Generator[None]:
     """Disable Python's cyclic garbage collector during the `with` block, to speed up loading.
 
     A large Compose file creates a million long-lived objects, and scanning them repeatedly would take as long as the
@@ -793,7 +793,7 @@ class _Loader:
         return found
 
     @contextmanager
-    def _reported(self, path: str, file: Node) -> Generator[None, None, None]:
+    def _reported(self, path: str, file: Node) -> Generator[None]:
         """Catch errors from parsing an env file or label file in the `with` block, and add them to the loader's error
         list.
 

@@ -20,7 +20,7 @@ def checked_out(directory: Path) -> tuple[str, str]:
             " "
         )
         dirty = _git(directory, "status", "--porcelain", "--untracked-files=no", "--", ".")
-    except (OSError, subprocess.SubprocessError):
+    except OSError, subprocess.SubprocessError:
         return "", ""
     return (f"{commit}-dirty", "") if dirty else (commit, subject)
 
@@ -34,7 +34,7 @@ def is_clone(directory: Path, other: str, commit: str) -> bool:
     try:
         _git(directory, "cat-file", "-e", f"{commit}^{{commit}}")
         return f"{other}/".endswith("/" + _git(directory, "rev-parse", "--show-prefix"))
-    except (OSError, subprocess.SubprocessError):
+    except OSError, subprocess.SubprocessError:
         return False
 
 
@@ -59,7 +59,7 @@ def _listed(directory: Path, *selection: str) -> frozenset[str]:
     top = next((path for path in (directory, *directory.parents) if (path / ".git").exists()), None)
     try:
         names = "" if top is None else _git(top, "ls-files", "-z", *selection, timeout=LISTING_TIMEOUT)
-    except (OSError, subprocess.SubprocessError):
+    except OSError, subprocess.SubprocessError:
         return frozenset()
     return frozenset(f"{top}/{name.rstrip('/')}" for name in names.split("\0") if name)
 

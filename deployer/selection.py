@@ -28,7 +28,7 @@ class Selection:
     def has_file(self, path: str) -> bool:
         try:
             return self.disk.is_file(path)
-        except (OSError, ValueError):
+        except OSError, ValueError:
             return False
 
     def get(self, part: Part) -> tuple[str, ...]:

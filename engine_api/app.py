@@ -155,14 +155,14 @@ async def _error_middleware(request: web.Request, handler: Next) -> web.StreamRe
         return error_response(408, "the request body did not arrive in time")
     except web.HTTPRequestEntityTooLarge:
         return error_response(413, f"the request body is larger than {MAX_JSON >> 20} MiB")
-    except (web.HTTPNotFound, web.HTTPMethodNotAllowed):
+    except web.HTTPNotFound, web.HTTPMethodNotAllowed:
         request_line = f"{request.method} {request.path}"
         return error_response(
             404,
             f"page not found: pyswarm does not serve {request_line}: "
             "docs/reference/docker-compatibility.md lists the supported routes",
         )
-    except (ConnectionResetError, asyncio.CancelledError):
+    except ConnectionResetError, asyncio.CancelledError:
         raise
     except Exception as error:
         log.exception("%s %s failed", request.method, request.path)

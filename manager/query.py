@@ -428,7 +428,7 @@ def page(found: Sequence[Object], kind: Kind, after: str | None) -> tuple[Sequen
         return found, ""
     try:
         start = bisect_right(found, tuple(json.loads(after)), key=_order) if after else 0
-    except (ValueError, TypeError):
+    except ValueError, TypeError:
         raise Invalid(f"{after!r} is not a valid page cursor") from None
     part = found[start : start + (CONFIG_PAGE_SIZE if kind == "config" else PAGE_SIZE)]
     more = start + len(part) < len(found)

@@ -129,7 +129,7 @@ def _is_only_address(config: NodeConfig, address: str) -> bool:
 def _is_reachable(manager: str, address: str) -> bool:
     try:
         socket.create_connection(hostport.split(manager), _CONNECT_TIMEOUT, (address, 0)).close()
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return False
     return True
 

@@ -38,7 +38,7 @@ def _find_inhibitor() -> int | None:
     """Return the id of a process that has asked logind to block shutdowns."""
     try:
         listing = subprocess.run(_LIST_INHIBITORS, capture_output=True, check=True)
-    except (FileNotFoundError, subprocess.CalledProcessError):  # without logind, there are no inhibitors
+    except FileNotFoundError, subprocess.CalledProcessError:  # without logind, there are no inhibitors
         return None
     (inhibitors,) = json.loads(listing.stdout)["data"]
     for actions, _who, _why, mode, _uid, pid in inhibitors:

@@ -377,7 +377,7 @@ class Worker:
         """Unmount the images that no task on this node uses."""
         try:
             await self._context.images.release(sorted(self.tasks_per_image()))
-        except (PyswarmError, OSError):
+        except PyswarmError, OSError:
             _log.exception("unused images could not be unmounted")
 
     async def _save_loop(self) -> None:

@@ -1061,7 +1061,7 @@ async def ending(
             try:
                 async with asyncio.timeout(max(end - now(), 0.0)) if has_deadline else nullcontext():
                     event = await anext(stream)
-            except (TimeoutError, StopAsyncIteration):
+            except TimeoutError, StopAsyncIteration:
                 return
             if event.action == "replayed":
                 is_replaying = False

@@ -301,11 +301,11 @@ class MemoryStore:
         self.server.compact(revision)
 
     @asynccontextmanager
-    async def watch(self, after: int, kind: Kind | None = None) -> AsyncGenerator[AsyncIterator[Batch], None]:
+    async def watch(self, after: int, kind: Kind | None = None) -> AsyncGenerator[AsyncIterator[Batch]]:
         async with aclosing(self._batches(after, kind)) as batches:
             yield batches
 
-    async def _batches(self, after: int, kind: Kind | None) -> AsyncGenerator[Batch, None]:
+    async def _batches(self, after: int, kind: Kind | None) -> AsyncGenerator[Batch]:
         while True:
             changed = self.server.next_change
             for batch in self.server.since(after) if self._reachable else []:
@@ -323,7 +323,7 @@ class MemoryStore:
         return self._campaign(candidate, ttl)
 
     @asynccontextmanager
-    async def _campaign(self, candidate: str, ttl: float) -> AsyncGenerator[Leadership, None]:
+    async def _campaign(self, candidate: str, ttl: float) -> AsyncGenerator[Leadership]:
         entry = await self._win(candidate, ttl)
         try:
             yield _MemoryLeadership(Fence(entry.key, entry.created), entry, self)
@@ -366,7 +366,7 @@ class MemoryStore:
         await self._network_hop()
         return self.server.leader
 
-    async def leaders(self) -> AsyncGenerator[str | None, None]:
+    async def leaders(self) -> AsyncGenerator[str | None]:
         seen: list[str | None] = []
         while True:
             if self._reachable and seen != [self.server.leader]:

@@ -460,7 +460,7 @@ def info(format: str) -> None:
     app = current_app()
     try:
         found, node = app.run(fetch)
-    except (Unavailable, Locked):
+    except Unavailable, Locked:
         local_info = _local_info(app)
         if local_info is None:
             raise

@@ -273,7 +273,7 @@ class _ProjectWatcher:
         try:
             while not await self._has_started():
                 await self.wait_for_change()
-        except (NotStarted, Unschedulable):
+        except NotStarted, Unschedulable:
             with contextlib.suppress(NotFound):
                 await self._scope.client.remove("service", self._service.id)
             raise

@@ -154,7 +154,7 @@ def _start_with(
                 daemons.wait_up(config)
                 asyncio.run(_unlock(config, unlock_key))
             return initializing.wait_ready(config, unlocking=True)
-        except (PyswarmError, KeyboardInterrupt):
+        except PyswarmError, KeyboardInterrupt:
             text = (
                 "The recovery will not begin later, but the manager may have begun it already: check "
                 "`pyswarm node ls` before you repeat the command."

@@ -110,7 +110,7 @@ def _membership(settings: str) -> Membership:
     try:
         found = json.loads(settings)
         return Membership(found["cluster_id"], found["node_id"], found["role"])
-    except (ValueError, KeyError, TypeError):
+    except ValueError, KeyError, TypeError:
         return Membership("unknown", "unknown", "node")
 
 

@@ -67,7 +67,7 @@ class Wheels:
         try:
             if name not in self._packed:
                 self._packed[name] = packing.repack(found, self._scratch)
-        except (packing.Unpackable, FileNotFoundError):
+        except packing.Unpackable, FileNotFoundError:
             return None  # not installed by pip, or some files are missing: the server downloads it
         return self._packed[name]
 

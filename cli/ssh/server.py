@@ -65,7 +65,7 @@ class Server:
             return ""
         try:
             resolved = socket.gethostbyname_ex(destination[0])[2]
-        except (OSError, UnicodeError):
+        except OSError, UnicodeError:
             return ""
         return resolved[0] if len(set(resolved)) == 1 and not is_private_address(resolved[0]) else ""
 

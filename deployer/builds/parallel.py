@@ -79,7 +79,7 @@ def base_images(build: Build) -> Sequence[str] | None:
         return bases(
             build.dockerfile_inline or dockerfile_text(Path(build.context), build.dockerfile), build.args
         )
-    except (Invalid, OSError):
+    except Invalid, OSError:
         return None
 
 

@@ -172,7 +172,7 @@ def _handle_message(
     try:
         message = json.loads(line)
         message_type, text = str(message["type"]), str(message.get("message", ""))
-    except (ValueError, KeyError, TypeError, AttributeError):
+    except ValueError, KeyError, TypeError, AttributeError:
         raise ProviderFailed(
             f"service {name}: provider {kind} printed an invalid message: {line[:200].decode(errors='replace')!r}"
         ) from None

@@ -80,7 +80,7 @@ class Session:
 
         try:
             await first_result(forward_requests(), forward_responses())
-        except (ConnectionError, asyncio.InvalidStateError, grpc.aio.AioRpcError):
+        except ConnectionError, asyncio.InvalidStateError, grpc.aio.AioRpcError:
             pass  # the build step sees its connection closed
         finally:
             call.cancel()

@@ -51,7 +51,7 @@ async def find(client: Client, ref: str) -> Container:
     name = ref.removeprefix("/")
     try:
         container = await _by_id_or_name(client, ref)
-    except (NotFound, Conflict):
+    except NotFound, Conflict:
         if (task := await replicas.named(client, name)) is None:
             raise
         return Container(task=task)

@@ -183,7 +183,7 @@ class Call:
         try:
             # Docker's clients use the URL-safe alphabet, with or without padding.
             found = json.loads(base64.urlsafe_b64decode(text + "=" * (-len(text) % 4)) or b"{}")
-        except (binascii.Error, ValueError):
+        except binascii.Error, ValueError:
             raise Invalid(
                 f"{header} must be base64url of JSON credentials, as Docker's client sends after `docker login`"
             ) from None
@@ -231,7 +231,7 @@ def read_filters(text: str) -> Pairs:
     invalid = Invalid(f'invalid filter {text!r}: use {{"name": ["value"]}}')
     try:
         found = json.loads(text)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         raise invalid from None
     if not isinstance(found, dict):
         raise invalid

@@ -189,7 +189,7 @@ def _json(call: Call, name: str) -> Any:
     text = call.text(name)
     try:
         return json.loads(text) if text else None
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         raise Invalid(f"query parameter {name} must be JSON, not {text!r}") from None
 
 

@@ -45,7 +45,7 @@ def _parse_text(text: str) -> Platform:
 def _parse_json(text: str) -> Platform:
     try:
         body = as_object(json.loads(text), "platform")
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         raise Invalid(f"invalid platform {text!r}: it is not valid JSON") from None
     os, architecture, variant = (as_text(body.get(name), name) for name in ("os", "architecture", "variant"))
     return Platform(os or "linux", normal_architecture(architecture), variant)

@@ -142,7 +142,7 @@ def read_chunks(directory: Path, objects: Iterable[Object], sealer: Sealer) -> I
         try:
             data = chunk_path(directory, key).read_bytes()
             intact = bool(sealer.open(data))
-        except (OSError, Fatal):
+        except OSError, Fatal:
             continue
         if intact:
             yield StoredChunk(id=key, data=data)

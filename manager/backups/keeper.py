@@ -210,7 +210,7 @@ class BackupKeeper:
                         await self.send(target)
                     attempts_left = SEND_ATTEMPTS
                 manager_findings.clear(self._config.run, "backup-destination")
-            except (Unavailable, Compacted):
+            except Unavailable, Compacted:
                 pause = MIN_DELAY
             except (PyswarmError, OSError) as error:
                 self._unsent, pause, attempts_left = True, RETRY, attempts_left - 1
@@ -309,7 +309,7 @@ class BackupKeeper:
                 if isinstance(cluster, Cluster) and cluster.spec.backup == self._created:
                     cluster = replace(cluster, new_backup_repository=False, state_verification=Verification())
                     await records.commit([Put(cluster)])
-            except (Conflict, Unavailable):
+            except Conflict, Unavailable:
                 self._created_changed.set()
                 await asyncio.sleep(MIN_DELAY)
 

@@ -121,7 +121,7 @@ class Authorizer:
 
     async def _authorized_stream(
         self, messages: AsyncIterator[Any], received: list[Any], peer: Peer
-    ) -> AsyncGenerator[Any, None]:
+    ) -> AsyncGenerator[Any]:
         """Authorize the first message of an exec or node command stream, then pass all messages on. `Any` is
         the request of either method."""
         first = await anext(messages, None)

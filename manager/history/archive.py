@@ -70,7 +70,7 @@ class Archive:
                     continue
                 try:
                     data = zlib.decompress(self._unseal(sealed))
-                except (PyswarmError, zlib.error):
+                except PyswarmError, zlib.error:
                     log.warning("skipped the damaged history record %s", key)
                 else:
                     yield record, data

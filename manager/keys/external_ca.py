@@ -119,7 +119,7 @@ def _certificate(raw: bytes) -> bytes:
         answer = json.loads(raw)
         if answer["success"]:
             return str(answer["result"]["certificate"]).encode()
-    except (ValueError, KeyError, TypeError):
+    except ValueError, KeyError, TypeError:
         raise Unavailable(f"the CA's response is not in cfssl's format: {raw[:200]!r}") from None
     raise Unavailable(_reason(raw) or "the CA refused without giving a reason")
 
@@ -128,7 +128,7 @@ def _reason(raw: bytes) -> str:
     """Return the error messages in a cfssl response, or "" if it cannot be parsed."""
     try:
         return "; ".join(str(error["message"]) for error in json.loads(raw)["errors"])[:1000]
-    except (ValueError, KeyError, TypeError):
+    except ValueError, KeyError, TypeError:
         return ""
 
 

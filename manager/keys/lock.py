@@ -40,7 +40,7 @@ def parse(text: str) -> bytes:
     body = text.removeprefix(PREFIX)
     try:
         key = base64.b64decode(body + "=" * (-len(body) % 4), validate=True)
-    except (binascii.Error, ValueError):
+    except binascii.Error, ValueError:
         key = b""
     if len(key) != KEY_BYTES:
         raise Invalid("the unlock key is truncated or damaged: copy all of it")

@@ -94,7 +94,7 @@ class Sealer:
             )
         try:
             return cls(*(bytes.fromhex(line) for line in text.split()))
-        except (ValueError, Invalid):
+        except ValueError, Invalid:
             raise Fatal(
                 f"the encryption key {path} is damaged: restore it from a backup, or let this manager leave "
                 "and join again"

@@ -419,7 +419,7 @@ def _read_pids(path: Path) -> tuple[int, int] | None:
     try:
         etcd, manager = path.read_text().split()
         return int(etcd), int(manager)
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return None
 
 

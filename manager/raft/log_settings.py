@@ -53,5 +53,5 @@ def load(directory: Path) -> RaftSettings:
         found = json.loads((directory / _FILE).read_bytes())
         values: dict[str, Any] = {each.name: int(found[each.name]) for each in own_fields(RaftSettings)}
         return RaftSettings(**values)
-    except (OSError, ValueError, KeyError, TypeError):
+    except OSError, ValueError, KeyError, TypeError:
         return RaftSettings()

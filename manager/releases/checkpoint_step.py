@@ -59,7 +59,7 @@ class CheckpointSteps:
     async def _take(self, revision: StackRevision) -> None:
         try:
             checkpoint = await self.checkpoints.take(revision.stack, f"before revision {revision.number}")
-        except (Deposed, Unavailable):  # this leader or the next tries again
+        except Deposed, Unavailable:  # this leader or the next tries again
             return
         except Exception as error:  # the deploy goes on and says so, whatever has failed
             log.exception("the checkpoint of stack %s has failed", revision.stack)

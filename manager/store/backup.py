@@ -129,7 +129,7 @@ def decrypted(data: bytes, passphrase: str) -> bytes:
     salt, nonce, sealed = body[:_SALT], body[_SALT : _SALT + _NONCE], body[_SALT + _NONCE :]
     try:
         return AESGCM(passphrase_key(passphrase, salt)).decrypt(nonce, sealed, SEALED)
-    except (InvalidTag, ValueError):
+    except InvalidTag, ValueError:
         raise Invalid(
             "the backup cannot be decrypted: this is not the passphrase that it was made with, or the file "
             "is damaged"

@@ -125,7 +125,7 @@ def _read(file: IO[bytes], seal: _Seal) -> bytes:
     sealed = file.read(size)
     try:
         chunk = seal.open(sealed)
-    except (InvalidTag, ValueError):
+    except InvalidTag, ValueError:
         chunk = b""
     if len(sealed) != size or chunk[:1] not in (_VOLUME, _DATA, _END, _LAST):
         raise Invalid("the backup's images are damaged, or the passphrase is wrong")

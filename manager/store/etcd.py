@@ -232,7 +232,7 @@ class EtcdStore:
     async def _send(self, request: pb.TxnRequest, fence: Fence | None) -> pb.TxnResponse:
         try:
             return await self._client.call(TXN, request)
-        except (Unavailable, asyncio.CancelledError):
+        except Unavailable, asyncio.CancelledError:
             if fence is not None:
                 self._uncertain_terms.add(fence.key)
             raise
@@ -336,11 +336,11 @@ class EtcdStore:
     # ----------------------------------------------------------------------------------------- watching
 
     @asynccontextmanager
-    async def watch(self, after: int, kind: Kind | None = None) -> AsyncGenerator[AsyncIterator[Batch], None]:
+    async def watch(self, after: int, kind: Kind | None = None) -> AsyncGenerator[AsyncIterator[Batch]]:
         async with aclosing(self._batches(after, kind)) as batches:
             yield batches
 
-    async def _batches(self, after: int, kind: Kind | None) -> AsyncGenerator[Batch, None]:
+    async def _batches(self, after: int, kind: Kind | None) -> AsyncGenerator[Batch]:
         async with aclosing(self._client.watch(*self._keys.range(kind), after + 1)) as revisions:
             async for revision, events in revisions:
                 yield Batch(revision, tuple(map(self._event, events)))
@@ -374,7 +374,7 @@ class EtcdStore:
     async def leader(self) -> str | None:
         return await self._election.leader()
 
-    def leaders(self) -> AsyncGenerator[str | None, None]:
+    def leaders(self) -> AsyncGenerator[str | None]:
         return self._election.leaders()
 
 

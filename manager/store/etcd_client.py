@@ -228,7 +228,7 @@ class _Endpoint:
         or the member does not respond."""
         try:
             status = await self.unary(STATUS, pb.StatusRequest(), _TERM_CHECK_PERIOD)
-        except (grpc.aio.AioRpcError, Unavailable):
+        except grpc.aio.AioRpcError, Unavailable:
             return True
         return status.leader == 0 or status.raftTerm != (term or status.raftTerm)
 
@@ -435,7 +435,7 @@ class EtcdClient:
 
     async def watch(
         self, key: bytes, range_end: bytes, start: int
-    ) -> AsyncGenerator[tuple[int, list[pb.Event]], None]:
+    ) -> AsyncGenerator[tuple[int, list[pb.Event]]]:
         """Yield (revision, its events) for every revision from `start` on, resuming after failures.
 
         Raises Compacted if `start` or the resume point was compacted, or if the members now belong to another cluster
@@ -496,7 +496,7 @@ def _by_revision(events: Sequence[pb.Event]) -> list[tuple[int, list[pb.Event]]]
 
 async def _watch_once(
     endpoint: _Endpoint, key: bytes, range_end: bytes, start: int
-) -> AsyncGenerator[pb.WatchResponse, None]:
+) -> AsyncGenerator[pb.WatchResponse]:
     """Yield the responses of one watch on one endpoint, with fragments reassembled. Raises Compacted or Unavailable."""
     endpoint.check_open()
     method = endpoint.channel.stream_stream(

@@ -75,7 +75,7 @@ class Election:
     @asynccontextmanager
     async def campaign(
         self, candidate: str, ttl: float, until_gone: UntilGone | None
-    ) -> AsyncGenerator[Leadership, None]:
+    ) -> AsyncGenerator[Leadership]:
         while True:
             try:
                 await self._revoke_abandoned()
@@ -133,7 +133,7 @@ class Election:
                     await self._move_key(fence, other)
                     await lease.replaced_by(other)
                 lease.acknowledge_request(min_ttl)
-            except (Unavailable, NotFound):
+            except Unavailable, NotFound:
                 await asyncio.sleep(_RETRY)
 
     async def _move_key(self, fence: Fence, lease: _Lease) -> None:
@@ -194,7 +194,7 @@ class Election:
                 while (predecessor := await self._predecessor(created)) is not None:
                     await self._wait_for_predecessor(*predecessor, until_gone)
                 return Fence(key.decode(), created)
-            except (Unavailable, Compacted):
+            except Unavailable, Compacted:
                 await asyncio.sleep(_RETRY)
             except NotFound:
                 return None
@@ -331,7 +331,7 @@ class Election:
         candidates = await self._candidates()
         return candidates[0].value.decode() if candidates else None
 
-    async def leaders(self) -> AsyncGenerator[str | None, None]:
+    async def leaders(self) -> AsyncGenerator[str | None]:
         """Yield the current leader, and then each new one. Waits while the store is unreachable."""
         seen: list[str | None] = []
         prefix = self._keys.election
@@ -353,7 +353,7 @@ class Election:
 
     async def _leaders_from(
         self, candidates: dict[bytes, tuple[int, str]], start: int
-    ) -> AsyncGenerator[str | None, None]:
+    ) -> AsyncGenerator[str | None]:
         prefix = self._keys.election
         yield min(candidates.values())[1] if candidates else None
         async with aclosing(self._client.watch(prefix, prefix_end(prefix), start)) as revisions:

@@ -197,6 +197,6 @@ class _Stream:
         while self._pending.get():
             try:
                 self._responses.put(next(answers).TTL)
-            except (grpc.RpcError, StopIteration):
+            except grpc.RpcError, StopIteration:
                 self._responses.put(None)
                 return

@@ -229,7 +229,7 @@ class OidcClient:
         document = self._document(self._endpoint("jwks_uri"))
         try:
             return jwk.KeySet.import_key_set(cast("jwk.KeySetSerialization", document))
-        except (JoseError, ValueError, TypeError, KeyError, AttributeError):
+        except JoseError, ValueError, TypeError, KeyError, AttributeError:
             raise Invalid("the provider publishes no usable key: give it an RSA or EC signing key") from None
 
     @cached_property
@@ -281,7 +281,7 @@ class OidcClient:
             raise Invalid(f"the provider is not available at {url} (status {status}): try again in a moment")
         try:
             document = json.loads(response.body)
-        except (ValueError, RecursionError):
+        except ValueError, RecursionError:
             document = None
         return status, cast("Json", document) if isinstance(document, dict) else None
 
@@ -291,7 +291,7 @@ class OidcClient:
         try:
             for roots in filter(None, (self.provider.cacert, self.cluster_root)):
                 context.load_verify_locations(cadata=roots)
-        except (ssl.SSLError, ValueError, TypeError):
+        except ssl.SSLError, ValueError, TypeError:
             raise Invalid("--cacert has no certificate in PEM") from None
         return context
 

@@ -27,7 +27,7 @@ async def read_disk(broker: LogBroker, node_id: str, names: Sequence[str]) -> Ma
             )
             for row in rows
         }
-    except (AttributeError, KeyError, TypeError, ValueError):
+    except AttributeError, KeyError, TypeError, ValueError:
         raise Invalid(f"node {node_id} sent an invalid list of volumes") from None
 
 

@@ -115,7 +115,7 @@ class BundleCache:
         """Return whether a chunk is stored and intact."""
         try:
             list(bundle_format.decode(id, (self._chunks / id).read_bytes()))
-        except (OSError, Invalid):
+        except OSError, Invalid:
             return False
         return True
 

@@ -112,7 +112,7 @@ def _check_free(address: str) -> None:
     host, port = hostport.host_of(address), address.rpartition(":")[2]
     try:
         socket.create_server((host, int(port)), family=addresses.family_of(host)).close()
-    except (ValueError, socket.gaierror):
+    except ValueError, socket.gaierror:
         raise Invalid(f"invalid address {address!r}: use IP:PORT") from None
     except OSError as error:
         raise Conflict(f"this node cannot listen at {address}: {error.strerror}") from None

@@ -122,7 +122,7 @@ def _read(mark: Path) -> tuple[Mark, Mark]:
     """
     try:
         numbers = [int(word) for word in mark.read_text().split()]
-    except (FileNotFoundError, ValueError):
+    except FileNotFoundError, ValueError:
         numbers = []
     sent = Mark(numbers[0], numbers[1] if len(numbers) > 1 else 1) if numbers else Mark()
     return sent, Mark(*numbers[2:]) if len(numbers) == 4 else sent

@@ -109,7 +109,7 @@ class KeptLogs:
         owner = self._paths.task_state(task_id) / _OWNER
         try:
             service_id, slot = owner.read_text().split()
-        except (FileNotFoundError, ValueError):
+        except FileNotFoundError, ValueError:
             return
         with self._lock:
             try:

@@ -285,7 +285,7 @@ class Logs:
                 self._inotify = inotify.Inotify()
             mask = inotify.MODIFY | inotify.MOVED_TO | inotify.CREATE
             subscriptions = [self._inotify.add(self._paths.task_state(task_id), mask, wake)]
-        except (FileNotFoundError, Unavailable):
+        except FileNotFoundError, Unavailable:
             return []
         with suppress(FileNotFoundError, Unavailable):
             subscriptions.append(self._inotify.add(self._paths.run / "exits", inotify.MOVED_TO, wake))

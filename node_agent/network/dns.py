@@ -110,7 +110,7 @@ def parse(data: bytes) -> Query:
         name, end = _read_name(data, 12)
         kind, _class = struct.unpack_from("!HH", data, end)
         edns, limit = _read_edns(data, end + 4, additional)
-    except (IndexError, struct.error):
+    except IndexError, struct.error:
         raise Malformed(_error(ident, flags, FORMERR)) from None
     return Query(ident, flags, name, kind, data[12 : end + 4], limit, edns)
 
@@ -359,7 +359,7 @@ class DnsServer:
                 return
             try:
                 data, sender = client.udp.recvfrom(4096)
-            except (BlockingIOError, InterruptedError):
+            except BlockingIOError, InterruptedError:
                 return
             except OSError as exc:
                 _log.debug("task %s: cannot read a DNS query: %s", client.task_id, exc)
@@ -378,7 +378,11 @@ class DnsServer:
         client.rotation += 1
         zones = [self._zones[network] for network in client.search if network in self._zones]
         known = client.cache.get(data[2:])
-        if known is not None and len(known.zones) == len(zones) and all(map(is_, known.zones, zones, strict=True)):
+        if (
+            known is not None
+            and len(known.zones) == len(zones)
+            and all(map(is_, known.zones, zones, strict=True))
+        ):
             return data[:2] + known.answers[client.rotation % len(known.answers)]
         try:
             query = parse(data)
@@ -450,7 +454,7 @@ class DnsServer:
                 writer.write(len(reply).to_bytes(2, "big") + reply)
                 async with asyncio.timeout(_TCP_IDLE):
                     await writer.drain()
-        except (OSError, EOFError, TimeoutError):
+        except OSError, EOFError, TimeoutError:
             return
         finally:
             client.connections -= 1
@@ -490,7 +494,7 @@ async def _try_server(server: str, send_query: _SendQuery) -> bytes:
     """Query a server, and return b"" if that fails."""
     try:
         answer = await send_query(server)
-    except (OSError, EOFError, ValueError):
+    except OSError, EOFError, ValueError:
         return b""
     return answer if len(answer) >= _HEADER.size else b""
 

@@ -235,7 +235,7 @@ def _receive_sockets(path: Path) -> dict[str, dns.Sockets]:
                 if not task_id:
                     break
                 received[task_id.decode()] = dns.Sockets(*map(inherited_socket, descriptors))
-    except (FileNotFoundError, ConnectionError):
+    except FileNotFoundError, ConnectionError:
         pass  # there is no stand-in
     except OSError as exc:
         _log.warning("cannot take over from the DNS stand-in: %s", exc)

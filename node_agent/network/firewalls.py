@@ -182,6 +182,6 @@ def _firewall_cmd(change: str) -> bool:
         done = subprocess.run(
             ["firewall-cmd", f"--zone={_ZONE}", change], capture_output=True, timeout=20, check=False
         )
-    except (OSError, subprocess.SubprocessError):
+    except OSError, subprocess.SubprocessError:
         return False
     return done.returncode == 0

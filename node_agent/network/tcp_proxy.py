@@ -189,7 +189,7 @@ async def _proxy_connection(client: socket.socket, target: Target) -> None:
     _reset_on_close(server, True)
     try:
         await loop.sock_connect(server, target)
-    except (OSError, asyncio.CancelledError):
+    except OSError, asyncio.CancelledError:
         server.close()
         client.close()
         return

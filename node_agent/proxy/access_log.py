@@ -46,5 +46,5 @@ def _parse(lines: Iterable[bytes], routes: Collection[str], since: float) -> Ite
             entry = json.loads(line)
             if entry["route"] in wanted and entry["time"] >= since:
                 yield line, entry
-        except (ValueError, TypeError, KeyError):  # HAProxy's own notices
+        except ValueError, TypeError, KeyError:  # HAProxy's own notices
             continue

@@ -107,5 +107,5 @@ def _parse(entry: Mapping[str, Any]) -> Window | None:  # Any: restic's JSON
             at=float(fields["at"]),
             snapshot=entry["id"],
         )
-    except (LookupError, ValueError):
+    except LookupError, ValueError:
         return None

@@ -73,7 +73,7 @@ class Attachment:
         self._holds_input = holds_input
         self._detached = asyncio.Event()
 
-    async def events(self, source: AsyncIterator[ExecInput]) -> AsyncGenerator[ExecEvent, None]:
+    async def events(self, source: AsyncIterator[ExecInput]) -> AsyncGenerator[ExecEvent]:
         """Yield the container's output as it arrives, then its exit code. If the client detaches, exit code 0 is
         yielded immediately.
 

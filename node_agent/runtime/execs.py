@@ -312,7 +312,7 @@ class Exec:
 
     async def events(
         self, source: AsyncIterator[ExecInput], *, kills_children_first: bool = False
-    ) -> AsyncGenerator[ExecEvent, None]:
+    ) -> AsyncGenerator[ExecEvent]:
         """Yield the command's output as it arrives, then its exit code.
 
         Closing the generator, or cancelling the task that reads it, kills the command. A detached command keeps running

@@ -52,7 +52,7 @@ def recursive_read_only(runtime: str) -> bool:
     result = subprocess.run([runtime, "features"], capture_output=True, check=False)
     try:
         return "rro" in json.loads(result.stdout)["mountOptions"]
-    except (ValueError, KeyError, TypeError):
+    except ValueError, KeyError, TypeError:
         return False
 
 

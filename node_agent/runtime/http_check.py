@@ -33,7 +33,7 @@ async def request_status(pid: int, address: str, port: int, route: Route) -> int
                 await asyncio.get_running_loop().sock_connect(sock, (address, port))
                 return await _exchange(sock, route)
     # ValueError: a line is too long. PyswarmError: the process has just exited.
-    except (OSError, TimeoutError, ValueError, PyswarmError):
+    except OSError, TimeoutError, ValueError, PyswarmError:
         return 0
 
 

@@ -107,7 +107,7 @@ def _accepts(pid: int, address: str, port: int) -> bool:
         with namespaces.run_in(Path(f"/proc/{pid}/ns/net"), socket.socket) as probe:
             probe.settimeout(_CONNECT_TIMEOUT)
             probe.connect((address, port))
-    except (OSError, PyswarmError):  # also if the process has just exited
+    except OSError, PyswarmError:  # also if the process has just exited
         return False
     return True
 

@@ -18,7 +18,7 @@ def read_text(path: Path) -> str:
     that has run out of descriptors does not conclude that a container is gone."""
     try:
         return path.read_text()
-    except (FileNotFoundError, NotADirectoryError, ProcessLookupError):
+    except FileNotFoundError, NotADirectoryError, ProcessLookupError:
         return ""
 
 
@@ -27,7 +27,7 @@ def start_time(pid: int) -> int:
     Together with the pid, it identifies a process until the next reboot."""
     try:
         descriptor = os.open(f"/proc/{pid}/stat", os.O_RDONLY | os.O_CLOEXEC)
-    except (FileNotFoundError, ProcessLookupError):
+    except FileNotFoundError, ProcessLookupError:
         return 0
     try:
         text = os.read(descriptor, 4096)

@@ -29,5 +29,5 @@ async def read_events(stream: asyncio.StreamReader) -> AsyncIterator[BuildEvent]
         # A sandbox that is killed may leave half a line.
         while (line := await stream.readline()).endswith(b"\n"):
             yield wire.from_bytes(BuildEvent, base64.b64decode(line))
-    except (ValueError, DecodeError):
+    except ValueError, DecodeError:
         raise Invalid("the build was stopped, because its sandbox sent unreadable progress") from None

@@ -51,7 +51,7 @@ class NetworkSync:
         tables = self._context.dependencies.tables
         try:
             await self._context.network.apply(dict(tables.networks), tables.ingress, local, self.peers())
-        except (PyswarmError, OSError):
+        except PyswarmError, OSError:
             _log.exception("cannot apply the network configuration; will retry")
             return False
         self._context.proxy.take(tables.proxy)
@@ -99,5 +99,5 @@ class NetworkSync:
         try:
             for drift in await self._context.network.repair():
                 _log.warning("repaired an unexpected change to this node's network configuration: %s", drift)
-        except (PyswarmError, OSError):
+        except PyswarmError, OSError:
             _log.exception("cannot check or repair this node's network configuration")

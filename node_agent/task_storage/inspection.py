@@ -73,7 +73,7 @@ def _holds_files(name: str, parent: int | None, depth: int) -> bool:
                 subdirectories.append(entry.name)
         try:
             return any(_holds_files(subdirectory, directory, depth - 1) for subdirectory in subdirectories)
-        except (FileNotFoundError, NotADirectoryError):  # a task is changing the tree, so that is in use
+        except FileNotFoundError, NotADirectoryError:  # a task is changing the tree, so that is in use
             return True
 
 

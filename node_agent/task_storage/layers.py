@@ -207,7 +207,7 @@ def _read_id(path: Path) -> str:
     """Return the id in a file, or "" if the file is missing or damaged."""
     try:
         text = path.read_text("ascii")
-    except (FileNotFoundError, ValueError):
+    except FileNotFoundError, ValueError:
         return ""
     return text if text.isprintable() else ""
 

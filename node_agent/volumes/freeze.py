@@ -144,7 +144,7 @@ class VolumeFreezer:
             mark.write_text(json.dumps(frozen))
             try:
                 await self._controls.freeze(task, True)
-            except (Conflict, NotFound):  # a user has paused it, or it is not running
+            except Conflict, NotFound:  # a user has paused it, or it is not running
                 frozen.remove(task)
                 mark.write_text(json.dumps(frozen))
             return task in frozen

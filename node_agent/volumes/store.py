@@ -215,7 +215,7 @@ class VolumeStore:
                 durable.remove(marker)  # if it came back, the next start would empty the volume
                 with suppress(FileNotFoundError):
                     os.utime(home / _ORIGIN)
-        except (FileNotFoundError, NotADirectoryError):
+        except FileNotFoundError, NotADirectoryError:
             durable.remove(marker)
 
     def fill_subpath(self, name: str, subpath: str, lower: Path, target: str) -> None:
@@ -242,7 +242,7 @@ class VolumeStore:
         not recorded."""
         try:
             return (self._root / name / _ORIGIN).read_text()
-        except (OSError, ValueError):
+        except OSError, ValueError:
             return ""
 
     def note_mount_points(self, name: str, paths: Sequence[str]) -> None:

@@ -39,7 +39,7 @@ def _certificate_error(root_ca: str, address: str) -> Unavailable | None:
         tls_probe.verify(*hostport.split(address), root_ca)
     except ssl.SSLCertVerificationError:
         return _untrusted(address)
-    except (OSError, ValueError, TypeError, Invalid):  # no server, or a damaged address or root
+    except OSError, ValueError, TypeError, Invalid:  # no server, or a damaged address or root
         return None
     return Unavailable(
         f"the manager at {address} is running, but did not accept this context's certificate. {_IF_ROTATED}"

@@ -80,7 +80,7 @@ def load(name: str) -> Context:
         return Context(name, found["host"], found.get("description", ""))
     except FileNotFoundError:
         raise NotFound(f"context {name!r}: context not found: see `pyswarm context ls`") from None
-    except (ValueError, KeyError, TypeError):
+    except ValueError, KeyError, TypeError:
         raise Invalid(f"{path} is damaged: run `pyswarm context rm -f {name}`, and create it again") from None
 
 
@@ -162,7 +162,7 @@ def unpacked(data: bytes) -> Stored:
         found = cast("dict[str, str]", json.loads(data))
         context = Context(found["name"], found["host"], found.get("description", ""))
         return Stored(context, found["ca"].encode(), found["cert"].encode(), found["key"].encode())
-    except (ValueError, KeyError, TypeError, AttributeError):
+    except ValueError, KeyError, TypeError, AttributeError:
         raise Invalid(
             "the file is not a pyswarm context: create one with `pyswarm context export` on a manager"
         ) from None

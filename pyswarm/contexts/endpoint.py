@@ -74,7 +74,7 @@ class Endpoint:
             # gRPC falls back to the other managers, and does not tell which address it has used.
             try:
                 socket.create_connection((host, int(self._host.rpartition(":")[2])), PROBE_TIMEOUT).close()
-            except (OSError, ValueError):
+            except OSError, ValueError:
                 return ""
         return host
 

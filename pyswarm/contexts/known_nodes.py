@@ -33,7 +33,7 @@ def load(context: str) -> KnownNodes:
         raw = json.loads((context_store.directory(context) / context_store.KNOWN_NODES).read_text())
         managers, logins = tuple(raw["managers"]), dict(raw["logins"])
         return KnownNodes(raw["cluster"], managers, logins, raw["preferred"], raw.get("verified"))
-    except (OSError, ValueError, KeyError, TypeError):
+    except OSError, ValueError, KeyError, TypeError:
         return KnownNodes()
 
 

@@ -84,5 +84,5 @@ def found(expression: str, name: str) -> bool:
 def _valid_matcher(expression: str) -> Matcher | None:
     try:
         return matcher(expression)
-    except (Invalid, UnicodeEncodeError):
+    except Invalid, UnicodeEncodeError:
         return None

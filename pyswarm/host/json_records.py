@@ -21,7 +21,7 @@ def read(path: Path, shape: type[T]) -> T | None:
     """Return the record in a file, or None if it is missing, unreadable or damaged."""
     try:
         return parse(path.read_bytes(), shape)
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return None
 
 

@@ -36,7 +36,7 @@ def clear(run: Path, check: Check) -> None:
 def read(run: Path, check: Check) -> ManagerFinding | None:
     try:
         text, remedy = json.loads(_path(run, check).read_bytes())
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return None
     return ManagerFinding(check=check, text=text, remedy=remedy)
 

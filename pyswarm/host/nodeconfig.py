@@ -256,7 +256,7 @@ def reloaded(config: NodeConfig) -> NodeConfig:
     """Return the settings as the agent last saved them, or `config` if they cannot be read."""
     try:
         return load(config.state)
-    except (NotFound, Fatal, OSError):
+    except NotFound, Fatal, OSError:
         return config
 
 
@@ -285,7 +285,7 @@ def log_format(state: Path) -> str:
     """Return the daemons' log format, or the default if the settings cannot be read."""
     try:
         return load(state).log_format
-    except (NotFound, Fatal):
+    except NotFound, Fatal:
         return "text"
 
 
@@ -299,7 +299,7 @@ def recovered(run: Path) -> NodeConfig | None:
     """Return the settings that the agent last ran with; None if it has not run since the machine booted."""
     try:
         return _read(run / "node.json")
-    except (NotFound, Fatal):
+    except NotFound, Fatal:
         return None
 
 
@@ -323,7 +323,7 @@ def registration_problem(config: NodeConfig) -> RegistrationProblem:
     """Return why the agent cannot register with a manager. Its `text` is "" if no problem is recorded."""
     try:
         return RegistrationProblem(**json.loads(config.trouble_file.read_text()))
-    except (OSError, ValueError, TypeError):
+    except OSError, ValueError, TypeError:
         return RegistrationProblem()
 
 

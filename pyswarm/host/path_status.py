@@ -20,7 +20,7 @@ def path_status(path: str) -> PathStatus | None:
     """Return None if nothing is at `path`. Links are followed, as a bind mount follows them."""
     try:
         status = Path(path).stat()
-    except (FileNotFoundError, NotADirectoryError):
+    except FileNotFoundError, NotADirectoryError:
         return None
     is_directory = stat.S_ISDIR(status.st_mode)
     is_empty_file = stat.S_ISREG(status.st_mode) and not status.st_size

@@ -102,7 +102,7 @@ def restart_count(run: Path, name: str) -> int:
     """Return how often the running supervisor has restarted a daemon, like systemd's NRestarts."""
     try:
         return int((run / f"{name}.restarts").read_text())
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return 0
 
 
@@ -154,7 +154,7 @@ def hold(lock: Path) -> int | None:
     descriptor = os.open(lock, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
     try:
         fcntl.lockf(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
-    except (BlockingIOError, PermissionError):
+    except BlockingIOError, PermissionError:
         os.close(descriptor)
         return None
     return descriptor

@@ -152,7 +152,7 @@ def exec_form(text: str) -> Sequence[str] | None:
     """Return the words of an instruction in exec form; None for one in shell form."""
     try:
         words = json.loads(text) if text.startswith("[") else None
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return None
     if words is None:
         return None

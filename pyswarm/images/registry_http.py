@@ -241,7 +241,7 @@ class RegistryHost:
         try:
             answer = cast("Mapping[str, Any]", json.loads(body))
             return str(answer.get("token") or answer.get("access_token") or "")
-        except (ValueError, AttributeError):
+        except ValueError, AttributeError:
             raise Unavailable(
                 f"the token service {realm} of registry {self.host} did not send a token"
             ) from None

@@ -227,8 +227,8 @@ async def unbroken(work: Awaitable[A]) -> A:
 
 
 async def until_cut(
-    stream: AsyncGenerator[A, None], cutting: set[asyncio.Task[None]], reason: Callable[[], Exception]
-) -> AsyncGenerator[A, None]:
+    stream: AsyncGenerator[A], cutting: set[asyncio.Task[None]], reason: Callable[[], Exception]
+) -> AsyncGenerator[A]:
     """Yield the messages of `stream`, and let other code interrupt the stream.
 
     A background asyncio task reads the stream, and is a member of the caller's set `cutting` while it runs. To

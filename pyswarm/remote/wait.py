@@ -345,7 +345,7 @@ async def last_lines(client: Client, task: str) -> list[str]:
             async for message in client.logs(LogsRequest(tasks=(task,), tail=LOG_LINES, masked=True)):
                 if not message.warning:
                     lines += plain_lines(message.data.decode(errors="replace"))
-    except (PyswarmError, TimeoutError):
+    except PyswarmError, TimeoutError:
         pass
     return lines[-LOG_LINES:]
 

@@ -31,6 +31,6 @@ def unwrap(wrapped_key: str, private_key: str) -> bytes:
     identity = pyrage.x25519.Identity.from_str(private_key)
     try:
         data_key = pyrage.decrypt(wrapped_key[:_MAX_WRAPPED_KEY].encode(), [identity])
-    except (pyrage.DecryptError, OSError):
+    except pyrage.DecryptError, OSError:
         return b""
     return data_key if len(data_key) == _DATA_KEY_BYTES else b""

@@ -60,7 +60,7 @@ class LocalSocket:
         self._connections.add(task)
         try:
             await self._serve(reader, writer)
-        except (OSError, asyncio.CancelledError):
+        except OSError, asyncio.CancelledError:
             pass
         finally:
             self._connections.discard(task)

@@ -23,5 +23,5 @@ def unpacked(text: str) -> Task:
     """Decode the output of `packed`. Raises Invalid."""
     try:
         return wire.from_bytes(Task, base64.b64decode(text))
-    except (ValueError, DecodeError):
+    except ValueError, DecodeError:
         raise Invalid("cannot decode the container specification in the request to this node") from None

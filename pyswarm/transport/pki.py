@@ -567,7 +567,7 @@ def signed_by(certificate: x509.Certificate, issuer: x509.Certificate) -> bool:
         if not issuer.extensions.get_extension_for_class(x509.BasicConstraints).value.ca:
             return False
         certificate.verify_directly_issued_by(issuer)
-    except (InvalidSignature, ValueError, TypeError, x509.ExtensionNotFound):
+    except InvalidSignature, ValueError, TypeError, x509.ExtensionNotFound:
         return False
     return True
 

@@ -349,7 +349,7 @@ def _unary(
             # Read only by 0.10.0, whose clients otherwise ask for the version in a call of its own.
             context.set_trailing_metadata(_stating(protocol.PROTOCOL))
             return await call(await decode_request(method.request, request), peer)
-        except (asyncio.CancelledError, grpc.aio.AbortError):
+        except asyncio.CancelledError, grpc.aio.AbortError:
             raise
         except Exception as error:
             return await _abort(context, error, method)
@@ -366,12 +366,10 @@ def _stream(
         try:
             peer = _admit(method, context, identify)
             decoded = request if method.client_stream else await decode_request(method.request, request)
-            async with contextlib.aclosing(
-                cast("AsyncGenerator[Any, None]", call(decoded, peer))
-            ) as messages:
+            async with contextlib.aclosing(cast("AsyncGenerator[Any]", call(decoded, peer))) as messages:
                 async for message in messages:
                     yield message
-        except (asyncio.CancelledError, grpc.aio.AbortError):
+        except asyncio.CancelledError, grpc.aio.AbortError:
             raise
         except Exception as error:
             await _abort(context, error, method)

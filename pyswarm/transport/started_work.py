@@ -34,7 +34,7 @@ class StartedWork:
         self.note_requested(work)
         try:
             response = await call
-        except (Conflict, Invalid, NotFound, PermissionDenied):
+        except Conflict, Invalid, NotFound, PermissionDenied:
             # A refusal starts nothing. After any other error, the leader may have made the change.
             if self.latest is work:  # otherwise a concurrent call has replaced it
                 self.latest, self.is_accepted = before

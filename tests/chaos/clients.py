@@ -137,7 +137,7 @@ class Caller:
         except asyncio.CancelledError:
             self._record_unanswered(key, action, called)
             raise
-        except (Unavailable, TimeoutError):
+        except Unavailable, TimeoutError:
             await self._fail_over(key, action, called)
             return None
         except PyswarmError as error:

@@ -191,7 +191,7 @@ def containers_of(machine: Cluster | Machine) -> dict[str, int]:
     for path in (machine.run / "agent" / "tasks").glob("*/bundle/pid"):
         try:
             pid = int(path.read_text())
-        except (OSError, ValueError):
+        except OSError, ValueError:
             continue
         if serves(pid):
             found[path.parents[1].name] = pid

@@ -164,7 +164,7 @@ def fetch(address: str, seconds: float = 3.0, path: str = "/cgi-bin/who") -> str
     try:
         connection.request("GET", path)
         return connection.getresponse().read().decode().strip()
-    except (OSError, http.client.HTTPException):
+    except OSError, http.client.HTTPException:
         return ""
     finally:
         connection.close()

@@ -101,7 +101,7 @@ def test_a_users_context_and_session_are_limited_by_their_role(shared: Cluster, 
     def page() -> bool:
         try:
             return ask("GET", "/").status == 200
-        except (OSError, http.client.HTTPException):  # refused, reset, or broken off
+        except OSError, http.client.HTTPException:  # refused, reset, or broken off
             return False
 
     until(page, "the manager serves the page")

@@ -189,7 +189,7 @@ class Visitor(threading.Thread):
     def is_answered(self) -> bool:
         try:
             return self.ask() == "1"
-        except (OSError, http.client.HTTPException):
+        except OSError, http.client.HTTPException:
             return False
 
     def run(self) -> None:

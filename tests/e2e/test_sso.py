@@ -76,7 +76,7 @@ def status(machine: Machine, root: str, host: str, path: str = "/", cookie: str 
             connection.request("GET", path, headers={"Cookie": f"{COOKIE}={cookie}"} if cookie else {})
             with connection.getresponse() as response:
                 return response.status
-    except (OSError, HTTPException):
+    except OSError, HTTPException:
         return 0
 
 

@@ -121,7 +121,7 @@ def root() -> KeyPair:
 
 
 @pytest.fixture
-async def group(tmp_path: Path, root: KeyPair) -> AsyncGenerator[Group, None]:
+async def group(tmp_path: Path, root: KeyPair) -> AsyncGenerator[Group]:
     group = Group(tmp_path, root)
     try:
         yield group

@@ -32,7 +32,7 @@ async def store(group: Group) -> EtcdStore:
 
 
 @asynccontextmanager
-async def controlling(store: EtcdStore, leadership: Leadership) -> AsyncGenerator[Controller, None]:
+async def controlling(store: EtcdStore, leadership: Leadership) -> AsyncGenerator[Controller]:
     controller = Controller(
         store,
         State(SeededIds(1)),

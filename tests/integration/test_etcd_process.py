@@ -37,7 +37,7 @@ pytestmark = pytest.mark.root
 
 
 @pytest.fixture
-async def member(tmp_path: Path, root: KeyPair) -> AsyncGenerator[Member, None]:
+async def member(tmp_path: Path, root: KeyPair) -> AsyncGenerator[Member]:
     member = Member(tmp_path, root)
     try:
         yield member
@@ -220,7 +220,7 @@ async def manager_process(member: Member) -> tuple[asyncio.subprocess.Process, i
 
 
 @contextlib.asynccontextmanager
-async def manager_running(member: Member) -> AsyncGenerator[tuple[asyncio.subprocess.Process, int], None]:
+async def manager_running(member: Member) -> AsyncGenerator[tuple[asyncio.subprocess.Process, int]]:
     """Run a manager in a separate process, and yield it with its etcd's pid. Both are killed afterwards."""
     manager, pid = await manager_process(member)
     try:

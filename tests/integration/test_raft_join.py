@@ -119,7 +119,7 @@ class Cluster:
 
 
 @pytest.fixture
-async def cluster(tmp_path: Path) -> AsyncGenerator[Cluster, None]:
+async def cluster(tmp_path: Path) -> AsyncGenerator[Cluster]:
     group = Group(tmp_path, new_root())
     sealer = Sealer(new_key())
     server = grpc.aio.server()

@@ -49,7 +49,7 @@ async def write(store: EtcdStore, record: Record, name: str) -> None:
         id = f"{name}{number:05}"
         try:
             record.acknowledged[id] = await store.commit([Put(task(id))])
-        except (Unavailable, asyncio.CancelledError):
+        except Unavailable, asyncio.CancelledError:
             record.in_doubt.add(id)
             raise_if_cancelled()
         await asyncio.sleep(0.005)
@@ -87,12 +87,12 @@ async def increment(store: EtcdStore, record: Record, fence: object) -> None:
             record.counted += 1
         except Deposed:
             raise
-        except (Unavailable, asyncio.CancelledError):
+        except Unavailable, asyncio.CancelledError:
             record.doubted += 1
             raise
     except Deposed:
         raise
-    except (Unavailable, StaleWrite):
+    except Unavailable, StaleWrite:
         await asyncio.sleep(0.02)
     await asyncio.sleep(0.003)
 

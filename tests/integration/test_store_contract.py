@@ -30,7 +30,7 @@ pytestmark = pytest.mark.root
 
 
 @pytest.fixture
-async def backing(tmp_path: Path, root: KeyPair) -> AsyncGenerator[Backing, None]:
+async def backing(tmp_path: Path, root: KeyPair) -> AsyncGenerator[Backing]:
     member = Member(tmp_path, root)
     stores: list[EtcdStore] = []
     sealer = Sealer(new_key())
@@ -228,7 +228,7 @@ async def _written(store: Store, changes: Sequence[Change], fence: Fence | None)
     """Return whether the commit was accepted. If it has several faults, the stores may report different ones."""
     try:
         await store.commit(changes, fence)
-    except (StaleWrite, Deposed):
+    except StaleWrite, Deposed:
         return False
     return True
 

@@ -31,7 +31,7 @@ NOISE = random.Random(1).randbytes(200_000)
 
 
 @pytest.fixture
-async def member(tmp_path: Path) -> AsyncGenerator[Member, None]:
+async def member(tmp_path: Path) -> AsyncGenerator[Member]:
     member = Member(tmp_path, new_root(), quota=QUOTA)
     await member.start()
     try:

@@ -245,7 +245,7 @@ class Agent:
             try:
                 await self._send(dispatcher, lambda request=request: dispatcher.heartbeat(request, peer))
                 failures = 0
-            except (Unavailable, TimeoutError):
+            except Unavailable, TimeoutError:
                 failures += 1
                 if failures > 2:
                     raise
@@ -277,7 +277,7 @@ class Agent:
                     duplicate=True,
                 )
                 self._outbox.confirm(batch)
-            except (Unavailable, TimeoutError):
+            except Unavailable, TimeoutError:
                 await asyncio.sleep(self._rng.uniform(0.1, 0.5))
 
     # ------------------------------------------------------------------------------------ the tasks

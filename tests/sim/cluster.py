@@ -366,7 +366,7 @@ class SimCluster:
             try:
                 async with asyncio.timeout(SUBMIT_TIMEOUT):
                     return await leading.controller.submit(mutation)
-            except (Unavailable, TimeoutError):
+            except Unavailable, TimeoutError:
                 await asyncio.sleep(0.2)
             except PyswarmError as error:
                 self.record(f"refused: {error}")

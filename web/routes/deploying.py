@@ -122,7 +122,7 @@ def _origin(given: Any) -> StackSources:
             profiles=tuple(map(str, given["profiles"])),
             variables={key: str(value) for key, value in given["variables"].items()},
         )
-    except (TypeError, KeyError, AttributeError):
+    except TypeError, KeyError, AttributeError:
         raise Invalid(
             "the editor's information about the deployed files (`origin`) is invalid: open the stack's files again"
         ) from None
@@ -145,7 +145,7 @@ def _content(name: str, value: Any) -> bytes:
         return value.encode(errors="surrogatepass")
     try:
         return base64.b64decode(value["base64"], validate=True)
-    except (TypeError, KeyError, ValueError, binascii.Error):
+    except TypeError, KeyError, ValueError, binascii.Error:
         raise Invalid(f"{name}: the content must be text or base64") from None
 
 

@@ -44,7 +44,7 @@ def _read_zone(call: Call) -> tzinfo:
         return ZoneInfo(call.text("zone"))
     try:
         return timezone(timedelta(minutes=int(call.text("offset") or 0)))
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         raise Invalid("offset must be the minutes by which the time zone is ahead of UTC") from None
 
 

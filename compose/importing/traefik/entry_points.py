@@ -93,7 +93,7 @@ def _parse_file(text: str, name: str) -> Settings:
                 tomllib.loads(text) if name.endswith(".toml") else plain(documents(Source(name, text))[0])
             )
         )
-    except (ComposeErrors, ValueError, IndexError, RecursionError):
+    except ComposeErrors, ValueError, IndexError, RecursionError:
         raise Unconvertible(f"{name} is invalid") from None
 
 

@@ -62,7 +62,7 @@ def parse_rule(rule: str) -> list[Match]:
     tokens = deque[str](_TOKEN.findall(rule) if len(rule) <= MAX_LENGTH else ())
     try:
         matches = _alternatives(tokens, 0)
-    except (IndexError, ValueError):
+    except IndexError, ValueError:
         matches = []
     return matches if matches and not tokens else [Match(condition="a missing, variable or unreadable rule")]
 

@@ -90,7 +90,7 @@ async def _withdrawing(scope: Scope, ids: Collection[str]) -> AsyncGenerator[Non
     for which the node has no room or port, and the updates that it has refused."""
     try:
         yield
-    except (NotStarted, Unschedulable, asyncio.CancelledError):
+    except NotStarted, Unschedulable, asyncio.CancelledError:
         await scope.refresh()
         for task in scope.tasks:
             if task.service_id in ids and fits_nowhere(task):

@@ -140,7 +140,7 @@ class AcmeClient:
                     return self._post("newOrder", order.update(replaces=_certificate_id(replaces))).headers[
                         "Location"
                     ]
-                except (messages.Error, errors.ConflictError, x509.ExtensionNotFound):
+                except messages.Error, errors.ConflictError, x509.ExtensionNotFound:
                     # The certificate may already be replaced, or belong to another account: order without `replaces`
                     if self._status == 429 or self._status >= 500:
                         raise

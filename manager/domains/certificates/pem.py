@@ -138,7 +138,7 @@ def _private_key(pem: bytes) -> PrivateKeyTypes:
         return serialization.load_pem_private_key(pem, password=None)
     except TypeError:
         raise Invalid("the private key has a passphrase: remove it with `openssl pkey`") from None
-    except (ValueError, UnsupportedAlgorithm):
+    except ValueError, UnsupportedAlgorithm:
         raise Invalid("the private key is damaged, or of an unknown type") from None
 
 

@@ -164,7 +164,7 @@ class CertificateWorker:
         addresses = await self._addresses(record)  # first, so that a change during the attempt is noticed
         try:
             new = await obtain[record.source.kind](record)
-        except (Unavailable, Conflict):
+        except Unavailable, Conflict:
             raise
         except AttemptFailed as error:
             failure = error

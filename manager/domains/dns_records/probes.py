@@ -41,7 +41,7 @@ async def _answers_on(address: str, port: int, tls: ssl.SSLContext | None) -> bo
                 return (await reader.readexactly(len("HTTP/1.1 200"))).endswith(b" 200")
             finally:
                 writer.transport.abort()  # close() would wait for a proxy that hangs to end the TLS session
-    except (OSError, EOFError):
+    except OSError, EOFError:
         return False
 
 

@@ -35,7 +35,7 @@ def read_part(message: bytes) -> tuple[int, dict[str, Entry]]:
             and all(_is_valid(number, *each) for each in part.items())
         ):
             return number, part
-    except (ValueError, TypeError, AttributeError):
+    except ValueError, TypeError, AttributeError:
         pass
     raise Invalid("the listing of the build context is malformed")
 

@@ -175,7 +175,7 @@ class Cleaner:
         """
         try:
             await self._delete(image, keep)
-        except (Invalid, Conflict):
+        except Invalid, Conflict:
             return False
         return True
 

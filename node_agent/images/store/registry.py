@@ -246,5 +246,5 @@ def _message(response: Response) -> str:
         body = cast("Mapping[str, Any]", json.loads(response.body[: 1 << 16]))
         messages = [str(entry.get("message") or entry.get("code")) for entry in body.get("errors", ())]
         return "; ".join(messages) or response.reason
-    except (ValueError, AttributeError):
+    except ValueError, AttributeError:
         return response.reason

@@ -313,5 +313,5 @@ def _has_route(endpoint: str) -> bool:
         with socket.socket(family_of(host), socket.SOCK_DGRAM) as sender:
             sender.connect((host, int(port)))
             return sender.getsockname()[0] != host
-    except (OSError, ValueError, OverflowError):
+    except OSError, ValueError, OverflowError:
         return False

@@ -276,7 +276,7 @@ class Parser:
         self._next()
         try:
             return make(self, token)
-        except (ValueError, OverflowError):  # an invalid literal
+        except ValueError, OverflowError:  # an invalid literal
             self.fail(
                 f"malformed {'character constant' if token.kind == 'char' else token.kind}: {token.text}"
             )

@@ -122,7 +122,7 @@ def _pack_installed(requirement: str, machine: str, scratch: Path) -> Path | Non
     try:
         wanted = Requirement(requirement)
         installed = metadata.distribution(wanted.name)
-    except (InvalidRequirement, metadata.PackageNotFoundError):
+    except InvalidRequirement, metadata.PackageNotFoundError:
         return None
     may_fit = any(packing.fits(tag, machine) for tag in packing.tags(installed))
     if not may_fit or installed.version not in wanted.specifier:
@@ -130,7 +130,7 @@ def _pack_installed(requirement: str, machine: str, scratch: Path) -> Path | Non
     try:
         # Nodes are prepared in parallel, so each copy gets its own directory.
         return packing.repack(installed, Path(tempfile.mkdtemp(dir=scratch)))
-    except (packing.Unpackable, FileNotFoundError):
+    except packing.Unpackable, FileNotFoundError:
         return None
 
 

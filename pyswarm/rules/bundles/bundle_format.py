@@ -97,7 +97,7 @@ def decode(id: str, chunk: bytes) -> list[tuple[Part, bytes]]:
     try:
         header, _, data = inflater.decompress(chunk, MAX_CHUNK).partition(b"\n")
         parts = [Part(*row) for row in json.loads(header)]
-    except (zlib.error, ValueError, TypeError, RecursionError):
+    except zlib.error, ValueError, TypeError, RecursionError:
         raise damaged from None
     if len(chunk) > MAX_CHUNK or not inflater.eof or digest_of(header) != id:
         raise damaged

@@ -36,7 +36,7 @@ def parse_time(text: str, now: float, zone: tzinfo | None = None) -> float:
     text = " ".join(text.split())
     try:
         at = _parse(text, now, zone)
-    except (ValueError, OverflowError):  # such as a 13th month
+    except ValueError, OverflowError:  # such as a 13th month
         at = None
     if at is None:
         raise Invalid(f"{text[:80]!r} is not a time: write one such as {_EXAMPLES}")

@@ -19,7 +19,7 @@ def recorded_nodes(labels: Mapping[str, str]) -> dict[str, frozenset[str]]:
     """Return the ids of the nodes for each path. A malformed label counts as absent."""
     try:
         return {path: frozenset(map(str, ids)) for path, ids in json.loads(labels[NODES_LABEL]).items()}
-    except (KeyError, ValueError, TypeError, AttributeError):
+    except KeyError, ValueError, TypeError, AttributeError:
         return {}
 
 

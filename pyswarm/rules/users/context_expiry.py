@@ -17,7 +17,7 @@ def of_certificate(name: str, certificate: bytes | str) -> IssuedContext | None:
 
     try:
         identity = pki.identity(certificate)
-    except (Invalid, PermissionDenied):
+    except Invalid, PermissionDenied:
         return None
     return IssuedContext(name=name, issued_at=identity.not_before, expires_at=identity.not_after)
 

@@ -99,7 +99,7 @@ def _ask(address: str, name: str, type: str) -> list[Record] | None:
     query = dns.message.make_query(name, type, flags=dns.flags.Flag(0))
     try:
         response, _ = dns.query.udp_with_fallback(query, address, timeout=_TIMEOUT)
-    except (dns.exception.DNSException, OSError, EOFError):
+    except dns.exception.DNSException, OSError, EOFError:
         return None
     if not response.flags & dns.flags.AA:
         return None

@@ -56,7 +56,7 @@ def file_type(path: str) -> int | None:
     """Return a type such as S_IFDIR or S_IFLNK, or None if there is no such file."""
     try:
         return stat.S_IFMT(os.lstat(path).st_mode)
-    except (FileNotFoundError, NotADirectoryError):
+    except FileNotFoundError, NotADirectoryError:
         return None
 
 

@@ -167,7 +167,7 @@ async def _ask_server(client: Client, database: Database) -> DumpHeader | None:
         task = database.tasks[0]
         try:
             return await describe_server(client, task, database.files.engine)
-        except (Conflict, NotFound):  # it has exited, as on files that it cannot open
+        except Conflict, NotFound:  # it has exited, as on files that it cannot open
             break
         except ToolFailed:
             if SystemClock().now() > task.status.started_at + START_WAIT:

@@ -49,7 +49,7 @@ class DumpHeader:
             raise Invalid("the dump is damaged, or has the format of a later pyswarm")
         try:
             return _known_fields(dict(json.loads(line.removeprefix(MAGIC + _FORMAT))))
-        except (ValueError, TypeError):
+        except ValueError, TypeError:
             raise Invalid("the dump's first line is cut off or damaged") from None
 
     def to_line(self) -> bytes:
