@@ -4,8 +4,6 @@
 nodes behind home routers. Each time ends when the node's task and the tasks of all other nodes reach each other again.
 """
 
-from __future__ import annotations
-
 import argparse
 import ipaddress
 import random

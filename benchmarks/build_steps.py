@@ -5,8 +5,6 @@ spends on each. The last row builds a single step with much output. The clusters
 time includes the command and all their daemons.
 """
 
-from __future__ import annotations
-
 import argparse
 import contextlib
 import os

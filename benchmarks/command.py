@@ -4,8 +4,6 @@
     python benchmarks/command.py [--runs 15]
 """
 
-from __future__ import annotations
-
 import argparse
 import os
 import resource

@@ -6,8 +6,6 @@ Each result is the best of five runs. pyswarm's times exclude the interpreter's 
 separately. Docker's times are for whole processes, which take about 30 ms to start.
 """
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

@@ -4,8 +4,6 @@ Each round plays the same commands on both engines, which take turns to go first
 the first. dockerd needs iptables.
 """
 
-from __future__ import annotations
-
 import argparse
 import tempfile
 import time

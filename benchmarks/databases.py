@@ -6,8 +6,6 @@ containers, so no byte of theirs passes through pyswarm. The goals are a ratio o
 tenth of the size.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import os

@@ -22,8 +22,6 @@ With --sync-cost, pyswarm runs a second time under libeatmydata, which turns its
 buildah bypass the C library, so they sync in both runs.
 """
 
-from __future__ import annotations
-
 import argparse
 import contextlib
 import ctypes.util

@@ -1,7 +1,5 @@
 """The setting of `benchmarks/deploy.py --distant`: a laptop that reaches distant nodes through SSH."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import shutil

@@ -1,8 +1,6 @@
 """The project of `benchmarks/deploy.py --project`: three services from one multi-stage Dockerfile on a Debian base,
 with a dependency step that writes 20,000 small files."""
 
-from __future__ import annotations
-
 import json
 import shutil
 import subprocess

@@ -9,8 +9,6 @@ affect it. The times include the client, which takes equally long with both.
 dockerd is run from its Debian package without being installed; it needs iptables.
 """
 
-from __future__ import annotations
-
 import argparse
 import os
 import statistics

@@ -1,7 +1,5 @@
 """A real Docker Swarm on a lab's machines, as a baseline. It runs the Docker that the tests download and cache."""
 
-from __future__ import annotations
-
 import contextlib
 import tempfile
 from collections.abc import Callable, Iterator, Sequence

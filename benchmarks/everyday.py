@@ -4,8 +4,6 @@
 standard output, and the exit code is 1 if a row has failed. docs/reference/benchmarks.md gives the method.
 """
 
-from __future__ import annotations
-
 import argparse
 import os
 import re

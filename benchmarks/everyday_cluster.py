@@ -1,7 +1,5 @@
 """Runs and fills the cluster that `everyday.py` measures, and a dockerd with the same services and logs."""
 
-from __future__ import annotations
-
 import asyncio
 import random
 import subprocess

@@ -1,7 +1,5 @@
 """Makes the inputs of `everyday.py` from a seed: Compose projects, log lines and files."""
 
-from __future__ import annotations
-
 import random
 import re
 import string

@@ -1,7 +1,5 @@
 """The rows of `everyday.py`: what is called, what its answer must be, and what it is compared with."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 import os

@@ -1,7 +1,5 @@
 """Times a row of `everyday.py` beside its baseline, and formats the results."""
 
-from __future__ import annotations
-
 import contextlib
 import resource
 import statistics

@@ -4,8 +4,6 @@ Both use the same root file system and parallelism. Other benchmarks call `measu
 `python benchmarks/floor.py [N] [PARALLEL]` prints a table. Needs root, runc, conmon and busybox-static.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import json

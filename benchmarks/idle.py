@@ -4,8 +4,6 @@ Each server listens on an overlay network and writes to a volume, so the agent w
 The measurement covers one whole cycle of those checks. As root.
 """
 
-from __future__ import annotations
-
 import shutil
 import tempfile
 import time

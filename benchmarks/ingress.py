@@ -13,8 +13,6 @@ that a proxy must do so that an idle connection's end never fails a request that
 "pyswarm, reusing" is a second domain of the same task, which has `reuse_connections`.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import contextlib

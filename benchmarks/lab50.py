@@ -8,8 +8,6 @@ each has its own certificate and its own mutual TLS connection. The stack is a C
 overlay network, deployed with the command line.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import os

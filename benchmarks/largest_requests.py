@@ -6,8 +6,6 @@ are measured in CPU time, so that other processes matter little. The store is in
     make bench-requests ARGS="domains ports"
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import gc

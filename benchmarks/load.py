@@ -13,8 +13,6 @@ managers' own events:
 If any of these occurred, the exit code is 1 and the machines' logs are kept.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import itertools

@@ -6,8 +6,6 @@ The manager and the node's log reader share one process, and read a real file wi
 and Chromium are the real programs. The page is timed from the last keystroke until it shows every match.
 """
 
-from __future__ import annotations
-
 import argparse
 import os
 import random

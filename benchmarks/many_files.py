@@ -4,8 +4,6 @@
 with the agent's own code.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import resource

@@ -5,8 +5,6 @@
 Run as root. Everything happens in a temporary network namespace. Each task gets one interface per network.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import ctypes

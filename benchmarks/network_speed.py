@@ -5,8 +5,6 @@ sides run in labs on this machine at the same time, with the same client and ser
 affects both equally. The results are medians.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import contextlib

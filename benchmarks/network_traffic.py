@@ -4,8 +4,6 @@
 `network_traffic.py call ADDRESS SECONDS NAME` prints its results as JSON. An empty NAME skips the DNS lookups.
 """
 
-from __future__ import annotations
-
 import contextlib
 import json
 import socket

@@ -6,8 +6,6 @@ Asks a node's log reader, without the network, for the same lines behind 100 MB 
 those are in kept logs of 5 MB, and half in the running task's one file.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import shutil

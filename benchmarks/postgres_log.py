@@ -5,8 +5,6 @@ destination is a local directory. The goals are 0.9 of pgbench's transactions wi
 memory, and a restore that takes at most 1.5 times as long as by hand.
 """
 
-from __future__ import annotations
-
 import argparse
 import os
 import re

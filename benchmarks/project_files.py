@@ -6,8 +6,6 @@ Each file has 2 KiB that compress to about half. A deploy is timed from listing 
 compared with `tar czf` of the same directory.
 """
 
-from __future__ import annotations
-
 import argparse
 import os
 import random

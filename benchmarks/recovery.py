@@ -19,8 +19,6 @@ waits are subtracted and reported: the update's monitor period and the restart d
 itself takes for the same containers is shown as a lower bound for any orchestrator on this machine.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import contextlib

@@ -7,8 +7,6 @@ config. The services have no replicas, so that the managers are measured and not
 measured on a stack that has tasks.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import os

@@ -4,8 +4,6 @@
 state, three volumes and three images. The restore's time ends when the command has seen all services running.
 """
 
-from __future__ import annotations
-
 import argparse
 import os
 import tempfile

@@ -1,7 +1,5 @@
 """Compares the checkout with baselines in rounds. The sides take turns, so other load affects them all equally."""
 
-from __future__ import annotations
-
 import argparse
 import atexit
 import functools

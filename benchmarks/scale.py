@@ -11,8 +11,6 @@ Costs are the manager's CPU time, without etcd's, because wall time also depends
 agents. The CPU time of an idle cluster's heartbeats is measured first and subtracted.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import json

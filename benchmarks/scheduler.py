@@ -6,8 +6,6 @@ Runs the allocator and scheduler on the real state, with staging and change trac
 without the store. Results are for one core; compare them only within one run.
 """
 
-from __future__ import annotations
-
 import argparse
 import statistics
 import sys

@@ -2,8 +2,6 @@
 
 `python benchmarks/sign_in.py [--rounds N] [--requests N]`, as root. It needs h2load (Debian's nghttp2-client)."""
 
-from __future__ import annotations
-
 import argparse
 import json
 import sys

@@ -15,8 +15,6 @@ that is desired. Commands are read from standard input as lines of JSON, and eac
                                                      the number of interrupted sessions so far
 """
 
-from __future__ import annotations
-
 import asyncio
 import gc
 import json

@@ -6,8 +6,6 @@ them little. A stall is the most CPU time that a daemon's event loop used betwee
 0.1 s.
 """
 
-from __future__ import annotations
-
 import argparse
 import contextlib
 import json

@@ -4,8 +4,6 @@ Packets to ADDRESS come back after a delay, with source and destination swapped.
 host's own port, over real TCP with a long round trip. Unlike netem, this needs only the kernel's TUN driver.
 """
 
-from __future__ import annotations
-
 import asyncio
 import fcntl
 import os

@@ -4,8 +4,6 @@ The control API is served by the test manager of `tests/unit/cli_manager.py`. Th
 through its local socket and through an SSH context, which uses a real sshd on loopback.
 """
 
-from __future__ import annotations
-
 import os
 import statistics
 import tempfile

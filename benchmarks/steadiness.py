@@ -7,8 +7,6 @@ Leader changes and Raft elections are read from etcd, nodes marked down from the
 the agents' logs. `--cut` checks these counters with a real fault.
 """
 
-from __future__ import annotations
-
 import argparse
 import contextlib
 import itertools

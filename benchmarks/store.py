@@ -4,8 +4,6 @@ Measures serial commits of one object, 64 concurrent commits, transactions of 10
 watching. The same commits on the in-memory store show Python's share of the cost.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import signal

@@ -8,8 +8,6 @@ on the machine. It also compares the CPU time of a health check with that of a b
 On a machine with hybrid cgroups, `scripts/with-crun.sh make bench` measures the node with crun.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os

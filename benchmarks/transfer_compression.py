@@ -3,8 +3,6 @@
 The ends are two processes, joined by TLS on the loopback interface. The receiver reads no faster than the link's rate.
 A ratio is the median of alternating pairs."""
 
-from __future__ import annotations
-
 import multiprocessing
 import os
 import socket

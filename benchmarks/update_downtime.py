@@ -6,8 +6,6 @@ the time that the container itself needs to stop and start. It then updates the 
 fails if the median difference between the update and the restart exceeds 0.5 s.
 """
 
-from __future__ import annotations
-
 import statistics
 import sys
 import tempfile

@@ -5,8 +5,6 @@ loop devices, with one large file and with many small files. It exits with 1 if 
 a freeze must take under 0.5 s. For the large file, the bytes sent must be at most twice the bytes changed.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import os

@@ -4,8 +4,6 @@
 baseline is tar piped to tar, from one node's disk to the other's. The move and the baseline take turns.
 """
 
-from __future__ import annotations
-
 import argparse
 import shutil
 import statistics

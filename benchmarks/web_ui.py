@@ -8,8 +8,6 @@ compressed into a minute or two or in real time. On a busy machine, CPU time is 
 baseline is the first view of a one-node cluster, because every view costs at least as much.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import contextlib

@@ -1,7 +1,5 @@
 """State shared by all commands: the global options, the connection that they select, and common output helpers."""
 
-from __future__ import annotations
-
 import contextlib
 import errno
 import functools

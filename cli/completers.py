@@ -1,7 +1,5 @@
 """Completes the names of objects when the user presses Tab in a shell."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
 

@@ -1,7 +1,5 @@
 """Loads the Compose project for a command, using the global options in `pyswarm compose [OPTIONS] COMMAND`."""
 
-from __future__ import annotations
-
 import os
 import sys
 from collections.abc import Callable, Generator, Mapping, Sequence

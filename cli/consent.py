@@ -1,8 +1,6 @@
 """Shows the risks that the leader finds in a command's writes, asks about them at a terminal, and defines the options
 that accept them. Every connection of the command line gets this."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Sequence
 from dataclasses import replace

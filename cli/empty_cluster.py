@@ -1,7 +1,5 @@
 """A new cluster without nodes, in this process, against which a deploy is planned if no cluster is configured."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, cast
 
 from manager import query

@@ -1,7 +1,5 @@
 """Connects a command in a task to this process's streams and terminal."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import os

@@ -1,8 +1,6 @@
 """Unpacks an archive from a container, which may be hostile, on this machine. A container may also mount the
 destination, so everything is written through descriptors."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import stat

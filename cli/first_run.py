@@ -1,7 +1,5 @@
 """Says how to run a command with a service's volumes while the service has no task, as before its first deploy."""
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, NamedTuple

@@ -6,8 +6,6 @@ ends may thus arrive in a command's next loop, which fails to pass them to the c
 A command has several loops because it prompts and runs programs between its connections. Each `asyncio.run` ends its
 tasks, generators and threads before that, which one shared loop would not."""
 
-from __future__ import annotations
-
 import asyncio
 
 _LOOP_CLOSED = "Event loop is closed"

@@ -1,7 +1,5 @@
 """Says which work goes on after Ctrl-C. Each method in `pyswarm.api.methods` declares the work that it starts."""
 
-from __future__ import annotations
-
 import click
 
 from cli.app import App

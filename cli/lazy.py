@@ -1,7 +1,5 @@
 """Lazy command groups, which know each command's name and one-line help and import the command only when it is used."""
 
-from __future__ import annotations
-
 import importlib
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass

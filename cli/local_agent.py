@@ -1,7 +1,5 @@
 """Turns to this machine's agent when its manager does not answer or its disk is full."""
 
-from __future__ import annotations
-
 import os
 import time
 from collections.abc import AsyncGenerator, AsyncIterator, Callable

@@ -3,8 +3,6 @@
 Exit codes: 0 for success, 1 for an error, 2 for incorrect usage, 130 for an interrupt. `exec` and `run` exit with the
 code of their command."""
 
-from __future__ import annotations
-
 import errno
 import os
 import sys

@@ -1,7 +1,5 @@
 """Tunes the interpreter for a process that runs one command, most of whose time goes to starting and ending."""
 
-from __future__ import annotations
-
 import atexit
 import contextlib
 import gc

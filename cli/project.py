@@ -5,8 +5,6 @@ itself named `web` comes first, unless `-p` was given. A `container_name` comes 
 with a name such as `db` comes last, as it does in the managers' own lookups. Commands that delete or replace data
 accept only full names."""
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Callable, Mapping, Sequence

@@ -1,7 +1,5 @@
 """Shared by the `prune` commands: the confirmation prompt and the filters."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 import click

@@ -1,7 +1,5 @@
 """Tells the user what the removal of a stack has killed, and what it has kept."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncGenerator, Collection, Sequence
 from contextlib import asynccontextmanager, suppress
 from typing import TYPE_CHECKING

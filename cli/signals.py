@@ -1,7 +1,5 @@
 """Temporary signal handlers on the event loop."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Generator, Sequence
 from contextlib import contextmanager

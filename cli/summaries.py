@@ -1,7 +1,5 @@
 """Fetches stack summaries whose addresses work from this machine."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 

@@ -9,8 +9,6 @@ creates a typed value: an instance of a pydantic model that the function `model`
 is generated only on first use, because importing pydantic takes longer than loading a Compose file.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from functools import cache
 from typing import TYPE_CHECKING, Annotated, Any, ClassVar, Self, TypeVar, cast

@@ -3,8 +3,6 @@
 Whatever reads a file, or repeats something that was read, spends from the load's `Budget` before it builds its result:
 aliases and merge keys, variables, env files, `extends`, `include`, port ranges and relative paths."""
 
-from __future__ import annotations
-
 from compose.errors import ComposeErrors, Position, Problem
 from compose.tree import Node
 

@@ -1,7 +1,5 @@
 """Keeps the values of build secrets out of the env files and variables that a revision stores."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """The images that a project builds, and the order in which to build them."""
 
-from __future__ import annotations
-
 import hashlib
 import posixpath
 from collections.abc import Mapping, Sequence

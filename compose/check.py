@@ -1,7 +1,5 @@
 """Consistency checks across a project: every referenced name exists, and no settings contradict each other."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 
 from compose.errors import Position, Report, near_miss

@@ -3,8 +3,6 @@
 Names get the stack's prefix as in `docker stack deploy`, and the defaults are the same. `compose.support` lists the
 attributes that a cluster treats differently from a single machine."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Literal, cast

@@ -1,7 +1,5 @@
 """Converts a service's `x-pyswarm.domains` to routes, and back."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from dataclasses import fields
 from typing import Literal, cast

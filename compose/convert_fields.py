@@ -1,8 +1,6 @@
 """Converts single attributes of a Compose service, such as `restart`, to their values in a service spec. These
 conversions do not depend on the rest of the project."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Literal, cast
 

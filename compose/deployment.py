@@ -1,7 +1,5 @@
 """Builds the request for a stack deploy, and has the managers validate and plan it before anything changes."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Protocol

@@ -4,8 +4,6 @@ A line is `NAME=value` or `NAME: value`, optionally preceded by `export`. A bare
 surrounding environment. Unquoted values end at the end of the line or at ` #`. Single quotes are literal, and double
 quotes support the shell's escapes. Variables are interpolated in unquoted and double-quoted values."""
 
-from __future__ import annotations
-
 import re
 from collections import ChainMap
 from collections.abc import Callable, Iterator, Mapping

@@ -1,7 +1,5 @@
 """Errors in Compose files: positions, problems, and the exception that carries them all."""
 
-from __future__ import annotations
-
 import functools
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Turns a project's secrets and configs into read-only bind mounts of their files, as Docker Compose does."""
 
-from __future__ import annotations
-
 import posixpath
 from collections.abc import Collection, Iterator
 from dataclasses import dataclass

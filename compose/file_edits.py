@@ -1,7 +1,5 @@
 """Writes a service's replicas, image and domains into the Compose files that define it. Does no I/O."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Sequence
 from contextlib import suppress

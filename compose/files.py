@@ -1,7 +1,5 @@
 """Reads and decrypts a project's files, from the disk or from an upload, within size limits."""
 
-from __future__ import annotations
-
 import errno
 import os
 import re

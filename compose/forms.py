@@ -2,8 +2,6 @@
 short and a long syntax.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from typing import Any, TypeVar

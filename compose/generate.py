@@ -1,7 +1,5 @@
 """Reads the top-level `x-pyswarm.generate`, which names the variables whose values the cluster makes."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from compose import model

@@ -6,8 +6,6 @@ opposite case. Without the colon (`${A-x}`, `${A?x}`, `${A+x}`), an empty A coun
 contain variables. `$$` is a literal dollar sign, as is a `$` before anything that cannot start a name.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass

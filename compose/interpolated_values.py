@@ -3,8 +3,6 @@
 The parsers of single values never quote an interpolated one (`shapes.quoted`). The later passes quote names and paths
 without knowing their origin, so their messages get `${NAME}` for each variable of the attribute that they point to."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Mapping
 from dataclasses import replace

@@ -6,8 +6,6 @@ paths (`paths`), then `extends` and `include`. Across all files: merge (`merge`)
 (`normalize`), consistency (`check`) and typed values (`model`). Every pass is pure except for reading files. All report
 to one `Report`, so that the user sees every error at once."""
 
-from __future__ import annotations
-
 import gc
 import os
 import re

@@ -1,7 +1,5 @@
 """Reads the page that the top-level `x-pyswarm.maintenance_page` names."""
 
-from __future__ import annotations
-
 from compose import model
 from compose.errors import Report
 from compose.project import Project

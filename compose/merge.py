@@ -6,8 +6,6 @@ exceptions. The YAML tag `!reset` removes a value, and `!override` replaces it. 
 in canonical form, with short syntaxes expanded.
 """
 
-from __future__ import annotations
-
 import operator
 from collections.abc import Callable, Sequence
 from functools import partial

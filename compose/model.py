@@ -5,8 +5,6 @@ The declarations follow the JSON schema of the Compose Specification; a test che
 it lists. pyswarm's own extensions are under the key `x-pyswarm`.
 """
 
-from __future__ import annotations
-
 from compose.attributes import Part, called, given, maybe, need, of
 from compose.forms import (
     ANY_STRINGS,

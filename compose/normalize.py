@@ -1,8 +1,6 @@
 """Fills in a project's implicit values: the default network, resource names, build defaults and implied
 dependencies."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 

@@ -1,8 +1,6 @@
 """Resolves the relative paths in Compose files. A path is relative to the project's directory or, in a file loaded by
 `include`, to the included project's directory."""
 
-from __future__ import annotations
-
 import posixpath
 import re
 from collections.abc import Callable

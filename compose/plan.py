@@ -4,8 +4,6 @@ The changes are grouped into waves. Each wave depends only on earlier waves. Pla
 dry run (`stack plan`), and shows any drift between the Compose file and the running stack.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field, replace

@@ -1,7 +1,5 @@
 """Reads the top-level `x-pyswarm.previews`, and gives a preview's objects names of their own."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Literal, cast
 

@@ -1,7 +1,5 @@
 """A loaded project: typed values for deploying it, and the canonical dictionary for printing it."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Mapping, Sequence

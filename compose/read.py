@@ -5,8 +5,6 @@ types as in Compose's own YAML library: YAML 1.2 booleans (only `true` and `fals
 strings), integers in base 2, 8, 10 and 16 with underscores (a leading 0 means octal), floats and null. Dates remain
 strings."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from typing import Any, cast

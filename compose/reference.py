@@ -2,8 +2,6 @@
 
 `python -m compose.reference docs/reference/compose-file.md` writes it between the two markers in that file."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Iterator
 from pathlib import Path

@@ -2,8 +2,6 @@
 which lists the changes, and shows the changes to their files as unified diffs. It does no I/O.
 """
 
-from __future__ import annotations
-
 import difflib
 from collections import Counter
 from collections.abc import Iterable, Mapping

@@ -1,7 +1,5 @@
 """The schema of a whole Compose file, and its conversion to canonical form."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from compose import model

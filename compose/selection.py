@@ -1,7 +1,5 @@
 """Decides which of a project's services are enabled, and which of them a command selects by name."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 
 from compose.normalize import implied_dependencies

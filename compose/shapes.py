@@ -5,8 +5,6 @@ returns its canonical form: short syntaxes expanded, numbers and booleans parsed
 and durations as Go prints them. The declarations in `compose.model` are built from shapes.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Generic, Literal, Self, TypeGuard, TypeVar, overload

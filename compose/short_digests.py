@@ -1,7 +1,5 @@
 """Makes a plan readable: replaces its digests with commits or short ids. Does no I/O."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Mapping, Sequence

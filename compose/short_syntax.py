@@ -1,7 +1,5 @@
 """Parses the short syntax of ports, volumes, devices, hosts and commands into the long syntax."""
 
-from __future__ import annotations
-
 import posixpath
 import re
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Records the files and variables from which a project is loaded, so that they can be stored in the stack's history."""
 
-from __future__ import annotations
-
 import os
 from collections import Counter
 from collections.abc import Collection, Mapping, Sequence

@@ -2,8 +2,6 @@
 
 The rules are in `pyswarm.rules.validate`. This module only maps the fields of a spec to Compose attributes."""
 
-from __future__ import annotations
-
 import posixpath
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace

@@ -5,8 +5,6 @@ directory where the search for Compose files starts (it may set COMPOSE_FILE), a
 that were found.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass

@@ -8,8 +8,6 @@ specified. Each entry has an explanatory text and one of three kinds:
 - `refused`: it is an error, because ignoring it would leave a container without protection or setup that it asks for.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from typing import Literal

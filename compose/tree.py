@@ -1,7 +1,5 @@
 """The tree that represents a parsed Compose file: YAML values with their source positions."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Mapping
 from typing import Generic, TypeVar

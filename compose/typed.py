@@ -2,8 +2,6 @@
 commands that only inspect a Compose file never need them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from typing import TypeVar, cast
 

@@ -1,7 +1,5 @@
 """Parses and formats sizes and numbers in the notation that Compose uses, which is Go's."""
 
-from __future__ import annotations
-
 import re
 
 from pyswarm.docker import units

@@ -1,7 +1,5 @@
 """Reports unlikely `x-pyswarm` values at the lines of a Compose file, by the rules of `unlikely_values`."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 
 from compose.errors import Problem

@@ -1,7 +1,5 @@
 """Finds the services whose anonymous volumes `volumes_from` shares in a Compose-style stack. Does no I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Makes a viewer's specs comparable with those that she gets from the cluster, which lack values. Does no I/O."""
 
-from __future__ import annotations
-
 import glob
 from collections.abc import Mapping
 from dataclasses import replace

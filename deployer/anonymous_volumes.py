@@ -1,7 +1,5 @@
 """Applies `--renew-anon-volumes` to a stack's specs. Does no I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Finds the secrets that only builds use, but that the cluster stores."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from pyswarm.identity.stack_names import stack_filter

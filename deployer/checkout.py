@@ -1,7 +1,5 @@
 """Prevents a Compose project that is deployed from a git checkout from reading files outside that checkout."""
 
-from __future__ import annotations
-
 import errno
 import os
 from collections.abc import Mapping

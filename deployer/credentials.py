@@ -1,8 +1,6 @@
 """Registry credentials, stored where `docker login` stores them: in Docker's config.json, or in a credential store
 through its credential helper."""
 
-from __future__ import annotations
-
 import base64
 import json
 import os

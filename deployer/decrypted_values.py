@@ -1,7 +1,5 @@
 """Warns where the values of decrypted env files would become readable."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 
 from compose.builds import in_order

@@ -4,8 +4,6 @@ The first deploy decides, and marks the services with a label. Later deploys kee
 that using another command restarts nothing. A stack that succeeds a Compose project gets Compose's defaults, under
 which its services keep their anonymous volumes and directories."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 

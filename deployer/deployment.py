@@ -1,7 +1,5 @@
 """The sequence of every stack deploy: prepare, make ready (check, open the preview, generate, build), submit, wait."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncGenerator, Awaitable, Callable, Iterable, Mapping, Sequence
 from contextlib import asynccontextmanager, suppress

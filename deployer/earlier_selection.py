@@ -1,7 +1,5 @@
 """Compares the Compose files, profiles and env files that a deploy reads with those of the stack's last deploy."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import shlex

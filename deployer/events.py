@@ -1,7 +1,5 @@
 """The events with which a deploy reports its progress."""
 
-from __future__ import annotations
-
 from asyncio import CancelledError
 from collections.abc import Callable, Generator, Sequence
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """Fetches a stack's inputs from the managers and loads it with them, for every kind of deploy."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncGenerator, Iterable
 from contextlib import asynccontextmanager

@@ -1,7 +1,5 @@
 """Warns about a project on a file system without Unix permissions, such as a Windows drive under WSL."""
 
-from __future__ import annotations
-
 import stat
 from pathlib import Path
 

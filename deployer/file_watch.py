@@ -1,7 +1,5 @@
 """Reports the files that change below some paths, for `compose watch` and `deploy --watch`."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import os

@@ -1,7 +1,5 @@
 """Has the cluster generate the missing values of `x-pyswarm.generate`, unless something may depend on older ones."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Collection
 from dataclasses import replace

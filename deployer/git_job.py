@@ -4,8 +4,6 @@ It reads a `GitJob` from standard input and writes a `GitJobResult` to standard 
 standard error. All its API calls are made on behalf of the user who connected the repository.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import sys

@@ -1,7 +1,5 @@
 """Asks git about a project's directory: its commit, and the files that are tracked or ignored."""
 
-from __future__ import annotations
-
 import subprocess
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """A stack's inputs besides its files, and the order in which their variables win. Does no I/O."""
 
-from __future__ import annotations
-
 from collections import ChainMap
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field, replace

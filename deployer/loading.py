@@ -1,7 +1,5 @@
 """Loads a Compose project as a stack, without contacting a cluster."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Keeps a deploy from repeating the lasting notes about its project. See `pyswarm.status.notes`."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Literal

@@ -1,7 +1,5 @@
 """Makes and reads changes to a stack outside its files, and writes them into a copy of those files."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace

@@ -1,7 +1,5 @@
 """Keeps a project from taking over another project's stack when both derive the same name, such as `app`."""
 
-from __future__ import annotations
-
 import asyncio
 import posixpath
 from collections.abc import Sequence

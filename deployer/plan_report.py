@@ -1,7 +1,5 @@
 """Renders a deploy's plan for the user."""
 
-from __future__ import annotations
-
 from compose import plan as planning
 from compose.short_digests import with_short_digests
 from deployer.deployment import Deployment

@@ -1,7 +1,5 @@
 """Waits for a revision's checkpoint and `pre_deploy` commands, and reports their output."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from typing import TYPE_CHECKING
 

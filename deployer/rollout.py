@@ -2,8 +2,6 @@
 
 Only the leader decides the outcome, so a command cannot disagree with the stack's history."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncGenerator, Sequence
 from contextlib import asynccontextmanager, suppress

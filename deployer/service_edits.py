@@ -2,8 +2,6 @@
 
 The service's convergence does not show that the stack's domains still work. Only the revision does."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """Keeps a project from being deployed to a cluster other than those that its Compose file names."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from compose.errors import ComposeErrors, Problem

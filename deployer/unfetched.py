@@ -1,7 +1,5 @@
 """Refuses to send what git has not fetched: pointers in place of files in Git LFS, and empty submodules. Blocking."""
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence

@@ -1,7 +1,5 @@
 """Reads a stack's stored variables, and keeps a deploy from blanking a variable."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import posixpath

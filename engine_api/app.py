@@ -1,8 +1,6 @@
 """The HTTP application of the Engine API (Docker's REST API): negotiates the API version, routes requests to handlers,
 and converts errors to Docker's format."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Awaitable, Callable

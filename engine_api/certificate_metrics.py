@@ -1,7 +1,5 @@
 """Prometheus metrics for the state of domains and their certificates."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from prometheus_client.core import GaugeMetricFamily, Metric

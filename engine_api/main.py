@@ -10,8 +10,6 @@ file descriptor:
 
 The process exits after being idle for a while."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import socket

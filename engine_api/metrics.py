@@ -3,8 +3,6 @@
 Cluster metrics use the Docker daemon's names (`dockerd --metrics-addr`), and container metrics use cAdvisor's names
 with Swarm's labels, so that dashboards and alerts written for Swarm keep working."""
 
-from __future__ import annotations
-
 import asyncio
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Sequence

@@ -4,8 +4,6 @@ The same data is requested repeatedly: one Docker command fetches the same conta
 same lists every few seconds. Asking the manager each time would be slow: one such call takes longer than dockerd needs
 for the whole request."""
 
-from __future__ import annotations
-
 from collections.abc import Hashable
 from typing import cast
 

@@ -1,7 +1,5 @@
 """Event streams that resume after a leader change and catch up on the changes missed in between."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncGenerator, Iterator, Mapping, Sequence
 from contextlib import aclosing
 from dataclasses import replace

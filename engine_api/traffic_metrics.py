@@ -1,7 +1,5 @@
 """Prometheus metrics for the requests to each domain."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metric

@@ -3,8 +3,6 @@
 A row reads what happens from the transaction, whichever request has staged it. Its texts name no command or flag,
 because every client shows them as they are."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import replace
 

@@ -3,8 +3,6 @@
 Run it as `python -m manager.main STATE_DIR`. Everything runs in one TaskGroup; if a part fails, the process exits and
 its supervisor restarts it. SIGTERM gives up leadership immediately and stops etcd."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import json

@@ -1,7 +1,5 @@
 """Finds objects by id, name, id prefix or `--filter`, as Docker's commands do. Does no I/O."""
 
-from __future__ import annotations
-
 import json
 from bisect import bisect_right
 from collections import Counter

@@ -3,8 +3,6 @@
 A row yields reasons, and must return quickly for a change that does not concern it. It may name any object with
 `mention`."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import replace
 

@@ -8,8 +8,6 @@ does. Otherwise, a VPN that starts late or a cable that is unplugged for a momen
 network interface permanently.
 """
 
-from __future__ import annotations
-
 import asyncio
 import ipaddress
 import logging

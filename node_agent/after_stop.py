@@ -5,8 +5,6 @@ still starting and does not handle signals yet. This command then runs another a
 whenever the agent exits, so it imports little.
 """
 
-from __future__ import annotations
-
 import os
 import sys
 

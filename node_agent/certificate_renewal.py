@@ -10,8 +10,6 @@ During a root CA rotation, the managers send the root certificates to trust, and
 must sign this node's certificate.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import random

@@ -2,8 +2,6 @@
 
 Each change is saved, and then applied to the node's network."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Mapping, Sequence
 from dataclasses import astuple

@@ -1,7 +1,5 @@
 """The data exchanged between a node command's handler and its caller while the command runs."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable
 from pathlib import Path

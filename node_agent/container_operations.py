@@ -1,7 +1,5 @@
 """User operations on this node's containers: pause, stats, top, commit, diff and others."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import shlex

@@ -1,7 +1,5 @@
 """Builds the node description (platform, resources, plugins) that the agent reports to the managers."""
 
-from __future__ import annotations
-
 import contextlib
 import ipaddress
 import os

@@ -1,7 +1,5 @@
 """Keeps the node's description current, and tells the managers when it changes."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 from dataclasses import dataclass, replace

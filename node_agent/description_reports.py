@@ -1,7 +1,5 @@
 """Reports this node's description to its manager."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable
 

@@ -4,8 +4,6 @@ The reserve is never simply released, because the container that filled the disk
 the node's containers are frozen, and is taken back before any of them runs.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import os

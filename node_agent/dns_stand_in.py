@@ -4,8 +4,6 @@
 tables and tasks that the agent saved for its successor.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import sys

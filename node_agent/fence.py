@@ -9,8 +9,6 @@ timer when they mark the node down. The node starts its own timer earlier, at it
   works when the agent is stopped or hangs.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import signal

@@ -6,8 +6,6 @@ each listed container at its deadline, and exits when none is left. This module 
 watchdog stays in memory for as long as a listed container runs.
 """
 
-from __future__ import annotations
-
 import json
 import subprocess
 import sys

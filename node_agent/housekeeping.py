@@ -1,7 +1,5 @@
 """The agent's periodic work that keeps logs, images, project files and the volume trash within their bounds."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import logging

@@ -4,8 +4,6 @@
 absolute. Calls are coroutines that may run in parallel for different tasks. Each is idempotent for the same task,
 because an agent that was killed during a call repeats it."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Callable, Collection, Coroutine, Mapping, Sequence
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Compares the running kernel with the installed ones."""
 
-from __future__ import annotations
-
 import re
 import time
 from contextlib import suppress

@@ -3,8 +3,6 @@
 SIGTERM stops the agent and leaves the containers running; the next agent adopts them. If the machine itself is shutting
 down, the containers are stopped first. With `--stop`, the agent acts as if it got SIGTERM right after it started."""
 
-from __future__ import annotations
-
 import asyncio
 import gc
 import logging

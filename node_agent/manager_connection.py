@@ -3,8 +3,6 @@
 The agent creates it first, and it outlives every session. `node_agent.session` finds the leader and lends its channel
 to the connection. Between two sessions, the calls raise Unavailable."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncGenerator, AsyncIterator, Generator, Sequence
 from contextlib import aclosing, contextmanager

@@ -1,7 +1,5 @@
 """The node's settings as the running agent sees and changes them. Values are `Any` because their types differ."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import threading

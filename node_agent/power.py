@@ -3,8 +3,6 @@
 Nodes of labs and tests run as root on somebody's computer, which they must never reboot. So `power_of` looks at what
 this process is, and no setting turns reboots on. Only `SystemdPower` can reach a real machine."""
 
-from __future__ import annotations
-
 import os
 import platform
 import subprocess

@@ -3,8 +3,6 @@
 `systemctl reboot` cannot do this for us. Before systemd 257 it ignores inhibitor locks when root calls it, and with
 `--check-inhibitors=yes` it also refuses while another user is logged in."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Defines a report stream, and sends its reports to the leader. The agent's streams are in `reports`."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncGenerator, Callable
 from contextlib import aclosing
 

@@ -6,8 +6,6 @@ timeout. To prevent that, the agent asks systemd to wait (see `sd_notify(3)`) wh
 works because systemd stops the agent before the remaining processes (`node_agent.runtime.cgroups`).
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import socket

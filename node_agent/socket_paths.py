@@ -1,7 +1,5 @@
 """Binds and connects Unix sockets whose paths may exceed the 107 bytes that a socket address holds."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Generator
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """Handlers for the managers' stream requests (`Demand`): task logs, exec and node commands."""
 
-from __future__ import annotations
-
 import contextlib
 import logging
 from collections.abc import AsyncGenerator, AsyncIterator, Callable

@@ -5,8 +5,6 @@ everything, or a delta, which changes only the members, services and ports that 
 I/O.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import replace
 from typing import TypeVar

@@ -2,8 +2,6 @@
 
 The run directory is a tmpfs, and may be used on the loop."""
 
-from __future__ import annotations
-
 import asyncio
 import contextvars
 import threading

@@ -7,8 +7,6 @@ It also works without a manager, because the last assignments are saved on a tmp
 running containers without restarting them, like Docker's live restore. It also collects the exit codes of containers
 that have exited."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import os

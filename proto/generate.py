@@ -8,8 +8,6 @@ next free one, and a removed field's number and name are reserved. Rules of the 
 pyswarm/transport/wire.py.
 """
 
-from __future__ import annotations
-
 import ast
 import dataclasses
 import enum

@@ -3,8 +3,6 @@
 Methods take and return specs and objects, and raise the errors of `pyswarm.errors`. Each `Client` is one gRPC channel;
 use it as `async with Client.local(socket) as client`."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import AsyncGenerator, AsyncIterator, Callable, Iterable, Mapping, Sequence
 from contextlib import aclosing, asynccontextmanager, nullcontext, suppress

@@ -3,8 +3,6 @@
 A message names the object, the problem and the fix. gRPC codes, HTTP codes and exit codes are each mapped from the
 class in one place (`pyswarm.transport.rpc`, `engine_api.structs`, `cli.main`)."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from typing import NamedTuple
 

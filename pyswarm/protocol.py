@@ -3,8 +3,6 @@
 Each minor release has the next number. Every gRPC call states its caller's, and the server checks it. Records of nodes
 and package files carry a version instead, from which the number follows."""
 
-from __future__ import annotations
-
 import re
 
 from pyswarm import __version__

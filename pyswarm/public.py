@@ -2,8 +2,6 @@
 
 Any other name is internal, and may change in any release."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 DATA_MODULES: Mapping[str, str] = {

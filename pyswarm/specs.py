@@ -8,8 +8,6 @@ Units, everywhere: durations and times are float seconds, memory and disk are by
 (`nano_cpus`). Mappings are never mutated after construction. `None` means unset, so that each default is applied in one
 place, where the value is used."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import field, replace
 from typing import Literal

@@ -2,8 +2,6 @@
 
 A generated part replaces the text between a page's BEGIN and END comments; the rest of the page is written by hand."""
 
-from __future__ import annotations
-
 import ast
 import inspect
 import itertools

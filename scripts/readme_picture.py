@@ -3,8 +3,6 @@
 Needs root, tmux and a static BusyBox. Arguments are passed to `pyswarm lab up`, for example `--subnet`.
 """
 
-from __future__ import annotations
-
 import io
 import os
 import re

@@ -5,8 +5,6 @@ test (`machine.exit(task_id, code)`), or by its image's name: `job` exits with 0
 every signal but SIGKILL.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Collection, Mapping, Sequence
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Builds the archives and digests that images consist of."""
 
-from __future__ import annotations
-
 import hashlib
 import io
 import tarfile

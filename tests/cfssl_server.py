@@ -1,7 +1,5 @@
 """An external CA for tests, which serves cfssl's `sign` endpoint over TLS."""
 
-from __future__ import annotations
-
 import json
 import ssl
 import tempfile

@@ -3,8 +3,6 @@
 Such a connection stays open until its peer confirms, and aiohttp does not wait for that. It would fail whichever test
 is running when the garbage collector finds it. A connection that nobody has closed is still reported."""
 
-from __future__ import annotations
-
 import asyncio
 from asyncio.sslproto import SSLProtocol, SSLProtocolState
 

@@ -1,7 +1,5 @@
 """Shared pytest settings. Tests in `integration`, `e2e` and `machines` need root, and fast runs do not collect them."""
 
-from __future__ import annotations
-
 import gc
 import signal
 from dataclasses import replace

@@ -2,8 +2,6 @@
 
 The adapters have their URLs built in, so each is an HTTP proxy that answers its host's HTTPS requests itself."""
 
-from __future__ import annotations
-
 import itertools
 import json
 import math

@@ -1,7 +1,5 @@
 """moto's Route 53, behind the proxy of `tests.dns_apis`. It checks no credentials."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 

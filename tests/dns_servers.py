@@ -2,8 +2,6 @@
 
 Both listen on port 53, so start them only in a network namespace of the test's own, which has no route out."""
 
-from __future__ import annotations
-
 import base64
 import secrets
 import shutil

@@ -1,7 +1,5 @@
 """Runs a real dockerd in its own directories, as the reference for pyswarm's Engine API."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import shutil

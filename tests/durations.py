@@ -1,8 +1,6 @@
 """A pytest plugin that knows how long each test module takes. A parallel run starts the longest first, so that no
 worker begins a long module while the others are finishing, and names the slow modules without a record."""
 
-from __future__ import annotations
-
 import json
 from collections import Counter, defaultdict
 from collections.abc import Container, Mapping

@@ -1,7 +1,5 @@
 """Real etcd members for tests: TLS from a CA of their own, directories under a tmp_path, killed by pid."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import signal

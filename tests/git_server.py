@@ -1,7 +1,5 @@
 """A git server for tests: `git http-backend` behind Python's HTTP server, and a work tree to push from."""
 
-from __future__ import annotations
-
 import base64
 import os
 import ssl

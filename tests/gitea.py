@@ -1,7 +1,5 @@
 """A real Gitea as a git server or an OpenID Connect provider. Its port is fixed, so start it only in a lab."""
 
-from __future__ import annotations
-
 import base64
 import json
 import os

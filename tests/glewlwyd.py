@@ -1,7 +1,5 @@
 """Debian's Glewlwyd as an OpenID Connect provider for tests. It listens on a fixed port, so start it only in a lab."""
 
-from __future__ import annotations
-
 import json
 import shutil
 import socket

@@ -1,7 +1,5 @@
 """A webhook server and a mail server for tests, which keep the notifications that they receive."""
 
-from __future__ import annotations
-
 import email
 import email.policy
 import json

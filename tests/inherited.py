@@ -1,7 +1,5 @@
 """A pytest plugin that resets what a run inherits from its parent, so that no test depends on how it was started."""
 
-from __future__ import annotations
-
 import os
 import signal
 

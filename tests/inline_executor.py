@@ -1,7 +1,5 @@
 """Lets tests that count turns of the event loop run code that uses threads."""
 
-from __future__ import annotations
-
 from concurrent.futures import Future, ThreadPoolExecutor
 
 

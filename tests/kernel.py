@@ -1,7 +1,5 @@
 """Detects the behavior of this machine's kernel, where kernels differ."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

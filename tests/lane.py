@@ -3,8 +3,6 @@
 A process takes the first free lane when it imports this module, and keeps it until it ends.
 """
 
-from __future__ import annotations
-
 import contextlib
 import itertools
 import random

@@ -1,7 +1,5 @@
 """Stacks that are large in one respect each, and a leader to which an operator sends them."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncGenerator, Callable, Iterator
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, replace

@@ -4,8 +4,6 @@ A `MemoryServer` holds the cluster's data, and a `MemoryStore` is one manager's 
 partition one manager, lose a response or let a lease expire, while the other managers continue.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 from bisect import bisect_right

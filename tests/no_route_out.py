@@ -1,7 +1,5 @@
 """Cuts a test off from every network, so that it can run programs with built-in public URLs or fixed ports."""
 
-from __future__ import annotations
-
 import ctypes
 import os
 import subprocess

@@ -1,7 +1,5 @@
 """An OpenID Connect provider that can misbehave, which real ones do not do on request."""
 
-from __future__ import annotations
-
 import base64
 import hashlib
 import json

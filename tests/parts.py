@@ -4,8 +4,6 @@ A part is one run of a make target, in which this module is a pytest plugin. It 
 have passed, and postpones a test whose timeout would end after the part. Each part writes a journal with one line for
 each test: its outcome and its id."""
 
-from __future__ import annotations
-
 import argparse
 import hashlib
 import subprocess

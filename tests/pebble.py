@@ -2,8 +2,6 @@
 
 Both listen on fixed ports, so start them only in a network namespace of the test's own, which has no route out."""
 
-from __future__ import annotations
-
 import json
 import os
 import shutil

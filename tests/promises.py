@@ -2,8 +2,6 @@
 
 Each row quotes the README and names a real-cluster test that CI runs. Each feature that the README links has a row."""
 
-from __future__ import annotations
-
 import re
 import subprocess
 import sys

@@ -1,8 +1,6 @@
 """The responses of a real Docker Swarm of three nodes (`PYSWARM_RECORD=1 make test-migrate`), and a socket that serves
 responses."""
 
-from __future__ import annotations
-
 import json
 import socketserver
 import tempfile

@@ -1,7 +1,5 @@
 """Skips a test if this machine lacks a privilege or program that the test needs. In CI, the test fails instead."""
 
-from __future__ import annotations
-
 import functools
 import os
 import shutil

@@ -1,7 +1,5 @@
 """Lets tests call and fake gRPC services with plain Python methods, named in snake case."""
 
-from __future__ import annotations
-
 import re
 from functools import partial
 

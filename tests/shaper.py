@@ -8,8 +8,6 @@ Times are milliseconds and loss is a percentage, both in each direction. Rates a
 add up. One process for each machine forwards its frames between two taps, and ends with the lab.
 """
 
-from __future__ import annotations
-
 import argparse
 import contextlib
 import fcntl

@@ -1,7 +1,5 @@
 """A read-only registry on loopback that holds back layers, as a slow link would."""
 
-from __future__ import annotations
-
 import gzip
 import io
 import json

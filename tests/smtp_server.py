@@ -1,7 +1,5 @@
 """An SMTP server on loopback, which can refuse recipients and messages."""
 
-from __future__ import annotations
-
 import email
 import socket
 from collections import defaultdict

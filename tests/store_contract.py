@@ -1,7 +1,5 @@
 """The store's contract as tests, run over each implementation (see `manager.store`)."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import dataclasses

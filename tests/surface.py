@@ -5,8 +5,6 @@ the Python names that `pyswarm/public.py` declares.
 it. test_wire.py does the same for field numbers.
 """
 
-from __future__ import annotations
-
 import dataclasses
 import gzip
 import importlib

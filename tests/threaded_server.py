@@ -1,7 +1,5 @@
 """Runs a `socketserver` or an `http.server` in a thread."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Iterator
 from contextlib import contextmanager

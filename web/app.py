@@ -1,7 +1,5 @@
 """The HTTP application of the web UI (dashboard): request checks, sessions, routes and error responses."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Awaitable, Callable

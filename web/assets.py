@@ -1,7 +1,5 @@
 """Serve the web UI's static files. They ship with the package and contain no cluster data."""
 
-from __future__ import annotations
-
 import gzip
 import hashlib
 from collections.abc import Mapping

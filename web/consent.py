@@ -1,7 +1,5 @@
 """Gives the browser the leader's plan for a request's writes, and has it ask about their risks. See `static/api.js`."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import suppress
 

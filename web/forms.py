@@ -1,7 +1,5 @@
 """Reads the fields of a submitted form."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import cast

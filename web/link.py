@@ -4,8 +4,6 @@ A manager's proxy ends the browser's TLS, connects with mutual TLS, and names th
 proxy has no key for the domain. It sends a PROXY header (version 2) that ends with `|ADDRESS|SIGNATURE`, and then
 passes the browser's TLS on. See `node_agent.proxy.passthrough`."""
 
-from __future__ import annotations
-
 import asyncio
 import hmac
 import logging

@@ -5,8 +5,6 @@ passes it the listening socket as `FD`. This process uses the manager's control 
 connections. With `link=FD` it serves the nodes' proxies instead, and stays, because they expect a prompt handshake.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import socket

@@ -1,7 +1,5 @@
 """A request to the web UI's API: its user, its parameters, and helpers to respond."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import logging

@@ -1,7 +1,5 @@
 """The routes for single sign-on, and for the visitors of private domains, who may have no role in the web UI."""
 
-from __future__ import annotations
-
 import base64
 import secrets
 from urllib.parse import urlsplit

@@ -1,7 +1,5 @@
 """Reads the time range of a request for the cluster's history."""
 
-from __future__ import annotations
-
 import re
 
 from pyswarm.api import HISTORY_SECONDS

@@ -1,7 +1,5 @@
 """Saves the services' images into a backup file, and loads images from a file or a repository after a restore."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections import defaultdict

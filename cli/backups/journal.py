@@ -2,8 +2,6 @@
 
 The cluster itself records what is done: a restored volume has a new home node, and a restored service is released."""
 
-from __future__ import annotations
-
 import hashlib
 import os
 import shutil

@@ -1,7 +1,5 @@
 """Brings each PostgreSQL of a restored cluster from its backup to the end of its log, before its service starts."""
 
-from __future__ import annotations
-
 from cli.backups.recovery import VolumeRecovery
 from cli.backups.restore_events import OnEvent, Step
 from pyswarm.api.node_commands import FetchLog, ListBackups, SeedVolume

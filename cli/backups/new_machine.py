@@ -3,8 +3,6 @@
 Each step does only what is still missing, so an interrupted restore continues when it is repeated. No task starts
 before the last step, because the restored state holds all services back (`Cluster.unrestored_services`)."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace

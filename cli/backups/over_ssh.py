@@ -1,7 +1,5 @@
 """Runs `pyswarm backup` on a manager, and downloads the file over SSH."""
 
-from __future__ import annotations
-
 import base64
 from collections.abc import Sequence
 from pathlib import Path

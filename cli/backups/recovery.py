@@ -1,7 +1,5 @@
 """Gives a cluster that was restored on a new machine its volumes back, from the best source of each."""
 
-from __future__ import annotations
-
 import asyncio
 import hmac
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence

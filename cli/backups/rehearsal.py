@@ -1,7 +1,5 @@
 """Warns the users of a restored cluster about the features that are paused until it takes over."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from cli.app import warn

@@ -1,7 +1,5 @@
 """Prints the events of backups and volume restores."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import AsyncGenerator
 from contextlib import asynccontextmanager

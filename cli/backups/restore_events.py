@@ -1,7 +1,5 @@
 """The events that a restore on a new machine reports while it works."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass
 from enum import Enum, auto

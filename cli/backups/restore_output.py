@@ -1,7 +1,5 @@
 """Prints the events and the report of a restore on a new machine."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Collection
 from dataclasses import replace

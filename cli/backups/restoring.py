@@ -1,7 +1,5 @@
 """Finds the volume for `volume restore`."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from pyswarm.errors import NotFound

@@ -1,7 +1,5 @@
 """The options by which a command selects a volume's backup."""
 
-from __future__ import annotations
-
 import click
 
 from cli.app import current_app

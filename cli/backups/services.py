@@ -1,7 +1,5 @@
 """Waits for the services of a restored cluster, and explains why some do not run."""
 
-from __future__ import annotations
-
 import asyncio
 import shlex
 from collections.abc import Collection, Iterator, Mapping, Sequence

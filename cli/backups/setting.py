@@ -1,7 +1,5 @@
 """Parses the options of `backup --to`, and prints the outcome of `--to`, `--off` and `--now`."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping, Sequence
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Formats the automatic backups of the cluster's state for `backup --list`."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from cli.output.table import aligned

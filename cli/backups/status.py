@@ -1,7 +1,5 @@
 """Formats the protection of the state, volumes and images for `backup --status` and `doctor`."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 import click

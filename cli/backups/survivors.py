@@ -2,8 +2,6 @@
 
 Such a survivor has newer data than any backup, and its services may still be writing to it."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass, field, replace

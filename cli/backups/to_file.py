@@ -1,7 +1,5 @@
 """Saves the cluster to a backup file, from a manager's own database."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass

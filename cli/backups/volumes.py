@@ -4,8 +4,6 @@ A volume that has its own restic repository is backed up there. The data of othe
 file.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from contextlib import aclosing
 from typing import TYPE_CHECKING

@@ -1,7 +1,5 @@
 """`pyswarm backup`: sets up the cluster's backups, or saves the cluster to a file."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path

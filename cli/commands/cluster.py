@@ -1,8 +1,6 @@
 """Commands for the cluster and this machine's membership in it: `init`, `start`, `join`, `leave`, `join-token`, `info`
 and `version`."""
 
-from __future__ import annotations
-
 import os
 import platform
 import sys

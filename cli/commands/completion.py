@@ -1,7 +1,5 @@
 """`pyswarm completion`: prints the script that a shell loads for tab completion."""
 
-from __future__ import annotations
-
 import click
 
 

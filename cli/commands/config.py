@@ -1,7 +1,5 @@
 """The `pyswarm config` commands, which are implemented in `cli.commands.secret_config`."""
 
-from __future__ import annotations
-
 from cli.commands import secret_config
 from cli.output import pretty
 from engine_api import structs

@@ -4,8 +4,6 @@ The commands for standalone containers are in `cli.containers`. Docker's other c
 refused, with a pointer to the equivalent service command.
 """
 
-from __future__ import annotations
-
 import asyncio
 import shlex
 from collections.abc import Mapping, Sequence

@@ -1,7 +1,5 @@
 """`pyswarm context`: create, update, export, import, ls, use, inspect, show, rm."""
 
-from __future__ import annotations
-
 import sys
 from contextlib import suppress
 from dataclasses import replace

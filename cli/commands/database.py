@@ -1,7 +1,5 @@
 """`pyswarm database`: commands for the database server that a service runs."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Callable, Generator
 from contextlib import contextmanager

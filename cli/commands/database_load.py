@@ -1,7 +1,5 @@
 """`pyswarm database load`: replaces a service's databases with a dump."""
 
-from __future__ import annotations
-
 import os
 import select
 import stat

@@ -1,7 +1,5 @@
 """`pyswarm doctor`: finds problems on this machine, on other nodes and between them, and suggests a fix for each."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import socket

@@ -1,7 +1,5 @@
 """`pyswarm domain`: the services' domains, and the certificates for them."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 

@@ -1,7 +1,5 @@
 """`pyswarm domain dns`: connects a DNS provider, and shows the records that the cluster keeps there."""
 
-from __future__ import annotations
-
 import asyncio
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any, BinaryIO

@@ -1,7 +1,5 @@
 """`pyswarm domain logs`: the requests that the nodes' proxies have answered, merged by time."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections.abc import Callable, Sequence

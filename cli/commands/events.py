@@ -1,7 +1,5 @@
 """`pyswarm events`: stream changes in the cluster as they happen."""
 
-from __future__ import annotations
-
 from contextlib import aclosing
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """`pyswarm exec`: run a command in a running task on any node."""
 
-from __future__ import annotations
-
 import fcntl
 import os
 import sys

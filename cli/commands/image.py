@@ -1,7 +1,5 @@
 """The group `pyswarm image`, and the choice of nodes that its commands share."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import click

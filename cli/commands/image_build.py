@@ -1,7 +1,5 @@
 """`pyswarm image build`."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path

@@ -1,8 +1,6 @@
 """The commands `pyswarm image history`, `save`, `load` and `import`. They list an image's layers, and write images to
 tar archives or read them from such archives."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Generator, Mapping, Sequence
 from contextlib import aclosing, contextmanager, nullcontext

@@ -1,7 +1,5 @@
 """The `pyswarm image` commands for the images that nodes store: ls, inspect, pull, push, tag, rm and prune."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from contextlib import nullcontext, suppress
 from dataclasses import replace

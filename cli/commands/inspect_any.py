@@ -1,7 +1,5 @@
 """`pyswarm inspect`: show an object of any kind by name or id."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from contextlib import suppress
 from typing import TYPE_CHECKING

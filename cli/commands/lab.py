@@ -1,7 +1,5 @@
 """`pyswarm lab`: run a test cluster of several simulated machines on this host."""
 
-from __future__ import annotations
-
 import os
 import shlex
 from pathlib import Path

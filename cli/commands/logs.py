@@ -1,7 +1,5 @@
 """`pyswarm logs` and `pyswarm service logs`: the merged logs of a service's tasks, or of one task."""
 
-from __future__ import annotations
-
 import sys
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any

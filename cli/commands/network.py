@@ -1,7 +1,5 @@
 """`pyswarm network`: create, ls, inspect, update, rm, prune."""
 
-from __future__ import annotations
-
 import ipaddress
 from typing import TYPE_CHECKING
 

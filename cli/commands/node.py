@@ -1,7 +1,5 @@
 """`pyswarm node`: add, ls, inspect, ps, update, reboot, promote, demote, rm."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Sequence
 from dataclasses import replace

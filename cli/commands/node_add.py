@@ -1,7 +1,5 @@
 """`pyswarm node add`: installs pyswarm on servers over SSH, and joins them to the cluster."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from functools import partial
 from ipaddress import IPv4Network, IPv6Network

@@ -1,7 +1,5 @@
 """`pyswarm node reboot`."""
 
-from __future__ import annotations
-
 import socket
 import sys
 from collections.abc import Sequence

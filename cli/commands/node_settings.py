@@ -1,7 +1,5 @@
 """Per-node settings, which `node update` changes and `node inspect --pretty` shows."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 

@@ -1,7 +1,5 @@
 """`pyswarm notification`: the channels to which the cluster reports deploys and problems."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, get_args
 
 import click

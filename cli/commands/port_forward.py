@@ -1,7 +1,5 @@
 """`pyswarm port-forward`: forwards local TCP ports to a container, with one node command per connection."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import re

@@ -1,7 +1,5 @@
 """`pyswarm login` and `pyswarm logout`."""
 
-from __future__ import annotations
-
 import sys
 
 import click

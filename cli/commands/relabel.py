@@ -1,7 +1,5 @@
 """The `update` command of networks, secrets and configs, of which only the labels can change."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """`pyswarm restore` and `rejoin`: restore a cluster from a backup, and connect its surviving workers."""
 
-from __future__ import annotations
-
 import asyncio
 import sys
 from contextlib import closing

@@ -1,7 +1,5 @@
 """`pyswarm secret` and `pyswarm config`: create, ls, inspect, update and rm for small files stored in the cluster."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Generic, Literal, TypeVar

@@ -1,7 +1,5 @@
 """`pyswarm service`: create, ls, ps, inspect, logs, scale, update, rollback, pause, resume, start-empty, rm."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any

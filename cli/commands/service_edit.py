@@ -1,7 +1,5 @@
 """`pyswarm service create` and `update`: build a service spec from command-line flags."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterable, Mapping
 from dataclasses import replace

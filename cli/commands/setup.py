@@ -1,7 +1,5 @@
 """`pyswarm setup`: installs the distribution's packages that a node needs."""
 
-from __future__ import annotations
-
 import os
 
 import click

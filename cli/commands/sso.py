@@ -1,7 +1,5 @@
 """`pyswarm user sso`: connects an OpenID Connect provider, and maps its groups and addresses to roles."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Mapping, Sequence
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """`pyswarm stack`: ls, ps, services and rm. The other subcommands are imported when they are used."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any

@@ -1,7 +1,5 @@
 """`pyswarm status` and `pyswarm stack status`: whether everything is fine, and where it is."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from dataclasses import asdict

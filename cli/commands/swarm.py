@@ -1,7 +1,5 @@
 """`pyswarm swarm`: `update`, plus init, join, leave, ca and the token commands under their Docker names."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 

@@ -1,7 +1,5 @@
 """`pyswarm system info`, `system df`, `system prune` and `system events`."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 

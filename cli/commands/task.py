@@ -1,7 +1,5 @@
 """`pyswarm ps` and `pyswarm task`: list and inspect the cluster's tasks and their containers."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 from collections.abc import Collection, Mapping, Sequence

@@ -1,7 +1,5 @@
 """`pyswarm top`: a live overview of the cluster's resource usage or, as in Docker, the processes of one container."""
 
-from __future__ import annotations
-
 import asyncio
 import shutil
 import time

@@ -1,7 +1,5 @@
 """`pyswarm ca`, `unlock` and `unlock-key`: the cluster's root CA and manager autolock."""
 
-from __future__ import annotations
-
 import asyncio
 import sys
 from dataclasses import dataclass

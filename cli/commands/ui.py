@@ -1,7 +1,5 @@
 """`pyswarm ui`: serve the web UI locally for as long as the command runs."""
 
-from __future__ import annotations
-
 import asyncio
 import getpass
 import os

@@ -1,7 +1,5 @@
 """`pyswarm upgrade`: a rolling upgrade of the cluster's nodes."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Sequence
 from functools import partial

@@ -1,7 +1,5 @@
 """`pyswarm user`: manage the cluster's users and their roles."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any

@@ -1,7 +1,5 @@
 """`pyswarm volume`: commands that create, list, change, move, back up, restore and remove volumes."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Iterator
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """`pyswarm volume extract`: gets a file or directory out of a volume's backup."""
 
-from __future__ import annotations
-
 import os
 import sys
 import tarfile

@@ -1,7 +1,5 @@
 """`pyswarm volume trash`: list, restore and delete the volumes that pyswarm removed automatically."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import click

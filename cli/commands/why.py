@@ -1,7 +1,5 @@
 """`pyswarm why`: explain what is wrong with an object, for how long, and what to do."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import replace

@@ -2,8 +2,6 @@
 
 The first Ctrl-C (or SIGTERM) stops the services as `compose stop` does; the second kills their processes."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Sequence
 from typing import Any, Literal

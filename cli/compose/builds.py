@@ -1,7 +1,5 @@
 """Shows the builds of a `pyswarm compose` command as Docker Compose does."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING

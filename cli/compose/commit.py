@@ -1,7 +1,5 @@
 """`pyswarm compose commit|export`: save a container's files as an image or as a tar archive."""
 
-from __future__ import annotations
-
 import click
 
 from cli.commands.image_files import save_archive

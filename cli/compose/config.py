@@ -1,7 +1,5 @@
 """`pyswarm compose config`: prints the resolved project, or lists its services, images and so on. Needs no cluster."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path

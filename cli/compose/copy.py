@@ -1,7 +1,5 @@
 """`pyswarm compose cp`: copies files between a container and this machine."""
 
-from __future__ import annotations
-
 import click
 
 from cli.compose.scope import ComposeCommand, in_project, note

@@ -1,7 +1,5 @@
 """Prints what the work on a project reports, as Docker Compose does."""
 
-from __future__ import annotations
-
 import json
 import os
 import sys

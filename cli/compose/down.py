@@ -1,7 +1,5 @@
 """`pyswarm compose down|stop|kill|rm|pause|unpause`: the commands that stop containers."""
 
-from __future__ import annotations
-
 import click
 
 from cli.app import frees_space, warn

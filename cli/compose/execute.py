@@ -1,7 +1,5 @@
 """`pyswarm compose exec`: run a command in a running container."""
 
-from __future__ import annotations
-
 import os
 
 import click

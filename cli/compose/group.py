@@ -3,8 +3,6 @@
 The subcommands that need no cluster are defined here too.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 import click

@@ -1,7 +1,5 @@
 """`pyswarm compose build|pull|push|images`."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any

@@ -1,8 +1,6 @@
 """`pyswarm compose logs` and the log output of `up`. Each line is prefixed with its container's name, in its service's
 color."""
 
-from __future__ import annotations
-
 import asyncio
 import math
 from collections.abc import Callable, Collection, Sequence

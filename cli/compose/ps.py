@@ -1,7 +1,5 @@
 """`pyswarm compose ps|ls|top|port|events|volumes|wait|version`: commands that report on projects."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import shlex

@@ -4,8 +4,6 @@ A one-off container is implemented as a service with one task, whose process is 
 foreground, the node delays the process until this client has attached, so that no output or input is lost.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import os

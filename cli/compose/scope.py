@@ -1,7 +1,5 @@
 """What all `pyswarm compose` commands share: they load the project, connect, and get their `Scope`."""
 
-from __future__ import annotations
-
 import functools
 import os
 from collections.abc import Awaitable, Callable, Mapping, Sequence

@@ -3,8 +3,6 @@
 A stack and a Compose project share their service names, so `compose up` would move the stack to one node with Docker
 Compose's settings, and record no revision to roll back to."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import click

@@ -1,7 +1,5 @@
 """`pyswarm compose stats`: the containers' resource usage, once or continuously."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Mapping, Sequence
 from typing import Any

@@ -1,7 +1,5 @@
 """`pyswarm compose up|create|start|restart|scale`: commands that create and start containers."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any

@@ -1,7 +1,5 @@
 """`pyswarm compose watch`, and the lines that it and `up --watch` print."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import os

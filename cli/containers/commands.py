@@ -1,7 +1,5 @@
 """`pyswarm run` and `pyswarm container start|stop|rm`."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from functools import partial
 from typing import Any

@@ -2,8 +2,6 @@
 
 The node's agent reads and writes the container's files, so the image needs no programs."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import posixpath

@@ -1,7 +1,5 @@
 """The flags of `pyswarm run` that configure the container, and their conversion to Docker's create request."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Mapping, Sequence
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Runs a standalone container attached to this process's streams and signals."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import AsyncGenerator, Sequence
 from contextlib import asynccontextmanager, suppress

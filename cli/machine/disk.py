@@ -1,7 +1,5 @@
 """Checks and creates a node's state directory."""
 
-from __future__ import annotations
-
 import subprocess
 import tempfile
 from pathlib import Path

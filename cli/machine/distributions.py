@@ -1,7 +1,5 @@
 """Decides from a machine's os-release whether its distribution is known to be unsupported. Does no I/O."""
 
-from __future__ import annotations
-
 SUPPORTED = "Debian 12, Ubuntu 24.04 or a later release"
 _OLDEST = {"debian": 12, "raspbian": 12, "ubuntu": 24}
 """The first major release with Python 3.11 and etcd 3.4."""

@@ -1,7 +1,5 @@
 """The repairs of `pyswarm doctor --fix`. None of them can lose data, stop a container or cut a connection."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 from collections.abc import Iterable

@@ -3,8 +3,6 @@
 The node's state stays, so `pyswarm start` brings the node back after the package is installed again.
 """
 
-from __future__ import annotations
-
 import sys
 
 from cli.machine import leaving

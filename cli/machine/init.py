@@ -1,7 +1,5 @@
 """Chooses what `pyswarm init` does on this machine."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from cli.app import warn, warn_of_ignored

@@ -4,8 +4,6 @@
 attempt starts clean. The daemons run under systemd if that is the init system, otherwise under pyswarm's supervisor.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import ipaddress

@@ -8,8 +8,6 @@ If the new node is a manager, its daemon does the rest: it joins Raft as a learn
 up, and then opens its local socket.
 """
 
-from __future__ import annotations
-
 import asyncio
 import ssl
 import time

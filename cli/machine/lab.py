@@ -11,8 +11,6 @@ parent and link prefix of its own. Everything is named after the lab, and is kep
 <directory>/<machine>/boot_id     its boot id, once it has been booted again
 """
 
-from __future__ import annotations
-
 import contextlib
 import ipaddress
 import json

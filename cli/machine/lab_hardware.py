@@ -1,7 +1,5 @@
 """A lab machine's simulated hardware: a small disk that can lose power, and a memory limit."""
 
-from __future__ import annotations
-
 import fcntl
 import os
 import struct

@@ -3,8 +3,6 @@
 This process is the only one of the machine that survives the reboot. `lab kill` and `lab down` end it like any other.
 """
 
-from __future__ import annotations
-
 import signal
 import sys
 from dataclasses import replace

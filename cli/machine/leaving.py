@@ -7,8 +7,6 @@ impossible, because it is the last manager or the others lack a quorum, it leave
 cleaned up.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import subprocess

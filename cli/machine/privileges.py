@@ -1,7 +1,5 @@
 """Checks that this process has the privileges that a node needs."""
 
-from __future__ import annotations
-
 import subprocess
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Connects a worker to the manager of its restored cluster. It keeps its identity, labels, volumes and containers."""
 
-from __future__ import annotations
-
 import ssl
 from pathlib import Path
 

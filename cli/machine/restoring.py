@@ -2,8 +2,6 @@
 
 All checks come before the first change, and an interrupted recovery can be repeated."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from contextlib import suppress

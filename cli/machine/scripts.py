@@ -1,7 +1,5 @@
 """Reads the package's shell scripts, which have CRLF line ends in a checkout that Git for Windows has converted."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 

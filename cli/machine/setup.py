@@ -1,7 +1,5 @@
 """Finds and installs the distribution's packages that a node needs."""
 
-from __future__ import annotations
-
 import platform
 import subprocess
 from collections.abc import Sequence

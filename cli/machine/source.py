@@ -1,7 +1,5 @@
 """Suggests how to install pyswarm on another machine: the same way that it was installed on this one."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Mapping
 from importlib import metadata

@@ -1,7 +1,5 @@
 """Reads backups of the cluster's state, including the automatic ones."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path

@@ -3,8 +3,6 @@
 Agents probe their tunnels all the time, and the plain paths that carry traffic. Here, all plain paths are probed:
 whether packets pass, the MTU, and the round-trip time."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Collection, Iterator, Mapping, Sequence

@@ -1,7 +1,5 @@
 """Asks for the unlock key of a cluster with autolock."""
 
-from __future__ import annotations
-
 import sys
 
 import click

@@ -3,8 +3,6 @@
 The leader knows which volumes those are. A node that cannot ask it gets a warning, because leaving is how such a node
 joins a cluster again. With `--purge`, `leaving.leave` turns every warning into a refusal."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable
 

@@ -1,7 +1,5 @@
 """`pyswarm migrate`: move Swarm stacks and Compose projects from Docker to pyswarm, and back."""
 
-from __future__ import annotations
-
 import signal
 from collections.abc import Sequence
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Formats the plan of `pyswarm migrate` for the terminal. Does no I/O."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Mapping, Sequence
 

@@ -4,8 +4,6 @@ Stacks that share a network or a volume form a group, and move together. The com
 migration plan, asks for confirmation, and migrates one group after another.
 """
 
-from __future__ import annotations
-
 import itertools
 import os
 import sys

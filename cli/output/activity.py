@@ -1,7 +1,5 @@
 """Shows a running build or pull on standard error: its current step, that step's last line and the elapsed time."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import sys

@@ -1,7 +1,5 @@
 """Tells the user which addresses the cluster's networks take."""
 
-from __future__ import annotations
-
 
 def pool_hint(pools: tuple[str, ...]) -> str:
     return (

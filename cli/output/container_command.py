@@ -1,7 +1,5 @@
 """The COMMAND column of the lists of containers."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from pyswarm.specs import ContainerSpec

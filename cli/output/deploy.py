@@ -1,7 +1,5 @@
 """Shows the events of a deploy on the terminal."""
 
-from __future__ import annotations
-
 import asyncio
 import sys
 from collections import Counter, defaultdict

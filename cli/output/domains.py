@@ -1,7 +1,5 @@
 """Prints the URLs of services' domains and any problems with them, and can wait until the domains are ready."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Iterable, Sequence
 from typing import TYPE_CHECKING

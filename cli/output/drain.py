@@ -1,7 +1,5 @@
 """Shows the progress of a node's drain."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Sequence
 
 from cli.app import current_app

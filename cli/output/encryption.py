@@ -1,7 +1,5 @@
 """Follows a switch of the cluster's encryption mode."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterable
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Formats errors for the terminal as Docker's command line does."""
 
-from __future__ import annotations
-
 import re
 import sys
 

@@ -1,8 +1,6 @@
 """Runs `inspect` or `rm` over several objects: results are printed first, and errors are reported together at the
 end."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Generator, Sequence
 from contextlib import contextmanager
 from typing import TYPE_CHECKING, TypeVar

@@ -1,7 +1,5 @@
 """Shows a view that is redrawn until the user interrupts it, as `top` and `stats` do."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Callable, Generator
 from contextlib import contextmanager

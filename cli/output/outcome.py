@@ -1,7 +1,5 @@
 """Prints the closing lines of a successful deploy: its revision and the stack's addresses."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Sequence
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Formats the overview of the paths between nodes that `node ls` and `doctor` print."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from cli.output.wrap import paragraph

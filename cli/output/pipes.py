@@ -1,7 +1,5 @@
 """Writes to standard output or error without blocking the event loop while the reader pauses."""
 
-from __future__ import annotations
-
 import io
 import os
 import select

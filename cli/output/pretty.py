@@ -1,7 +1,5 @@
 """`inspect --pretty`: formats objects in Docker's human-friendly layout."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 
 from pyswarm.docker import human

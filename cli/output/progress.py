@@ -3,8 +3,6 @@
 Everything goes to standard error, so that standard output holds only the command's result (an id, JSON).
 """
 
-from __future__ import annotations
-
 import os
 import shutil
 import sys

@@ -1,7 +1,5 @@
 """Shows the progress of the commands that replace data."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import AsyncGenerator
 from contextlib import asynccontextmanager

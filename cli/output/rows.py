@@ -1,7 +1,5 @@
 """Converts services, tasks and nodes to table rows, for every command that lists them."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 
 from cli.output.table import Layout, label_method, row

@@ -3,8 +3,6 @@
 Only the function `width` queries the terminal.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import sys

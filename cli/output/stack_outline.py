@@ -1,7 +1,5 @@
 """Describes what a first deploy of a stack sets up: its start order, ports, domains, builds and files."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 
 from cli.output.wrap import paragraph

@@ -3,8 +3,6 @@
 Nodes report stats with their heartbeats. CPU usage is measured between the last two reports; for a container with only
 one report, it is the average since its start."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 
 from cli.output.table import Layout, row

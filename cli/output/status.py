@@ -1,7 +1,5 @@
 """Renders stack summaries as the screens of `pyswarm status` and as columns of lists."""
 
-from __future__ import annotations
-
 import shutil
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from itertools import zip_longest

@@ -1,7 +1,5 @@
 """Shows the current step of a long command, and the time that it has taken so far."""
 
-from __future__ import annotations
-
 import asyncio
 import shutil
 import sys

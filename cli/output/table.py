@@ -4,8 +4,6 @@ terminal's width.
 A row is a Struct of named fields. `--format` is `table`, `json`, `yaml`, `table TEMPLATE` or a template, which is
 evaluated per row as in Docker. Columns follow the rules of Go's text/tabwriter."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field, replace

@@ -2,8 +2,6 @@
 
 Bytes pass unchanged, as `logs`, `exec` and `cp` need. A display moves the cursor with `control`."""
 
-from __future__ import annotations
-
 import io
 import re
 import sys

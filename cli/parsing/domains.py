@@ -1,7 +1,5 @@
 """Parses the `--domain` flag of `service create` and `service update`."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from cli.parsing import values

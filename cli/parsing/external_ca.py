@@ -1,7 +1,5 @@
 """Parses the `--external-ca` flag."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """Click parameter types shared by several commands."""
 
-from __future__ import annotations
-
 import math
 import re
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """Parses the flags of `swarm update` that name CDNs and load balancers."""
 
-from __future__ import annotations
-
 import ipaddress
 from collections.abc import Iterator, Mapping, Sequence
 

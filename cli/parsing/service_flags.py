@@ -3,8 +3,6 @@
 `apply` serves both commands: creating a service is updating a blank spec. A flag that was not given is None (or an
 empty tuple) and changes nothing."""
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace

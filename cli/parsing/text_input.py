@@ -1,7 +1,5 @@
 """Reads the text that a command gets in a file or on standard input, whatever the locale."""
 
-from __future__ import annotations
-
 import sys
 from pathlib import Path
 

@@ -3,8 +3,6 @@
 The grammars are Docker's, so a flag that works there works here. Errors are raised as Invalid and quote the offending
 value."""
 
-from __future__ import annotations
-
 import csv
 from collections.abc import Mapping, Sequence
 from dataclasses import replace

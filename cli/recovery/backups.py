@@ -1,7 +1,5 @@
 """`pyswarm stack backups`."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Mapping
 from datetime import UTC, datetime

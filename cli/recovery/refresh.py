@@ -1,7 +1,5 @@
 """`pyswarm stack restore --from`: gives a stack a copy of another's data."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import TYPE_CHECKING
 

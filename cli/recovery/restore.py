@@ -1,7 +1,5 @@
 """`pyswarm stack restore`: returns a stack's code and data to an earlier time."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import click

@@ -1,7 +1,5 @@
 """`pyswarm database upgrade`: moves a database to a new major version, or returns to the data from before that."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 from functools import partial

@@ -1,7 +1,5 @@
 """The `pyswarm stack` commands that read Compose files: `stack deploy`, `stack plan` and `stack config`."""
 
-from __future__ import annotations
-
 import os
 import sys
 from collections.abc import Mapping, Sequence

@@ -1,7 +1,5 @@
 """Offers the files, profiles and env files of a stack's last deploy, if a deploy at a terminal would read others."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """`pyswarm stack env`: the variables that are stored with a stack."""
 
-from __future__ import annotations
-
 import os
 import sys
 from collections.abc import Mapping, Sequence

@@ -1,7 +1,5 @@
 """`pyswarm stack export`: prints or saves the files that a revision was deployed from."""
 
-from __future__ import annotations
-
 import os
 import shlex
 from pathlib import Path

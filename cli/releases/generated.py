@@ -1,7 +1,5 @@
 """Writes a Compose file for a revision that has no files, such as one that Docker's client deployed."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping, Sequence
 from dataclasses import replace

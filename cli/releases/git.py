@@ -1,8 +1,6 @@
 """Implements the commands that deploy stacks from git repositories: `pyswarm stack deploy --git` and
 `pyswarm stack git`."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Mapping, Sequence
 from contextlib import suppress

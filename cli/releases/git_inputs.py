@@ -1,7 +1,5 @@
 """Collects the inputs of a deploy from git: its `--env-file` options, and the settings that the stack already has."""
 
-from __future__ import annotations
-
 import os
 import posixpath
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """`pyswarm stack history`, `diff` and `rollback`."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Any

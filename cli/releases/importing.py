@@ -1,7 +1,5 @@
 """`pyswarm stack import`: prints a file that was written for another tool as an ordinary Compose file."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from functools import partial
 from pathlib import Path

@@ -1,7 +1,5 @@
 """`pyswarm stack key`: the public key to which a stack's SOPS files are encrypted."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import click

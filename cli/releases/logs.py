@@ -1,7 +1,5 @@
 """`pyswarm stack logs` and `pyswarm stack deploy-log`."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any
 
 import click

@@ -1,7 +1,5 @@
 """`pyswarm stack maintenance`."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import click

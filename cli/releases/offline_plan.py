@@ -1,7 +1,5 @@
 """`stack plan` on a machine that has no cluster configured."""
 
-from __future__ import annotations
-
 import asyncio
 from dataclasses import replace
 

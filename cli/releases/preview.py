@@ -1,7 +1,5 @@
 """`pyswarm preview`: lists and removes previews, and lets them use other objects. `deploy --preview` makes one."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Literal

@@ -1,7 +1,5 @@
 """Interprets the arguments with which `stack deploy` and `stack plan` select a project and name its stack."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """`pyswarm stack restart`: replaces the tasks of a stack's services without changing their settings."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any
 
 import click

@@ -1,7 +1,5 @@
 """`pyswarm stack run`: a one-off command with a service's settings, or a scheduled job's next run."""
 
-from __future__ import annotations
-
 import os
 import shlex
 from collections import Counter

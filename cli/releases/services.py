@@ -1,7 +1,5 @@
 """Finds a stack's services by the names that a user typed."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 

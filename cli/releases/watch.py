@@ -1,7 +1,5 @@
 """`pyswarm deploy --watch`: deploys the project whenever its files change, over one connection."""
 
-from __future__ import annotations
-
 import asyncio
 import sys
 import time

@@ -1,7 +1,5 @@
 """Decides which files belong to a project, and so start a round of `deploy --watch`."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from contextlib import suppress

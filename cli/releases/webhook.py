@@ -1,7 +1,5 @@
 """Chooses the address that a git server sends its webhooks to. Does no I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from pyswarm.api import Domain

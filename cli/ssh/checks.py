@@ -1,7 +1,5 @@
 """Decides whether a server can become a node, given the properties that were read from it over SSH. Does no I/O."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence

@@ -1,7 +1,5 @@
 """The firewall rules that nodes need between each other, as commands for ufw, firewalld and iptables. Does no I/O."""
 
-from __future__ import annotations
-
 import itertools
 import shlex
 from collections.abc import Iterator, Sequence

@@ -1,7 +1,5 @@
 """The command line options for servers that are set up over SSH."""
 
-from __future__ import annotations
-
 import functools
 import ipaddress
 import sys

@@ -5,8 +5,6 @@ as a wheel too, if it is compatible with the server. The server's pip downloads 
 versions as on this machine where those are available.
 """
 
-from __future__ import annotations
-
 import io
 import platform
 import re

@@ -3,8 +3,6 @@
 Every server is checked before any is changed. Each is then changed by one call of `provision` in `server.sh`, which
 skips what is already done and undoes its work if it fails."""
 
-from __future__ import annotations
-
 import re
 import tempfile
 import time

@@ -1,7 +1,5 @@
 """Runs the commands that act on a machine itself, such as `leave`, on the server that `-H ssh://...` names."""
 
-from __future__ import annotations
-
 import functools
 import sys
 from collections.abc import Callable

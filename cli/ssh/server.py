@@ -1,7 +1,5 @@
 """Runs `server.sh` as root on a server: directly, or through sudo."""
 
-from __future__ import annotations
-
 import contextlib
 import re
 import socket

@@ -1,7 +1,5 @@
 """Checks an import's result: how it differs from the original, and what remains to be done before a deploy."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Runs the conversions of an import on one file."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from functools import partial

@@ -1,7 +1,5 @@
 """Recognizes and converts Coolify's templates."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Generator, Iterable, Sequence
 from contextlib import contextmanager, suppress

@@ -2,8 +2,6 @@
 
 Each host name is one variable, DOMAIN_NAME, from which every deploy derives both the domain and the app's URLs."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace

@@ -1,7 +1,5 @@
 """Converts the mounts of a Coolify template: inline files become configs, and named volumes are declared."""
 
-from __future__ import annotations
-
 import posixpath
 import re
 from pathlib import PurePosixPath

@@ -1,7 +1,5 @@
 """The meaning of variables in Coolify's templates, and the rewriting of their uses."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterator, Mapping
 from typing import Any, NamedTuple

@@ -1,7 +1,5 @@
 """Removes the names that `compose config` has derived from the project's name."""
 
-from __future__ import annotations
-
 from compose.importing.document import Document, pairs
 
 

@@ -1,7 +1,5 @@
 """The file that is being imported, as plain data that the conversions edit, and their notes for the user."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass
 from typing import Any

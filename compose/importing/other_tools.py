@@ -1,7 +1,5 @@
 """Names the routes and generated values of the tools that the import recognizes but does not convert."""
 
-from __future__ import annotations
-
 import re
 import tomllib
 from collections.abc import Iterator

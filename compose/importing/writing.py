@@ -2,8 +2,6 @@
 
 It patches ruamel.yaml's nodes, which hold each scalar as it was written, so `0755` and `on` keep their meaning."""
 
-from __future__ import annotations
-
 import copy
 import io
 import re

@@ -1,7 +1,5 @@
 """Streams local files as a tar archive, with their owners and modes. Blocking."""
 
-from __future__ import annotations
-
 import io
 import os
 import tarfile

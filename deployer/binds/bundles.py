@@ -1,7 +1,5 @@
 """Packs a project's files into bundles (`pyswarm.rules.bundles`), and uploads the chunks that the cluster lacks."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import stat

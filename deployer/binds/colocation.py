@@ -1,7 +1,5 @@
 """Finds the nodes that suit a set of services which must run together. Does no I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping, Sequence
 
 from pyswarm.objects import Node, NodeState

@@ -1,7 +1,5 @@
 """Looks at what a project path holds where the project was loaded: on a disk, or among uploaded files. Blocking."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass, field

@@ -3,8 +3,6 @@
 Until the stack is submitted, such a volume has `UNFINISHED_LABEL` in place of its own labels. So if the client is
 killed, the next deploy does not find a converted path, and either copies again or refuses the volume."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 from collections.abc import AsyncGenerator, Mapping, Sequence

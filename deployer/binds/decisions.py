@@ -3,8 +3,6 @@
 In order: a path that already works on a node stays there, a path that nothing writes to is shipped as a bundle, and
 any other path is a volume."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from pathlib import PurePosixPath

@@ -1,7 +1,5 @@
 """Finds the bind mounts that refer to a project's own paths. Does no I/O."""
 
-from __future__ import annotations
-
 import posixpath
 from collections import defaultdict
 from collections.abc import Mapping, Sequence

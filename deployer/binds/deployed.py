@@ -1,7 +1,5 @@
 """What the cluster remembers about a stack's project paths, in its mounts and its volumes' labels. Does no I/O."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 import posixpath

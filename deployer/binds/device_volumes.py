@@ -1,7 +1,5 @@
 """Turns the named volumes that stand for a project path (`o: bind`, `device: ./data`) into binds. Does no I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 

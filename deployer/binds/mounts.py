@@ -1,7 +1,5 @@
 """Rewrites a stack's specs according to the decisions about its relative binds. Does no I/O."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace

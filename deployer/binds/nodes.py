@@ -1,7 +1,5 @@
 """Asks the nodes which bind sources they have, and places a stack's services accordingly."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass

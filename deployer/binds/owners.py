@@ -3,8 +3,6 @@
 Owners are part of a service's spec, not of its bundles. So a bundle's id does not depend on who has the files, and
 nodes that do not know about owners can still unpack it."""
 
-from __future__ import annotations
-
 import json
 import os
 import stat

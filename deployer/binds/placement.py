@@ -3,8 +3,6 @@
 The result is ordinary placement constraints, which managers of every version enforce. A label records them, so that
 later deploys repeat them even while the node is down."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace

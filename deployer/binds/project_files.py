@@ -1,7 +1,5 @@
 """The part of a deploy that handles relative binds: look, decide, pack, and later send."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Mapping, Sequence
 from contextlib import suppress

@@ -2,8 +2,6 @@
 
 A bind mount holds on to the original, and git and many editors replace a file instead of writing to it."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Sequence
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Words each decision about a relative bind as one line."""
 
-from __future__ import annotations
-
 from deployer.binds.colocation import is_spread
 from deployer.binds.decisions import Decision, Facts, InVolume, OnNode, Shipped
 from deployer.binds.declared import Bind

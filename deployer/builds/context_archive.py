@@ -1,7 +1,5 @@
 """Packs a build context into a tar archive, leaving out what `.dockerignore` excludes."""
 
-from __future__ import annotations
-
 import io
 import shutil
 import tarfile

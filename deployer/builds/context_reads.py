@@ -1,7 +1,5 @@
 """Finds the paths that a Dockerfile reads from its contexts. In doubt, a path counts as read. Does no I/O."""
 
-from __future__ import annotations
-
 import posixpath
 import re
 from collections.abc import Iterator, Mapping, Sequence

@@ -2,8 +2,6 @@
 
 This is the client's side of the protocol in `pyswarm.images.context_listing`."""
 
-from __future__ import annotations
-
 import asyncio
 import copy
 import hashlib

@@ -1,7 +1,5 @@
 """Builds a project's images, and pins its services to the results."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING

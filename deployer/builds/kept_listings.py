@@ -1,7 +1,5 @@
 """Keeps the listings of build contexts between the deploys of a client that is told which files change."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Collection, Sequence
 from dataclasses import dataclass, field

@@ -3,8 +3,6 @@
 Each node has its own build cache, and a step that runs again gives another digest. So a stack is built where its
 running images were built: anywhere else, an unchanged project would restart its services."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Sequence
 from typing import TYPE_CHECKING

@@ -1,7 +1,5 @@
 """Keeps the end of a build's output, for its error to quote."""
 
-from __future__ import annotations
-
 from collections import defaultdict, deque
 from collections.abc import Sequence
 

@@ -1,7 +1,5 @@
 """Runs a project's builds concurrently, except those that use each other's images."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Collection, Sequence
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Predicts the platforms of the images that a deploy will build, for the decisions that come before the builds."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import TYPE_CHECKING
 

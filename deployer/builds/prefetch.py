@@ -1,7 +1,5 @@
 """Has the nodes that will run an image fetch its finished layers, while its later steps are still being built."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Collection, Sequence
 from typing import TYPE_CHECKING

@@ -1,8 +1,6 @@
 """Sends a build to a node, with the directories, registry credentials and SSH agents that it needs from this
 machine."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import sys

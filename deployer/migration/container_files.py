@@ -3,8 +3,6 @@
 A bind mount keeps the file that its source was when the container started. Once that source is deleted or replaced, the
 file ends with the container, and Docker cannot restore it for `migrate --back`."""
 
-from __future__ import annotations
-
 import asyncio
 import posixpath
 import shlex

@@ -5,8 +5,6 @@ time: each starts them only when the other is known to have stopped them. Second
 incoming data is copied next to the existing volume and verified against its source, and only then are the two swapped.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress

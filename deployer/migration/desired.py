@@ -1,7 +1,5 @@
 """Converts a planned stack to pyswarm's specs, and finds the nodes on which its services can run."""
 
-from __future__ import annotations
-
 import base64
 from collections.abc import Sequence
 from dataclasses import replace

@@ -1,8 +1,6 @@
 """Stops the migrated stacks' services and containers in Docker without removing them, and starts them again. Each step
 is safe to repeat."""
 
-from __future__ import annotations
-
 import asyncio
 import copy
 import graphlib

@@ -1,7 +1,5 @@
 """Reads what Docker runs, on this machine and, through pyswarm's agents, on the others. Changes nothing."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections.abc import Mapping, Sequence

@@ -4,8 +4,6 @@ Each phase is recorded before its first step runs, and every step is safe to rep
 Docker or pyswarm has the up-to-date volume data.
 """
 
-from __future__ import annotations
-
 import fcntl
 from collections.abc import Generator, Mapping
 from contextlib import contextmanager

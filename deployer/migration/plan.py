@@ -3,8 +3,6 @@
 A plan is saved along with the migration's progress, so it must never contain the value of a secret.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass, field

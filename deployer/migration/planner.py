@@ -1,7 +1,5 @@
 """Plans the migration of everything that Docker runs: which stacks there are, and which must move together."""
 
-from __future__ import annotations
-
 import itertools
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import replace

@@ -1,8 +1,6 @@
 """Copies the node labels, secrets, configs, networks and images that stacks need from Docker to pyswarm, while Docker
 still runs the stacks."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from contextlib import aclosing
 from dataclasses import replace

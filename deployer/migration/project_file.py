@@ -1,8 +1,6 @@
 """Writes a Compose file from a project's containers, for a project whose own files are gone or have changed. Does no
 I/O."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping, Sequence
 

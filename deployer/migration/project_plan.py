@@ -4,8 +4,6 @@ The project's original Compose files are used if they still match its containers
 from the containers.
 """
 
-from __future__ import annotations
-
 import graphlib
 import os
 import posixpath

@@ -2,8 +2,6 @@
 
 Values that are Swarm's defaults are left out, so that the file reads like one that a person wrote."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping, Sequence
 from typing import Any

@@ -1,7 +1,5 @@
 """Plans the migration of one Swarm stack, and writes its Compose file. Does no I/O."""
 
-from __future__ import annotations
-
 import base64
 import copy
 import posixpath

@@ -1,7 +1,5 @@
 """Turns a project's specs into those of a preview, with hosts and image names of its own."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """A preview's inputs: its hosts, and the previews' variables and key instead of the stack's own."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Mapping
 from dataclasses import replace

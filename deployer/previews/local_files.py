@@ -1,7 +1,5 @@
 """Tells where a preview's files come from, and which of them its mounts and builds would get. Blocking."""
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Iterable, Iterator

@@ -3,8 +3,6 @@
 A value is local if it comes from the shell or from a local file, and no Compose file spells it out, except one that git
 ignores."""
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Iterator

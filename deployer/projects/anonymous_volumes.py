@@ -5,8 +5,6 @@ anonymous volume into a named volume, with a generated name per replica. The vol
 Docker marks anonymous volumes.
 """
 
-from __future__ import annotations
-
 import posixpath
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import replace

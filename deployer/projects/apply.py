@@ -1,7 +1,5 @@
 """Carries out a plan step by step, or in a dry run describes it."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass, field
 

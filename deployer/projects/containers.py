@@ -3,8 +3,6 @@
 A replica's container is its newest task; earlier tasks are its earlier runs. This module does no I/O.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from typing import Literal

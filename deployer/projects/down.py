@@ -1,7 +1,5 @@
 """Removes a project: the work of `down`."""
 
-from __future__ import annotations
-
 from deployer.projects.apply import apply
 from deployer.projects.hooks import raise_hook_failures
 from deployer.projects.observed import Resources

@@ -1,7 +1,5 @@
 """The errors that `pyswarm compose` words as Docker Compose does, because scripts look for them."""
 
-from __future__ import annotations
-
 from pyswarm.errors import NotFound, PyswarmError
 
 

@@ -1,7 +1,5 @@
 """What the work on a project tells its user. The command line decides how that looks."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from contextlib import AbstractAsyncContextManager
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Describes the failures of lifecycle hooks, which the nodes run and report in their tasks' status. Does no I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 
 from deployer.projects.containers import Container, container_of

@@ -1,7 +1,5 @@
 """Gets a project's images onto its node, by pulling or by building them."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace

@@ -1,7 +1,5 @@
 """A project at one moment: its file, and its objects in the cluster. Plans are made from nothing else."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, cast

@@ -1,7 +1,5 @@
 """The options with which a command works on a project."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass, fields, replace
 from typing import Any

@@ -1,7 +1,5 @@
 """Detects containers that the project's node cannot run, and removes their services."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncGenerator, Collection
 from contextlib import asynccontextmanager, suppress

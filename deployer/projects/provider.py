@@ -14,8 +14,6 @@ sets with `setenv` reaches dependent services prefixed with the provider service
 command `stop` is optional, and runs only if it is listed there.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import shutil

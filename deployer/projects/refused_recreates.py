@@ -2,8 +2,6 @@
 
 That happens where the managers replace the containers: in a service with a domain or `start-first`."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 from contextlib import suppress
 

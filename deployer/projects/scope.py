@@ -1,7 +1,5 @@
 """The project on which a command works: its connection, its options, and the latest snapshot."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field, replace

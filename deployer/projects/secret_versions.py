@@ -1,7 +1,5 @@
 """Points a service at the current content of its secrets and configs. Each edit is stored under a new name."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING

@@ -1,7 +1,5 @@
 """The images that a project's services use, and the rules for when `pyswarm compose` pulls them."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 

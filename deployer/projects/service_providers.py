@@ -1,7 +1,5 @@
 """Finds a project's provider services. `deployer.projects.provider` runs their programs. Does no I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 

@@ -5,8 +5,6 @@ project: all containers run on one node, ports are published only on that node, 
 restarted only if `restart` asks for it, and containers get Docker Compose's labels.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Literal

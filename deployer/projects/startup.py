@@ -2,8 +2,6 @@
 
 Each check returns whether the container is there yet, and raises NotStarted if it cannot get there."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 
 from deployer.projects.containers import Container, container_of, exit_code, service_containers, slots, stage

@@ -1,7 +1,5 @@
 """The steps of a plan. Each says what is to be done, and leaves no choice to `deployer.projects.apply`."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING

@@ -1,7 +1,5 @@
 """Sets how long a project's containers may take to stop, and waits until they have."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncGenerator, Collection, Sequence
 from contextlib import asynccontextmanager, suppress

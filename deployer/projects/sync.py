@@ -1,7 +1,5 @@
 """Copies files into a running container and runs commands there, for `watch`. The container needs tar and rm."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import io

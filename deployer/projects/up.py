@@ -1,7 +1,5 @@
 """Makes a project's services match its Compose file: the work of `up`, which other commands share."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import replace
 from functools import partial

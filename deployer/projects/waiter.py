@@ -1,7 +1,5 @@
 """Waits for the containers of a project's services to start, become healthy or complete."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Collection, Sequence
 from functools import partial

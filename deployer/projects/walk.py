@@ -1,7 +1,5 @@
 """The concurrent walk of a project's dependency graph, which all commands share."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable
 

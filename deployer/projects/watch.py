@@ -1,7 +1,5 @@
 """Syncs, rebuilds or restarts a project's services when files change (hot reload): the work of `watch`."""
 
-from __future__ import annotations
-
 import logging
 import os
 from collections.abc import Callable, Sequence

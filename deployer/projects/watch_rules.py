@@ -2,8 +2,6 @@
 
 Each service gets the strongest action that its rules request: rebuild, then restart, then sync."""
 
-from __future__ import annotations
-
 import os
 import posixpath
 from collections.abc import Callable, Iterable, Mapping, Sequence

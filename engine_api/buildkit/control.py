@@ -6,8 +6,6 @@ buildx runs a build with these calls:
 - `LLBBridge.Solve` builds the Dockerfile. In BuildKit's terms, buildx acts as the build's *frontend* here.
 - `LLBBridge.Return` reports the frontend's result, after which `Control.Solve` returns."""
 
-from __future__ import annotations
-
 import asyncio
 import platform
 from collections.abc import AsyncGenerator, Awaitable, Callable, Mapping

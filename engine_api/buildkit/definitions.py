@@ -3,8 +3,6 @@
 If one target of `buildx bake` is another's build context, as with Compose's `service:NAME`, buildx passes the first
 build's definition on to the second."""
 
-from __future__ import annotations
-
 import hashlib
 
 from engine_api.buildkit.pb import messages_pb2 as pb

@@ -1,7 +1,5 @@
 """Runs a build on this node with the files and credentials that a client's session provides."""
 
-from __future__ import annotations
-
 import asyncio
 import tarfile
 import tempfile

@@ -1,7 +1,5 @@
 """Reports a build's progress in BuildKit's format: one vertex per step, with its times and output."""
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Sequence
 

@@ -1,7 +1,5 @@
 """Converts a BuildKit client's build options to a node's build request. Does no I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 
 from engine_api.buildkit.definitions import image_location

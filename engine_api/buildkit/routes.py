@@ -1,7 +1,5 @@
 """POST /grpc and POST /session: connections from clients that build with BuildKit (`docker build` with buildx)."""
 
-from __future__ import annotations
-
 import asyncio
 import tempfile
 from collections.abc import AsyncGenerator

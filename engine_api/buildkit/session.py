@@ -5,8 +5,6 @@ Directories are transferred with the protocol of BuildKit's fsutil library. The 
 numbered in that order. For each file that this server requests, the client sends the data followed by an empty packet.
 Finally both sides signal that they are done."""
 
-from __future__ import annotations
-
 import asyncio
 import io
 import stat

@@ -1,7 +1,5 @@
 """Holds a build's status messages until its client's `Control.Status` call takes them."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncGenerator
 

@@ -3,8 +3,6 @@
 gRPC insists on opening its own sockets, so each hijacked connection is proxied, byte for byte, to a Unix socket in a
 private directory."""
 
-from __future__ import annotations
-
 import asyncio
 import socket
 import tempfile

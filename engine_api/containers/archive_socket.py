@@ -7,8 +7,6 @@ is encoded into messages three times on the way.
 For an upload with chunked encoding, which is what the Docker CLI sends, the data does not even pass through this
 process: the helper reads it directly from the client's connection."""
 
-from __future__ import annotations
-
 import asyncio
 import secrets
 import socket

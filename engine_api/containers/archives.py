@@ -1,7 +1,5 @@
 """`docker cp` and `docker export`: copy files out of and into containers, running or stopped."""
 
-from __future__ import annotations
-
 import base64
 import json
 from collections.abc import Generator

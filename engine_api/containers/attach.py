@@ -1,7 +1,5 @@
 """Attaches clients to the streams of a container's main process, over a raw connection or a WebSocket."""
 
-from __future__ import annotations
-
 import asyncio
 from collections import Counter
 from collections.abc import Coroutine

@@ -3,8 +3,6 @@
 Docker lets a client remove a network whose containers are all stopped, but a spec can refer only to networks that
 exist. Such containers therefore leave the network first, and rejoin it by name at their next start."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 from typing import cast

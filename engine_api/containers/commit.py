@@ -1,7 +1,5 @@
 """POST /commit (`docker commit`): creates an image from a container and its configuration."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Sequence
 

@@ -1,8 +1,6 @@
 """Handles POST /containers/create (`docker create`, `docker run`). The container is stored in the cluster state and
 belongs to this manager's node."""
 
-from __future__ import annotations
-
 import math
 import posixpath
 from collections.abc import Callable, Sequence

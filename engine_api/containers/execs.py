@@ -1,7 +1,5 @@
 """Exec in running containers: POST /containers/ID/exec creates an exec instance, and /exec/ID/start runs it."""
 
-from __future__ import annotations
-
 import asyncio
 from collections import OrderedDict
 from collections.abc import AsyncIterator, Sequence

@@ -5,8 +5,6 @@
 exposed, whether the restart policy was `always` or `unless-stopped`, and which syntax was used for a tmpfs mount. A
 value is kept only if it cannot be derived from the spec."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Collection, Mapping, Sequence
 from posixpath import normpath

@@ -4,8 +4,6 @@ docker-py's `run(remove=True)` requests the log, waits for the container to exit
 reads the log. That works with dockerd, which already has the log file open. pyswarm still has to fetch the last lines
 from the container's node, so the container must exist until it has done so."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Generator
 from contextlib import contextmanager

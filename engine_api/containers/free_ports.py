@@ -3,8 +3,6 @@ container runs.
 
 A stopped container holds no port, so the choice made at its creation is checked again at each start."""
 
-from __future__ import annotations
-
 import asyncio
 import socket
 from collections.abc import Mapping

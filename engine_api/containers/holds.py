@@ -1,7 +1,5 @@
 """Stops and starts a replica of a Compose-style stack or a project, which stays stopped in between."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from engine_api.containers.replicas import service_of_only_container, tasks_in_slot

@@ -4,8 +4,6 @@ A standalone container is such a service (`ServiceSpec.standalone`). It runs on 
 to, publishes its ports there, and restarts only as its restart policy specifies. Supported fields of the body are
 parsed strictly. Settings that a node cannot apply are reported by its agent when the container starts."""
 
-from __future__ import annotations
-
 import posixpath
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace

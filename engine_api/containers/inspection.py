@@ -1,7 +1,5 @@
 """`docker inspect` for a container, combining data from the managers, its node and this process."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 
 from aiohttp import web

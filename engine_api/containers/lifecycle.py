@@ -5,8 +5,6 @@ A container of a regular Swarm service can be stopped or restarted as in Docker,
 replace it. Any other change to such a container is refused, with an error that names the equivalent service command.
 A replica of a Compose-style stack can also be stopped and started (see `holds`)."""
 
-from __future__ import annotations
-
 from contextlib import nullcontext, suppress
 from dataclasses import replace
 from functools import partial

@@ -1,7 +1,5 @@
 """`docker ps`: lists containers, using memory that does not grow with the number of tasks."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Iterator, Mapping, Sequence
 from contextlib import closing, suppress
 from dataclasses import replace

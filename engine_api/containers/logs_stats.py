@@ -1,7 +1,5 @@
 """Finds containers and reports their image, logs, resource usage (`docker stats`) and processes (`docker top`)."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import re

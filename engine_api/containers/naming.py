@@ -1,7 +1,5 @@
 """Validates the names of standalone containers, with Docker's error messages."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import AsyncGenerator
 from contextlib import asynccontextmanager

@@ -1,7 +1,5 @@
 """POST /networks/ID/connect and disconnect, for running or stopped standalone containers."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import replace
 from ipaddress import ip_address, ip_network

@@ -1,8 +1,6 @@
 """Gives the containers of a Compose-style stack or a project the names that Docker Compose would give them, and finds
 a replica's current container."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from collections.abc import Set as AbstractSet
 

@@ -1,7 +1,5 @@
 """Reads containers' resource usage. `docker stats` sends a request for each container, and a node gets one for many."""
 
-from __future__ import annotations
-
 import asyncio
 from collections import defaultdict
 from collections.abc import Collection

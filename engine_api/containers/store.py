@@ -1,7 +1,5 @@
 """Gives access to the service record behind a standalone container, in order to change it."""
 
-from __future__ import annotations
-
 from engine_api.containers.view import Container
 from pyswarm.errors import Conflict
 from pyswarm.objects import Service

@@ -1,8 +1,6 @@
 """Docker's validation errors and warnings for container creation, in the wording that its clients match on. Does no
 I/O. Field types are checked not here but by the code that reads them."""
 
-from __future__ import annotations
-
 import posixpath
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence

@@ -4,8 +4,6 @@ A container is a task that has reached a node, and is named as in Swarm: `shop_w
 single-task service (`ServiceSpec.standalone`). It keeps its id and name across restarts, so these come from the
 service, while its state comes from the newest task."""
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace

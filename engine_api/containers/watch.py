@@ -1,7 +1,5 @@
 """Waits for changes in a container's state."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncGenerator, Callable
 from contextlib import aclosing, suppress

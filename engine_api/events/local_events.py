@@ -3,8 +3,6 @@
 Such actions do not show in the cluster's state, so their events cannot be derived from it and are recorded here.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections import deque

@@ -1,7 +1,5 @@
 """Caches the cluster's objects while their changes are converted to Docker events."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from engine_api.containers.view import Container

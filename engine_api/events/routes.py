@@ -1,7 +1,5 @@
 """GET /events: streams changes in the cluster as they happen."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import math

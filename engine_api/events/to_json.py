@@ -1,8 +1,6 @@
 """Converts cluster changes to Docker events: those of Swarm objects, and container events, which derive from task
 states. Does no I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace

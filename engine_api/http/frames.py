@@ -1,7 +1,5 @@
 """Multiplexes two streams on one connection: each chunk of output is preceded by an 8-byte header."""
 
-from __future__ import annotations
-
 import struct
 
 from engine_api.http import versions

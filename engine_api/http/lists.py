@@ -1,7 +1,5 @@
 """JSON list responses: entries are encoded once and cached, and long lists are sorted on disk and streamed in parts."""
 
-from __future__ import annotations
-
 import json
 import sqlite3
 from collections.abc import Callable, Iterable, Iterator

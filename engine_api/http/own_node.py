@@ -4,8 +4,6 @@ Normally, a manager's socket shows the containers of the whole cluster. But a lo
 as a global service, expects to see only local containers, as with dockerd. Otherwise every container would be reported
 once per node."""
 
-from __future__ import annotations
-
 import socket
 from contextlib import suppress
 

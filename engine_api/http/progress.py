@@ -1,7 +1,5 @@
 """Converts a node's progress output to the JSON lines that Docker's clients print."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Mapping

@@ -4,8 +4,6 @@ When a handler starts, the HTTP server has already read part of the body, and do
 encoding it stopped. The raw bytes of each upload are therefore recorded as they arrive. The other process gets the
 recorded bytes first, and reads the rest from the socket."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Generator
 from contextlib import contextmanager

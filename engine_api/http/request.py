@@ -1,7 +1,5 @@
 """A request from a Docker client, with strict parsing of its parameters, and helpers to build responses."""
 
-from __future__ import annotations
-
 import asyncio
 import base64
 import binascii

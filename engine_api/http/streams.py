@@ -4,8 +4,6 @@ A client that attaches sends `Upgrade: tcp`. After the response headers both sid
 half. Without a terminal, the two output streams are multiplexed in frames. Reference:
 https://docs.docker.com/reference/api/engine/version/v1.50/#tag/Container/operation/ContainerAttach"""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Collection
 from contextlib import suppress

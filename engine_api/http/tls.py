@@ -3,8 +3,6 @@
 Docker's clients send `close_notify` at the end of their input, and keep reading the output. asyncio's TLS transport
 closes both directions at that point. This one lets the protocol's `eof_received` decide, as a plain socket does."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import socket

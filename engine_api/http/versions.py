@@ -1,7 +1,5 @@
 """The supported Engine API versions. A client negotiates one with GET or HEAD /_ping."""
 
-from __future__ import annotations
-
 import re
 
 Version = tuple[int, int]

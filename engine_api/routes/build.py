@@ -1,7 +1,5 @@
 """POST /build: takes the context as a tar archive, and streams progress in the classic or BuildKit format."""
 
-from __future__ import annotations
-
 import asyncio
 import base64
 import json

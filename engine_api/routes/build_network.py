@@ -3,8 +3,6 @@
 An idle container is started on the network, and the build's steps share that container's network namespace.
 """
 
-from __future__ import annotations
-
 from collections.abc import AsyncGenerator, AsyncIterator
 from contextlib import asynccontextmanager, suppress
 from dataclasses import replace

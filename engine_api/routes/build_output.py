@@ -1,7 +1,5 @@
 """Reports a build's progress and error as Docker's classic builder does."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from engine_api.http.progress import Line

@@ -1,7 +1,5 @@
 """Disk usage (`docker system df`) of images, containers and volumes on this manager's node."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Mapping
 from typing import Any

@@ -1,7 +1,5 @@
 """Images on this manager's node: list, inspect, tag, remove, save and load."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping, Sequence
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Logs of services and tasks, with the framing and details that the Docker client parses."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Mapping, Sequence
 from contextlib import aclosing
 from urllib.parse import quote_plus

@@ -1,8 +1,6 @@
 """The Engine API's `/networks` endpoints. They cover the cluster's networks and the predefined networks `host` and
 `none`, which every node has."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from contextlib import suppress
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Node routes."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

@@ -1,8 +1,6 @@
 """The Engine API's routes for registry operations, such as pull, push and login. Progress is streamed in Docker's
 format."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import AsyncGenerator, Callable, Mapping
 from contextlib import aclosing

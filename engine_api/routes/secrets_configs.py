@@ -1,7 +1,5 @@
 """Routes for secrets and configs, which are small files stored in the cluster."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Generic, Literal, TypeVar

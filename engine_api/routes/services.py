@@ -1,7 +1,5 @@
 """Service routes."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 

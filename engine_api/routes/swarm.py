@@ -1,8 +1,6 @@
 """Handles the Engine API's `/swarm` routes, which read and change the cluster's settings, join tokens and unlock
 key."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """The routes that clients call first: /_ping, /version and /info."""
 
-from __future__ import annotations
-
 import platform
 from collections.abc import Mapping
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Task routes."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Iterable
 

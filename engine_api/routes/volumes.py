@@ -1,7 +1,5 @@
 """Volume routes, for the cluster's volume records and the volumes that nodes created for containers."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace

@@ -14,7 +14,6 @@ Reference: https://docs.docker.com/reference/api/engine/version/v1.50/"""
 # These imports are for type checkers; at run time `__getattr__` provides the same names.
 # ruff: noqa: F401
 # pyright: reportUnusedImport=false, reportUnsupportedDunderAll=false
-from __future__ import annotations
 
 import importlib
 from typing import TYPE_CHECKING

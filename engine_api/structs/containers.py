@@ -1,7 +1,5 @@
 """JSON for a container's spec, mounts, health check and privileges."""
 
-from __future__ import annotations
-
 import base64
 import re
 from dataclasses import replace

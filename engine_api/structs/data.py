@@ -1,7 +1,5 @@
 """JSON for volumes, secrets and configs."""
 
-from __future__ import annotations
-
 import base64
 from collections.abc import Mapping, Sequence
 

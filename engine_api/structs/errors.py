@@ -1,7 +1,5 @@
 """Maps errors to the Engine API's HTTP status codes and messages."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping, Sequence
 

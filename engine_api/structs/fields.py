@@ -5,8 +5,6 @@ omits. One table of (dataclass attribute, JSON name) pairs serves both direction
 JSON fields, and `read` converts JSON fields to the dataclass's keyword arguments. `read_extras` parses pyswarm's
 extension fields, which a client may not know."""
 
-from __future__ import annotations
-
 import base64
 import binascii
 import dataclasses

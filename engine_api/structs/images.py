@@ -1,7 +1,5 @@
 """Docker's image filters and `inspect` fields, applied to the images that nodes report. Does no I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from fnmatch import fnmatchcase
 from typing import Any

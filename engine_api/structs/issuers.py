@@ -1,7 +1,5 @@
 """The certificate issuer as Docker's clients read it, in the `TLSInfo` of nodes and of the cluster."""
 
-from __future__ import annotations
-
 import base64
 from collections.abc import Mapping
 from functools import lru_cache

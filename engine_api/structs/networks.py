@@ -1,7 +1,5 @@
 """JSON for networks and the services attached to them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
 

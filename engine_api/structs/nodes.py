@@ -1,7 +1,5 @@
 """JSON for tasks and nodes."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Parses the platforms that clients specify: `linux/arm/v7`, `arm64`, or the equivalent JSON object. Does no I/O."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """JSON for services: their specs, task counts and state."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """JSON for the cluster: its settings, its CA and `docker info`."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from typing import Any

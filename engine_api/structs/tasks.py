@@ -1,7 +1,5 @@
 """JSON for a task's spec: resources, restart policy, placement and networks."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 from typing import Any

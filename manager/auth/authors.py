@@ -6,8 +6,6 @@ An input without a recorded author may be the work of any of the stack's operato
 
 Rollbacks and image updates read no inputs: they reuse specs that passed this check when they were deployed."""
 
-from __future__ import annotations
-
 import posixpath
 import re
 from collections.abc import Collection, Iterable, Sequence

@@ -4,8 +4,6 @@ these builds to a sandbox (`node_agent.sandbox`). Does no I/O.
 The sandbox confines everything that a build reads and runs. What mainly remains to be checked here is the name of the
 resulting image: images are shared by all stacks, so a build could replace another stack's image."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Recognizes the images that a stack has built, whatever reference leads to them. Does no I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping
 
 from manager.core.state import View

@@ -1,7 +1,5 @@
 """Checks the labels and names that an operator sets against `pyswarm.rules.users.label_registry`. Does no I/O."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from functools import cached_property

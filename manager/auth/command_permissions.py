@@ -3,8 +3,6 @@
 A command without a rule is for administrators only. That includes every command that creates images, because a tag can
 replace the image that another user's service starts next. Builds are the only exception: see the `builds` module."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Mapping
 from dataclasses import replace

@@ -3,8 +3,6 @@
 `benchmarks/largest_requests.py` measures stacks at these limits. A number that is already over its limit may
 stay or shrink."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Iterable, Sequence, Sized
 from functools import partial

@@ -1,7 +1,5 @@
 """Keeps a stack's committed images from other stacks' users, and its builds from their commits. Does no I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 
 from manager.auth.built_images import identify_builds, select_builds

@@ -3,8 +3,6 @@
 These results are JSON in Docker's form. A command that is not listed here gives no result to a viewer.
 See `manager.auth.withholding`."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace

@@ -1,7 +1,5 @@
 """Applies a caller's permissions to the reads and writes of a request."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection
 from dataclasses import dataclass
 from functools import partial

@@ -2,8 +2,6 @@
 
 A preview has the rights of an operator of its own stack (`Access.authorize`), less what this module refuses."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import fields
 from typing import Any

@@ -5,8 +5,6 @@ Such access gives control of the node, and on a manager it gives control of the 
 may grant it. Each container field is either in `HARMLESS` or has a rule in `_FIELD_RULES`; any other field counts as
 privileged as soon as it is set."""
 
-from __future__ import annotations
-
 import dataclasses
 import re
 from collections.abc import Callable, Iterable, Mapping

@@ -3,8 +3,6 @@
 One measure covers labels, variables, and the numbers of objects and replicas: the encoded size of a stack's objects and
 of the tasks that its services may have. Objects outside stacks count as one stack."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable
 

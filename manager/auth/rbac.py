@@ -9,8 +9,6 @@ other managers. A registered user is checked in three ways, always on the leader
   of each object's stack, both before and after the change, and a service may use only objects that its stack owns or
   that are shared with it (see also `manager.auth.privileges` and `manager.auth.claims`)."""
 
-from __future__ import annotations
-
 import hashlib
 import hmac
 from collections.abc import Iterable, Sequence

@@ -2,8 +2,6 @@
 
 A message is stored once, with its references, and no text is searched. See `pyswarm.status.phrases`. Does no I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, replace
 from functools import cache

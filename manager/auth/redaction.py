@@ -1,7 +1,5 @@
 """Prepares objects for clients, mainly by removing confidential fields."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import replace
 

@@ -3,8 +3,6 @@
 Such a host is reserved for administrators: a service that answers for the OpenID Connect provider, for example, gets
 the client secret and decides who is an administrator."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Mapping
 

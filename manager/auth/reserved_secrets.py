@@ -4,8 +4,6 @@ Such a secret is reserved for administrators: that of the state backups, for exa
 setting reserves its secret by being called `secret`, `secrets`, `*_secret` or `*_secrets`, at any depth of
 `ClusterSpec`. Credentials outlive their setting, so the reservation is recorded in the secret, and never ends."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import suppress

@@ -3,8 +3,6 @@
 `Access.sees` selects whole objects. But all users see the nodes and the cluster, and several stacks see a lent volume.
 What a node reports is rebuilt from lists of fields, so a new field is hidden until it is listed here. Does no I/O."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace

@@ -4,8 +4,6 @@ Every response and stream item of the Control service passes `Withholding.reply`
 types, so a new method or field needs no code here. `pyswarm.rules.secrets.values` says what stays of a spec. In all
 remaining text, the stack's known secrets are masked. Logs are masked where their lines are still whole."""
 
-from __future__ import annotations
-
 import hmac
 import json
 import secrets

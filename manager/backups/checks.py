@@ -1,7 +1,5 @@
 """Checks a backup destination from the leader and from every node, and creates its data repository."""
 
-from __future__ import annotations
-
 import asyncio
 import shutil
 from collections import defaultdict

@@ -2,8 +2,6 @@
 
 The leader reads them itself, one at a time, and records the outcomes in the cluster's record."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Awaitable, Callable

@@ -2,8 +2,6 @@
 
 A snapshot holds one backup file, the chunks and the store's key. The repository's password protects them."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os

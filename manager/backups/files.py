@@ -3,8 +3,6 @@
 A file is `AUTOMATIC` followed by an ordinary backup without keys, encrypted with the store's key. Autolock therefore
 protects old files too. The bundles' chunks, which are large and already encrypted, are kept once for all files."""
 
-from __future__ import annotations
-
 import hashlib
 import re
 import shutil

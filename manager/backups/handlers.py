@@ -1,7 +1,5 @@
 """The Control methods that set the cluster's backup destination, and request backups of the state and images."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterator
 from dataclasses import dataclass, field, replace

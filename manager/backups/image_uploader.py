@@ -3,8 +3,6 @@
 The data repository itself says what is backed up, so a new or emptied one is filled again. `Cluster.image_backups` is
 the report for users."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Callable, Mapping, Sequence

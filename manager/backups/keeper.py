@@ -1,7 +1,5 @@
 """Backs up the cluster's state after changes. It runs on every manager; the leader also sends the backups away."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import logging

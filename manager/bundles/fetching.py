@@ -1,7 +1,5 @@
 """Serves bundles to the agents whose tasks mount them."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from manager.bundles.references import bundles_of_node

@@ -1,7 +1,5 @@
 """Decides which bundles are in use, and which ones a service may mount. Does no I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
 

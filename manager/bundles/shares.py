@@ -2,8 +2,6 @@
 
 An operator's uploads count together across stacks, so further stack names bring no further room."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Sequence
 

@@ -1,7 +1,5 @@
 """Writes uploaded bundles to the store, and deletes those that are no longer used."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Callable, Mapping, Sequence

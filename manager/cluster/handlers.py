@@ -1,7 +1,5 @@
 """The Control methods for the cluster itself: its summary, join tokens, client certificates, root CA and unlock key."""
 
-from __future__ import annotations
-
 import asyncio
 from dataclasses import dataclass, replace
 from functools import partial

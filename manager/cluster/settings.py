@@ -1,7 +1,5 @@
 """Stages a change of the cluster's settings. Does no I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import replace
 

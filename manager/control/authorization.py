@@ -2,8 +2,6 @@
 methods that their role allows, and their open streams are closed as soon as their role changes. Administrators are not
 checked. Only unary calls write, and their writes are attributed to the caller here, not in each handler."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections import Counter

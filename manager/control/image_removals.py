@@ -1,7 +1,5 @@
 """Passes a user's removal of images through the table of risks, although it changes no stored object."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncGenerator, AsyncIterator, Collection, Sequence
 from contextlib import aclosing, asynccontextmanager, nullcontext
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """The Control methods that list, get, create, update and remove single objects."""
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Callable
 from dataclasses import dataclass, replace

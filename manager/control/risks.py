@@ -1,7 +1,5 @@
 """The Control method that tells the risks and effects of writes without making them."""
 
-from __future__ import annotations
-
 import itertools
 from collections.abc import Sequence
 from contextlib import suppress

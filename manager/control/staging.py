@@ -1,7 +1,5 @@
 """Stages any write as its own method would, for a dry run."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 
 from manager.auth.permissions import Permissions

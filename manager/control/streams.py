@@ -1,7 +1,5 @@
 """The Control methods that the leader relays to agents: logs, exec and node commands."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import AsyncGenerator, AsyncIterator, Callable
 from contextlib import AbstractContextManager, aclosing, nullcontext

@@ -4,8 +4,6 @@ An agent may be behind NAT, so managers never connect to it. Instead, the agent 
 requests (`Demand` messages), and opens one `Dispatcher.Answer` stream for each request. This module connects the
 requester to that stream with a pair of bounded queues."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 from collections.abc import AsyncGenerator, AsyncIterator, Callable, Coroutine

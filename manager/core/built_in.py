@@ -1,7 +1,5 @@
 """The networks with which every cluster starts."""
 
-from __future__ import annotations
-
 from pyswarm.objects import Meta, Network, Object
 from pyswarm.plumbing.clock import IdSource
 from pyswarm.specs import INGRESS, Driver, NetworkSpec

@@ -1,7 +1,5 @@
 """Runs a short-lived subprocess on the leader, with limits on its run time and output size."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass

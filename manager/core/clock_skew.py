@@ -12,8 +12,6 @@ would make the job run twice once the clock is set.
 This reconciler runs when a leader starts, and when the controller sees the clock go back.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterable
 from dataclasses import replace
 

@@ -16,8 +16,6 @@ the commit times out, its outcome is unknown, so the state is reloaded from the 
 else. A round that is too large for one transaction is split into several, and the first holds all changes by mutations.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections import deque

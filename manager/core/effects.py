@@ -1,7 +1,5 @@
 """What the rows of the table of effects yield, and how they word it."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """Creates networks, volumes, secrets and configs, and holds the cipher for confidential data in the store."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Checks that the name of a new object is free. Does no I/O."""
 
-from __future__ import annotations
-
 from manager.core.state import View
 from pyswarm.errors import AlreadyExists, Conflict
 from pyswarm.identity.mentions import display_name, mention

@@ -1,7 +1,5 @@
 """The timing of heartbeats that the dispatcher and the reconcilers have to agree on."""
 
-from __future__ import annotations
-
 from pyswarm.specs import ClusterSpec
 
 NEW_LEADER_GRACE = 2.0

@@ -1,7 +1,5 @@
 """What the control API needs from the manager process: its addresses and its cryptographic operations."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass
 

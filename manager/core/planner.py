@@ -4,8 +4,6 @@ API requests first apply their changes to the in-memory cluster state. The recon
 set timers for when they need to run again.
 """
 
-from __future__ import annotations
-
 import heapq
 import logging
 import math

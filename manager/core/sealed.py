@@ -1,7 +1,5 @@
 """Handles what a stack's records hold in sealed form: its variables, and the content of its revisions."""
 
-from __future__ import annotations
-
 import zlib
 from collections.abc import Callable
 from dataclasses import replace

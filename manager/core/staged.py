@@ -1,7 +1,5 @@
 """What the rows of the table of risks look at."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from dataclasses import dataclass, field
 from typing import TypeVar, cast

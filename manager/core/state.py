@@ -6,8 +6,6 @@ A reconciler receives a `View` and a set of work keys, and returns a `Plan` of c
 what earlier reconcilers planned in the same iteration of the control loop. Each work key (`Key`) names an object to
 reconcile, either because a change affected it or because its timer is due."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field

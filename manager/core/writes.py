@@ -1,7 +1,5 @@
 """Ways to submit a request's change to the controller, and to answer it."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import replace
 from typing import TypeVar

@@ -1,7 +1,5 @@
 """Finds the restores and copies that give a database's server files that do not fit its version or its C library."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterator
 from dataclasses import replace

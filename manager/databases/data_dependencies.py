@@ -2,8 +2,6 @@
 
 The warnings contain no stored or secret value."""
 
-from __future__ import annotations
-
 import math
 import re
 from collections.abc import Iterator, Mapping, Sequence

@@ -3,8 +3,6 @@
 The refill's only volume is new, and the job keeps the old files in it. The job starts once the service has stopped,
 and is repeated until it succeeds. Only removing the job or its node gives it up."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from manager.core.planner import Transaction

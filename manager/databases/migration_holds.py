@@ -2,8 +2,6 @@
 
 The client that has replaced the data runs the command. If it is gone, or the command fails, the hold ends by itself."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Finds the changes after which a volume's data no longer fits its stack's passwords or migrations."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 
 from manager.core.factory import ObjectFactory

@@ -1,8 +1,6 @@
 """Finds the databases that `compose up` would leave behind. A project's other mounts change freely, as with Docker
 Compose."""
 
-from __future__ import annotations
-
 import posixpath
 from collections.abc import Iterator
 

@@ -1,7 +1,5 @@
 """Handles the requests that begin, renew, commit and abandon a refill. See `manager.databases.refills`."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace

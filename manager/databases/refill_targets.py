@@ -1,7 +1,5 @@
 """Decides on which node each volume of a refill gets its new data."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from manager import query

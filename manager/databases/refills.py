@@ -14,8 +14,6 @@ several nodes, go through these states together:
 The client holds a lease until it commits. So if it is killed or cut off, the refill is abandoned. So is one that loses
 a node or a volume."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import replace
 

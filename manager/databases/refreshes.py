@@ -1,7 +1,5 @@
 """The rules for a refill that gives a stack a copy of another's data: who may ask, its risk, its jobs and its steps."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 

@@ -2,8 +2,6 @@
 
 They bypass the trash: they are either unfinished, or hard links to the files of a live volume."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Finds the changes that run a database's server on files that do not fit its version or its C library."""
 
-from __future__ import annotations
-
 import posixpath
 from collections.abc import Iterator
 from dataclasses import replace

@@ -8,8 +8,6 @@ ports).
 computes each node's delta after a commit. Only the changed entries of a table are sent, so the cost depends on the
 changes in a network and not on its size."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, replace
 from typing import TypeVar

@@ -4,8 +4,6 @@ A registration with a new boot id comes from a reboot or from a clone. It waits 
 sends more heartbeats or has fallen silent. A refused machine says so in its later registrations, so it also stays
 refused while the original reboots or the leader changes."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Callable

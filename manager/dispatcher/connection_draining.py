@@ -8,8 +8,6 @@ change. After the last acknowledgement, the agent is told that it can stop the c
 Does no I/O. The pending acknowledgements are lost in a leader change, which is harmless, because the agent waits only
 for a limited time."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 

@@ -4,8 +4,6 @@ The socket gives full control of the cluster, and the worker's root user can use
 worker's connections are therefore accepted only while the node has the label `pyswarm.docker-socket=true` and runs a
 task that mounts the socket."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 from collections.abc import AsyncGenerator, AsyncIterator, Sequence

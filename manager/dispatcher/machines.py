@@ -5,8 +5,6 @@ serving requests, so other nodes keep their open connections to those containers
 (`NodeStatus.answers`). Once the machine stops answering, the other nodes are told that its tasks are lost
 (`Member.lost`), and they reset those connections."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Collection, Sequence
 from contextlib import suppress

@@ -3,8 +3,6 @@
 A change always travels with a node's next update, so that no network table names a peer that the node does not know.
 In a large cluster the other nodes get it a little later, so that a wave of joins costs few messages."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from dataclasses import replace

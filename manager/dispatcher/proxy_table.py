@@ -1,8 +1,6 @@
 """Computes the table that configures each node's reverse proxy (routes, backend tasks and certificates), and
 incremental updates to it. Does no I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import replace
 from typing import TypeVar

@@ -1,7 +1,5 @@
 """Updates the stored node and task records when an agent registers, reports a status or misses its heartbeats."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Validates what a node reports about itself and its tasks. Does no I/O."""
 
-from __future__ import annotations
-
 import ipaddress
 import math
 import re

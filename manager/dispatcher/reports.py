@@ -1,7 +1,5 @@
 """The agents' reports that the leader keeps only in memory."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 
 from pyswarm.objects import ContainerStats, ProxyReport

@@ -5,8 +5,6 @@ Heartbeats are kept in memory; only a change of a node's state is stored. A node
 without a heartbeat. Time during which this process was stalled (by SIGSTOP or an overloaded machine) is not counted. A
 node also gets more time while its machine still answers TCP probes, because its agent may just be busy."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import logging

@@ -4,8 +4,6 @@ attached tasks with their addresses and DNS names), and the *ingress table* (the
 Each table is built once, and the updates for all nodes refer to that same object, so it needs to be serialized only
 once."""
 
-from __future__ import annotations
-
 from bisect import bisect_left, insort
 from collections.abc import Iterable, Mapping
 

@@ -1,7 +1,5 @@
 """Collects what a node's tasks depend on: secrets, configs, volumes and networks."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import dataclass, field
 from typing import TypeVar

@@ -1,7 +1,5 @@
 """Checks a service's domains against those of the other services."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 
 from manager.core.planner import Transaction

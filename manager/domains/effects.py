@@ -1,7 +1,5 @@
 """Describes what a change does to domains and their certificates."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from manager.core.effects import Draft, quote_name

@@ -3,8 +3,6 @@
 A host and path is in the spec of one service. When a request moves it, the service that has been serving it keeps it in
 `outgoing_routes`, until `manager.domains.handover_reconciler` ends the move."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Ends the moves of domains that `manager.domains.handover` starts. Does no I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import replace
 from urllib.parse import urlsplit

@@ -1,7 +1,5 @@
 """Finds what a transaction opens to strangers, whoever wrote it. See `pyswarm.rules.domains.exposure`."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Finds the changes that lock visitors out. `openings` finds those that let strangers in."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from manager.core.staged import Staged

@@ -1,7 +1,5 @@
 """Validates the web UI's certificate and encrypts its key."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Checks a change of the web UI's domain, and creates the credentials for the proxies' connections to the managers."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import replace
 

@@ -2,8 +2,6 @@
 
 See `pyswarm.rules.domains.sign_in`."""
 
-from __future__ import annotations
-
 import re
 import string
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """Keeps the history's records in the store, compressed and encrypted. Only their index stays in memory."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import zlib

@@ -2,8 +2,6 @@
 
 An event names the command's target, but no command line, variable or path, because those can hold secrets."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from contextlib import suppress
 from typing import cast

@@ -2,8 +2,6 @@
 
 Each event names the user who made the change. Recent events come from memory, and older ones from the history."""
 
-from __future__ import annotations
-
 import asyncio
 import math
 from collections import deque

@@ -1,7 +1,5 @@
 """Stores events in batches, with one record per owner, and reads them back in their original order."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections import Counter

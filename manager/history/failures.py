@@ -1,7 +1,5 @@
 """Stores each failed task with the end of its log, before the task history's limit deletes both."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections import Counter, deque

@@ -1,7 +1,5 @@
 """Runs the history's recorders, and answers the Control service's questions about the past."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Awaitable, Callable

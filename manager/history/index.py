@@ -1,7 +1,5 @@
 """Lists the history's records, and decides which to drop. Does no I/O."""
 
-from __future__ import annotations
-
 import heapq
 from bisect import insort
 from collections import Counter

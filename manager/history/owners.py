@@ -1,7 +1,5 @@
 """Decides whose share of the history an object uses."""
 
-from __future__ import annotations
-
 from pyswarm.identity.stack_names import read_stack_label, stack_of
 from pyswarm.identity.workloads import ONE_OFF, RUN, workload_of
 from pyswarm.objects import Node, Object, Service, Task, Volume, kind_of

@@ -1,7 +1,5 @@
 """Stores the logs of failed releases when they leave their stack's history."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from manager.core.state import Changed

@@ -2,8 +2,6 @@
 
 A period is longer in a larger cluster, so that 30 days always fit the budget."""
 
-from __future__ import annotations
-
 import asyncio
 import hashlib
 import math

@@ -1,7 +1,5 @@
 """The Control methods that return current resource usage."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Mapping, Sequence
 from dataclasses import dataclass, replace

@@ -3,8 +3,6 @@
 A service's or node's usage is the sum over its tasks. A machine's usage is that of the whole host, as its agent reports
 it. Only the leader keeps this data, in memory, and `manager.history.usage` stores a coarser form."""
 
-from __future__ import annotations
-
 from array import array
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass, replace

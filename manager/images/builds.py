@@ -3,8 +3,6 @@
 The leader relays every build's output from its node to its client, and remembers the current step in memory. A change
 of leader aborts the running builds, so nothing is stored."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Generator
 from contextlib import contextmanager
 from dataclasses import dataclass, field, replace

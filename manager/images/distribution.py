@@ -8,8 +8,6 @@ Large images go directly from node to node. All other transfers go through the m
 they arrive and buffers only a few.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 from collections import Counter

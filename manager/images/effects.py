@@ -1,7 +1,5 @@
 """Describes what a command that removes images does to a node. The store has no record of those."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from manager.core.state import View

@@ -1,7 +1,5 @@
 """Asks the nodes which images they have."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass

@@ -2,8 +2,6 @@
 
 Nothing is stored: after each relevant change, the nodes are asked which images they have."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections import Counter, defaultdict

@@ -1,8 +1,6 @@
 """Looks up the images of services. It finds their registry credentials, pins their tags to digests, and checks that the
 images exist."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Iterable, Mapping, Sequence

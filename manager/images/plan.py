@@ -1,7 +1,5 @@
 """Decides which images the cluster needs, and which nodes get copies. Does no I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Mapping
 
 from manager.core.state import Changed, View

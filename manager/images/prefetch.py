@@ -3,8 +3,6 @@
 A rolling update prepares one task at a time, so without this each node would fetch and mount the image only when the
 previous node is done. A failed prefetch is harmless: the new task tries again, and reports the error."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Sequence

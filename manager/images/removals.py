@@ -1,7 +1,5 @@
 """Finds the services' images of which a user's `RemoveImages` would take the only copy."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping, Sequence
 
 from manager.core.state import View

@@ -1,7 +1,5 @@
 """Finds the services that could no longer start after an image's removal."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from manager.core.staged import Staged

@@ -8,8 +8,6 @@ is cross-signed by it. New certificates are signed by the new root and include t
 nodes with either root trust them. `manager.keys.ca_rotation` makes the nodes renew their certificates, and
 finally drops the old root."""
 
-from __future__ import annotations
-
 import asyncio
 import hashlib
 from collections.abc import Callable, Sequence

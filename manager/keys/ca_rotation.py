@@ -9,8 +9,6 @@ this state is stored, so a new leader continues the rotation.
 A node that is down blocks the rotation until it returns or is removed, because it could not reconnect once the old root
 is dropped."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable
 from dataclasses import replace
 

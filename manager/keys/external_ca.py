@@ -5,8 +5,6 @@ the cluster. The returned certificate is verified: it must have the CSR's public
 signed by the trusted root. The connection uses TLS with this manager's certificate, and the CA must present a
 certificate signed by the same root."""
 
-from __future__ import annotations
-
 import json
 import ssl
 from collections.abc import Callable, Sequence

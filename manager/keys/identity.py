@@ -1,7 +1,5 @@
 """A manager's TLS certificates, and the root CAs that it and its etcd trust."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Awaitable, Callable

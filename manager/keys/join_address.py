@@ -1,7 +1,5 @@
 """Chooses the address that a joining node advertises."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from ipaddress import ip_address
 

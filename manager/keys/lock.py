@@ -10,8 +10,6 @@ with the new key.
     state/manager/keys.locked    with it: both keys, AES-256-GCM under the unlock key
     state/certs/node.key         a file; with autolock a link to run/node.key"""
 
-from __future__ import annotations
-
 import base64
 import binascii
 import contextlib

@@ -3,8 +3,6 @@
 It uses AES-256-GCM with a key that each manager keeps in its state directory (mode 0600). The first byte of sealed data
 is the format and the next four identify the key, so a wrong key can be distinguished from corruption."""
 
-from __future__ import annotations
-
 import hashlib
 import os
 import secrets

@@ -4,8 +4,6 @@ A root CA that looks valid can still fail verification because of its key usage,
 cluster switched to such a root, no client could connect any more, not even to switch to another one. Each root is
 therefore tested before it is used."""
 
-from __future__ import annotations
-
 import ssl
 import tempfile
 from pathlib import Path

@@ -2,8 +2,6 @@
 
 Also tracks the node certificates that were issued and revoked. Does no I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from typing import Any

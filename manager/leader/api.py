@@ -3,8 +3,6 @@
 To add a method, declare it in `pyswarm.api.methods` and bind it here; the leader does not start while one is unbound.
 Every method also needs a row in `tests/unit/access/table.py`."""
 
-from __future__ import annotations
-
 from manager.backups.handlers import BackupService
 from manager.cluster.handlers import ClusterService
 from manager.control.image_removals import ImageRemovals

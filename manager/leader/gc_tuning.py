@@ -5,8 +5,6 @@ all, blocking the manager for about a second at 30,000 tasks. Automatic full col
 Instead, after a number of changes, one collection is run, and the objects that survive it are excluded from later
 collections (`gc.freeze`). Some of those become garbage later, which `keep_collecting` frees."""
 
-from __future__ import annotations
-
 import asyncio
 import gc
 from collections.abc import Sequence

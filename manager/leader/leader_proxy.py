@@ -4,8 +4,6 @@ On the leader, a call goes to the local handler, and streams end when leadership
 call is forwarded to the leader, so that any manager can answer any command. A node's agent, which is identified by its
 certificate, is told to connect to the leader instead. During an election, calls wait a few seconds for the result."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 from collections.abc import AsyncGenerator, AsyncIterator, Callable

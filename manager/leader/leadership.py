@@ -3,8 +3,6 @@
 They are created after winning the election and all cancelled when leadership is lost. Nothing needs to survive, because
 all their state is in the store."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Callable, Coroutine, Mapping, Sequence

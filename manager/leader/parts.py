@@ -1,7 +1,5 @@
 """Builds the objects that the leader's workers and its API share."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Lists the subjects' reconcilers in the order in which they run. The allocator and the scheduler run after them."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from manager.core.clock_skew import ClockSkewReconciler

@@ -3,8 +3,6 @@
 To add a worker, add it to `workers`. If the API needs it too, build it in `manager.leader.parts`. A worker that
 contacts outside services by itself must respect `pyswarm.rules.backups.rehearsal`."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Coroutine, Mapping
 from functools import partial
 

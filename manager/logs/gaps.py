@@ -1,7 +1,5 @@
 """Says which part of a log is missing from an answer, and from when the answer is complete. Does no I/O."""
 
-from __future__ import annotations
-
 import math
 from datetime import UTC, datetime
 

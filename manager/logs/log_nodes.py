@@ -1,8 +1,6 @@
 """Records where the logs of a service's deleted tasks are, so that a query asks only those nodes, and knows what an
 unreachable or removed one withholds."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Masks known values in one task's log, whose lines may arrive in pieces. Does no I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 

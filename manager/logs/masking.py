@@ -1,7 +1,5 @@
 """Masks known values in the logs that nodes send, for viewers and for output that pyswarm forwards."""
 
-from __future__ import annotations
-
 import json
 from collections import defaultdict
 from collections.abc import AsyncIterator, Callable

@@ -1,7 +1,5 @@
 """Reads one node's part of a logs request from its agent."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from dataclasses import replace
 

@@ -3,8 +3,6 @@
 The past is merged by time, and ends with warnings about what is missing from it. When following, new lines then come as
 they arrive, also from tasks and services that start later, and from nodes that connect later."""
 
-from __future__ import annotations
-
 import asyncio
 import math
 from collections.abc import AsyncGenerator, Callable, Collection, Iterable, Sequence

@@ -1,7 +1,5 @@
 """Remembers a stack's removed services for as long as nodes keep logs, so that theirs can still be read."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable
 from dataclasses import replace
 

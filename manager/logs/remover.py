@@ -1,7 +1,5 @@
 """Deletes the kept logs of removed services from the nodes, unless they have stayed with their stack."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """Finds the tasks and the nodes that a logs request selects. Does no I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Sequence
 from dataclasses import dataclass
 

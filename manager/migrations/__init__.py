@@ -10,8 +10,6 @@ To add a migration, append a pure function to that list. It returns the records 
 - leaves each record readable for the previous release, whose managers and agents may still be in the cluster;
 - leaves the specs of services and tasks as they are, or changes them all alike: a difference replaces tasks."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Callable, Iterable, Sequence

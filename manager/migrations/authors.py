@@ -1,7 +1,5 @@
 """Migrations of the records that name a user as their author."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Migrations of stored text to UTF-8. Up to 0.9.0, its readers also took UTF-16, and passed over invalid bytes."""
 
-from __future__ import annotations
-
 import codecs
 from collections.abc import Iterator
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Migrations of the problems that have been reported to notification channels."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 

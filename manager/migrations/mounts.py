@@ -1,7 +1,5 @@
 """Migrations of the records in `manager.mounts`: volumes' backups, owners and stacks, and what mounts hold."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """What a migration is given."""
 
-from __future__ import annotations
-
 import zlib
 from collections.abc import Callable
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Brings stored status texts and reasons into today's form."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Migrations of the stacks' histories."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Migrations of secrets."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from manager.auth import reserved_secrets

@@ -2,8 +2,6 @@
 
 The patterns match the texts of those releases, so they must not change when those in `pyswarm.status.wording` do."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Sequence
 

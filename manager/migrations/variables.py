@@ -1,7 +1,5 @@
 """Migrations of the stacks' stored variables."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import suppress
 from dataclasses import replace

@@ -2,8 +2,6 @@
 
 Sealed parts are copied as they are, so that a reconciler can do it without the cluster's key."""
 
-from __future__ import annotations
-
 import hashlib
 import math
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """Makes moments of the backups that have no record, such as those of earlier releases. Does no I/O."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Collection, Mapping, Sequence
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Records a stack's moments, and marks those that a removed stack has left. Does no I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
 

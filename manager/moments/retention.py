@@ -1,7 +1,5 @@
 """Decides how long moments and definitions stay, and deletes the rest. Does no I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 
 from manager.core.planner import Transaction

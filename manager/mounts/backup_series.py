@@ -1,7 +1,5 @@
 """Decides which backup series a restored volume or cluster writes, and when a backup may create its repository."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from dataclasses import replace
 

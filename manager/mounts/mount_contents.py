@@ -1,8 +1,6 @@
 """Records what mounts hold on their service and volume, so that it outlasts the tasks, and reads it back. Does no
 I/O."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from manager.core.planner import Transaction

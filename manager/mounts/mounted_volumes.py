@@ -1,7 +1,5 @@
 """Decides the spec and the stack of a volume that a service mounts, but that no user has created. Does no I/O."""
 
-from __future__ import annotations
-
 from manager.core.planner import Transaction
 from manager.core.state import View
 from pyswarm.docker.labels import ANONYMOUS

@@ -1,7 +1,5 @@
 """Relates a one-off command to the service whose settings it has: its anonymous volumes, and its nodes."""
 
-from __future__ import annotations
-
 from manager.core.state import View
 from manager.mounts import replica_volumes, shared_volumes
 from pyswarm.identity.one_off import ONE_OFF_LABEL

@@ -1,7 +1,5 @@
 """Records on each node the removed volumes whose data it may still have. `manager.volumes.remover` works them off."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from manager.core.planner import Transaction

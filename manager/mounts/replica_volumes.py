@@ -1,8 +1,6 @@
 """Records the anonymous volumes and shipped files that replicas have written to, and finds those volumes again for the
 replicas' next tasks. See `pyswarm.objects.anonymous_volumes` and `pyswarm.rules.volumes.changed_files`."""
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Collection, Iterator
 from dataclasses import replace

@@ -3,8 +3,6 @@
 They stay the volumes of the other service's first replica. Both services must be in one stack and name each other, so
 that a change to only one of them can neither open a volume nor put one into a container."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from manager.core.state import View

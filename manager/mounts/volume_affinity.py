@@ -16,8 +16,6 @@ instead. From then on, tasks that mount the volume are placed on the home node, 
 global services: each mounts the volume of that name on its own node. On the home node, that is the volume that the
 other services use."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
 

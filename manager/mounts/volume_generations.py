@@ -2,8 +2,6 @@
 
 So `Volume.copies` never lists a replica of replaced data, and no failover, metric or view can count one."""
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Iterable
 from dataclasses import replace

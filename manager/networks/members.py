@@ -4,8 +4,6 @@ A service's task starts to get traffic when it reaches the state RUNNING, which 
 ready. It stops getting traffic when it is told to stop or its node is down. It is removed from DNS and from
 every VIP before it gets its stop signal. A starting task may be a fallback for a service without a healthy task."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """Updates and removes nodes while protecting the managers' quorum."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Asks the nodes about their disks, for a plan, and for the risks of a drain or of a node's removal."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 from collections.abc import Mapping, Sequence

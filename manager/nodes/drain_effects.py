@@ -1,7 +1,5 @@
 """Describes what a drain does to a node's tasks and data."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from manager.core.effects import Draft, count, list_names, quote_name

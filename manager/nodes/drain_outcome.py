@@ -3,8 +3,6 @@
 This reconciler only observes; `drain` and `volumes.moves` move the replicas. A replica leaves the record once its
 replacement has taken over. The others are assessed for as long as the node is drained, so a repair clears a failure."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Finds what a node's drain costs. Only administrators change nodes, so nothing is hidden here."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Collection, Iterator
 from dataclasses import replace

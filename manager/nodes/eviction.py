@@ -7,8 +7,6 @@ A drained node's serving replicas are only marked here, and `drain` replaces the
 
 Each node is reconciled separately. When a service's constraints change, all nodes that have its tasks are checked."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Collection, Iterable
 from dataclasses import replace

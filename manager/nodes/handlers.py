@@ -1,7 +1,5 @@
 """The methods that queue nodes for a reboot, and tell whether a node can be switched off."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 from functools import partial

@@ -13,8 +13,6 @@ After a planned reboot, the stateless services that the node ran are rebalanced 
 Each run of this reconciler considers the whole cluster.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Stages the request to reboot nodes, which `manager.nodes.reboots` then carries out."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Finds what a planned reboot costs. Only administrators reboot nodes, so nothing is hidden here."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 
 from manager.core.staged import Staged, list_queued

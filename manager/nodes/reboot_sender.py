@@ -1,7 +1,5 @@
 """Tells a node to reboot its machine when `manager.nodes.reboots` has decided so. Runs on the leader."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Collection
 from contextlib import suppress

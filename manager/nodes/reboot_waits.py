@@ -1,7 +1,5 @@
 """Finds what a phase of a planned reboot still waits for. Does no I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import replace
 

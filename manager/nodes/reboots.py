@@ -3,8 +3,6 @@
 This reconciler only decides when a phase is over. Others act on the phase: the scheduler, `drain`, the DNS records,
 `manager.nodes.reboot_sender` and the rebalancer. The first failure cancels the reboots that are still queued."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import replace
 

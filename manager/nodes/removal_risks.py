@@ -1,7 +1,5 @@
 """Finds what a node's removal costs. Only administrators change nodes, so nothing is hidden here."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from manager.core.staged import Staged

@@ -8,8 +8,6 @@ This is the only case in which a task's desired state moves backwards, from SHUT
 SHUTDOWN, because it is undone in the transaction that registers the returning node.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Asks the nodes for the present sizes of the volumes in a plan."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Mapping, Sequence
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Decides what an attempt to send changes in a channel, and which messages may overtake another. Does no I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 

@@ -2,8 +2,6 @@
 
 Each notification channel has its own asyncio task, so an unreachable channel does not delay the others."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import logging

@@ -1,7 +1,5 @@
 """Writes the notification for a finished deploy, or for a git commit that could not be deployed. Does no I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from manager.core.state import View

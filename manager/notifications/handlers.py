@@ -1,7 +1,5 @@
 """The Control service's methods for notification channels, which are for administrators."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass, replace
 

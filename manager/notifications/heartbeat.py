@@ -2,8 +2,6 @@
 
 Each request follows a committed write, so a leader with a full disk or without a quorum falls silent too."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Callable

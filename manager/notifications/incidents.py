@@ -1,7 +1,5 @@
 """Records which channels know of a problem, so that each gets one message about it, and one about its end."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
 

@@ -4,8 +4,6 @@ Apprise reads the URL and composes the mail. Its own SMTP client tells neither w
 is permanent, nor why a connection failed. Errors do not name the server: in a badly encoded URL, a part of the
 password takes its place."""
 
-from __future__ import annotations
-
 import re
 import smtplib
 import ssl

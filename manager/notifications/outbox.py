@@ -5,8 +5,6 @@ A deploy or problem is marked as reported in the same store transaction that que
 is dropped, `undelivered` takes a problem's mark back.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import replace
 

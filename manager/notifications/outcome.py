@@ -1,7 +1,5 @@
 """The outcome of one attempt to send a notification, which the sending process reports to the manager."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """Collects the alarms for all that is unwell, from the verdicts that `status` and `why` show. Does no I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Notifies of changes that lower a domain's protection, and of commits that were kept from it. Does no I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 

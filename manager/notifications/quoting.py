@@ -2,8 +2,6 @@
 
 Apprise escapes text only where it converts it to HTML or Markdown, and leaves mentions even there."""
 
-from __future__ import annotations
-
 import re
 
 from pyswarm.plumbing.printable import plain, plain_lines

@@ -4,8 +4,6 @@ child process, so that the manager never loads that library.
 Standard input has the arguments of `send` as JSON, and standard output gets the `Outcome`. A request with only a `url`
 gets `{"service": NAME}`. An invalid URL gets `{"invalid": REASON}`."""
 
-from __future__ import annotations
-
 import json
 import logging
 import re

@@ -1,7 +1,5 @@
 """Words a problem for a channel that follows only some stacks. Does no I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 
 from manager.auth.readers import Reader

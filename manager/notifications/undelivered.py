@@ -1,7 +1,5 @@
 """Keeps a channel from counting as notified by a message that reached nobody, and decides when it is tried again."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from manager.core.planner import Transaction

@@ -3,8 +3,6 @@
 A problem that has been reported is stored as an `Incident`, so a new leader does not report it again. An incident is
 opened or resolved only after a delay. The timers for these delays are kept in memory, so a new leader restarts them."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Awaitable, Callable, Mapping

@@ -3,8 +3,6 @@
 Each etcd member has one address, which all others must reach. A single manager behind 1:1 NAT can use either its
 private or its public one, and the second manager decides which."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 
 from pyswarm.errors import Conflict

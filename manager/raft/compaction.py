@@ -1,7 +1,5 @@
 """Keeps etcd's database small. etcd itself limits its history only by count, and never shrinks its file."""
 
-from __future__ import annotations
-
 import shutil
 from contextlib import suppress
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The configuration of an etcd member: addresses, files and flags."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Reads etcd's log to find out why etcd exited."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 import os

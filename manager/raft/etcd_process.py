@@ -5,8 +5,6 @@ Even if the manager or etcd is killed, no etcd process is left behind, and two n
   main thread. No data is lost, because etcd syncs to disk before it responds.
 - etcd inherits a file lock from the manager, and the next start waits until that lock is released."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import fcntl

@@ -4,8 +4,6 @@ To join, a manager requests a learner membership (and the store's encryption key
 waits to be promoted to a voter. Each step can be repeated after a crash at any point. Only the leader changes the group
 (`manager.raft.role_manager`). The etcd of a removed manager exits by itself."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import logging

@@ -15,8 +15,6 @@ A wrong verdict only causes an unnecessary leader change: the store rejects a fo
 confirms its leadership before it serves a read.
 """
 
-from __future__ import annotations
-
 import asyncio
 import enum
 import errno

@@ -2,8 +2,6 @@
 
 etcd needs them when it starts, before the cluster can be queried, so each manager keeps a copy next to etcd's data."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from pathlib import Path

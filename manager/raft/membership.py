@@ -4,8 +4,6 @@ A manager joins as a non-voting learner and is promoted once it has caught up, s
 rejects a membership change until all members have been connected for five seconds. Such a rejection is raised as
 Unavailable, and the caller retries."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import logging

@@ -3,8 +3,6 @@
 It changes one member at a time, as `manager.raft.roles` decides: it adds managers that ask to join, promotes those that
 have caught up, and removes those whose nodes were demoted or removed."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Awaitable, Callable, Sequence

@@ -5,8 +5,6 @@ can continue after an interruption. An etcd member's name is its node's id. A me
 name, and is identified by its address. A manager that lost its data or was removed rejoins as a new etcd member, never
 as its old one."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass, replace
 from urllib.parse import urlsplit

@@ -1,8 +1,6 @@
 """Checks etcd versions: which are supported, which can form a group, and which can read each other's data.
 Does no I/O."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 

@@ -4,8 +4,6 @@ Newer releases of etcd 3.5 truncate the log at a record that reaches past the en
 entries if the record's length is garbage. A torn write leaves either the true length or zeros, because lengths are
 aligned within a sector."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 _MAX_RECORD = 64 << 20

@@ -1,7 +1,5 @@
 """Lists the times to which a stack can return. The destinations say which backups exist, whatever the records say."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace

@@ -1,7 +1,5 @@
 """The Control methods that plan a stack's restore, and download what it needs. A refill then commits it."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncGenerator
 from contextlib import AsyncExitStack, suppress
 from dataclasses import dataclass, replace

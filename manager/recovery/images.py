@@ -1,7 +1,5 @@
 """Brings the images of a moment back from the cluster's destination, if no node has them any more."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection
 
 from manager.core.controller import Controller

@@ -1,7 +1,5 @@
 """Gives clients access to the stored log of a volume's PostgreSQL."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Sequence
 from contextlib import suppress

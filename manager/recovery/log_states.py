@@ -3,8 +3,6 @@
 A history belongs to one generation of the data, one home node and one destination. When one of them changes, a new
 history begins. If one has to begin for any other cause, log was lost, which is a gap."""
 
-from __future__ import annotations
-
 import posixpath
 from collections.abc import Callable
 from dataclasses import dataclass, replace

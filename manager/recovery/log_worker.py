@@ -1,7 +1,5 @@
 """Has the nodes send PostgreSQL's log to the destination, and removes the slot where the log is not wanted."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Callable

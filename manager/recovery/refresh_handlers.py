@@ -1,7 +1,5 @@
 """The Control methods that plan a stack's refresh from another, and copy its files. A refill then commits it."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncGenerator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace

@@ -1,7 +1,5 @@
 """Plans a refresh: finds the partner of each of a stack's volumes in another stack. Does no I/O."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterator, Sequence
 from dataclasses import replace

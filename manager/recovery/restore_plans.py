@@ -1,7 +1,5 @@
 """Plans a stack's restore by trying its definition out in a transaction, which the caller undoes. Does no I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from datetime import UTC

@@ -3,8 +3,6 @@ new digest. Runs on the leader. Each update is a revision of the stack, and is r
 
 The time of the last check is not stored, so a new leader checks every tag immediately."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import math

@@ -1,7 +1,5 @@
 """Decides whether a deploy may migrate its stack's data, and so starts with a checkpoint. Does no I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 
 from manager.core.state import View

@@ -1,7 +1,5 @@
 """Takes the checkpoints that revisions wait for. Runs on the leader; a new leader takes an unfinished one again."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Awaitable, Callable

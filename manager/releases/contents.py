@@ -3,8 +3,6 @@
 Content is stored compressed and encrypted, and is decoded only on demand, so a long history costs the leader little
 memory. It refers to secrets and configs by id instead of copying their data."""
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """A stack's services as its files declare them. See `pyswarm.rules.stacks.outside_changes`."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import replace
 

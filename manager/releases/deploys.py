@@ -3,8 +3,6 @@
 What a deploy would change is known only once it is staged. Staged changes are in memory, so two cases take them back:
 a trial that fails (`_try_keeping_all_scaling`), and a deploy that must wait for its commands (`_start_pre_deploy`)."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
 

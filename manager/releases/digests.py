@@ -1,7 +1,5 @@
 """Chooses the digest of each service in an automatic deploy: a new commit, or an image update. Does no I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Literal

@@ -3,8 +3,6 @@
 A trial judges only the service that has the domain. An API or a migration can break it too, so the domains are checked
 once more when all awaited services run their new versions."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 

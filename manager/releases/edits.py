@@ -1,7 +1,5 @@
 """Records changes to a stack's services that are made outside a deploy, for example by `service update`."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 

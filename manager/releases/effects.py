@@ -1,7 +1,5 @@
 """Describes what a change does to releases in progress, and to the repositories that they come from."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from manager.core.effects import Draft

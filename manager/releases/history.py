@@ -1,8 +1,6 @@
 """Adds revisions to a stack's deployment history, and deletes old ones. The functions run inside the caller's
 transaction on the cluster state."""
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Iterable, Sequence
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Completes a deploy with the guards, replicas, backups and dumps that its files leave out."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from manager.core.factory import ObjectFactory

@@ -2,8 +2,6 @@
 
 The log is a field of its revision or broken commit, so it is backed up and deleted with it."""
 
-from __future__ import annotations
-
 import zlib
 from collections.abc import Sequence
 from dataclasses import replace

@@ -3,8 +3,6 @@
 A deploy reads its start before it builds, and submits it with the stack. Nothing is locked meanwhile, so a client that
 dies blocks nobody."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from manager.core.planner import Transaction

@@ -1,7 +1,5 @@
 """Decides whether a revision has succeeded or failed, by the same convergence rules as `stack deploy`. Does no I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 

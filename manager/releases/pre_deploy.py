@@ -1,8 +1,6 @@
 """Decides which `x-pyswarm.pre_deploy` commands must run before a deploy, and creates the jobs that run them. Does no
 I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
 

@@ -2,8 +2,6 @@
 
 Each step is stored in the preview's record, so a new leader continues, and a node that was down is asked later."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Callable

@@ -3,8 +3,6 @@
 Viewers see the history and the specs, without values. The files, which may hold passwords, are for
 the stack's operators. The values of secrets are for administrators who ask for them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
 

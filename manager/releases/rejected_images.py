@@ -1,7 +1,5 @@
 """Finds the digests that automatic deploys skip, because they failed or a user undid them. Does no I/O."""
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import replace

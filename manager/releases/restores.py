@@ -2,8 +2,6 @@
 
 This is a rollback whose target may have left the history, so it also brings back what has been removed since."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from manager.auth.rbac import Access

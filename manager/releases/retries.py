@@ -1,8 +1,6 @@
 """Decides whether and when a commit or an image update is tried again: only if it never ran, because a registry or a
 node was away, or its image was not pushed yet. Does no I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 

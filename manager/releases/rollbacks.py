@@ -1,7 +1,5 @@
 """Rolls a stack back, as a whole or only by one release's changes. A rollback is a new revision of stored specs."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Mapping, Sequence, Set
 from dataclasses import dataclass, replace
 from itertools import pairwise

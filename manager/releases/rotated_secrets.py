@@ -1,7 +1,5 @@
 """Finds the secrets whose earlier values a rollback would restore. Does no I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 

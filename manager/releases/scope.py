@@ -3,8 +3,6 @@
 A change to a stack first ends the current revision (`closed`), and then gets its own scope (`scoped`). All functions
 are pure. ADR 0130 has worked examples."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence, Set
 from dataclasses import dataclass, replace
 

@@ -2,8 +2,6 @@
 
 A skipped step gets a task that is born complete, so its dependents start, and it runs again only if it changes."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Applies and rolls back what a deploy sets besides services: the settings of the stack's previews and volumes."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from manager.auth import privileges

@@ -1,7 +1,5 @@
 """Ends the current step of a revision, and starts the next one. Each step is one store transaction."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection
 from dataclasses import replace
 

@@ -5,8 +5,6 @@ connected. The one exception is the timer that fails a rollout for lack of progr
 leader restarts it.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import AsyncIterator, Callable, Collection, Sequence

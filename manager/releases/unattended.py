@@ -2,8 +2,6 @@
 
 All warnings of the last such deploy are stored, for `status`. Those that the deploy before it lacked are also sent."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import replace
 

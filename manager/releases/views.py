@@ -3,8 +3,6 @@
 Each field of the record identifies it or belongs to one view, which a test checks. A view has attributes only
 for the fields that decisions use. `updated` writes changed views back to the record."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Set
 from dataclasses import dataclass, replace
 from typing import Self

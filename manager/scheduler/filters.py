@@ -5,8 +5,6 @@ A filter takes a task's request and one node, and returns the reason why the nod
 filters read only the node's record; `DYNAMIC` filters also read what its tasks have reserved. The first reason found is
 reported."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from functools import lru_cache

@@ -4,8 +4,6 @@ Such data cannot be moved, and the same path on another node is another director
 node on which it last ran, and its tasks wait for that node. `data_loss.tying_paths` says which services and paths this
 applies to. To move a service, the user copies the directories and gives it constraints that exclude the node."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable
 from dataclasses import replace
 

@@ -12,8 +12,6 @@ The `binpack` strategy (bin packing) prefers the node with the most reserved res
 the reverse order of placement.
 """
 
-from __future__ import annotations
-
 import heapq
 from collections import Counter
 from collections.abc import Callable, Iterable, Mapping, Sequence

@@ -9,8 +9,6 @@ The reconciler has three kinds of work key (`manager.core.state.Key`):
 - `("node", id)`: the node has joined, changed or freed resources, so check whether a pending task now fits on it.
 - `("taken", id)`: a task has taken resources on this node, so the reasons shown for pending tasks may need updating."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import replace

@@ -7,8 +7,6 @@ scratch.
 The rules are SwarmKit's. A task holds its resources and ports from the state ASSIGNED until its node reports that it
 has exited. When nodes are ranked by their number of tasks, a task counts only until it is told to stop."""
 
-from __future__ import annotations
-
 from bisect import bisect_left, insort
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Mapping

@@ -5,8 +5,6 @@ its sidecars. The first task to be placed therefore decides for the whole group.
 
 A tmpfs volume connects its services too. It has no home node: its tasks follow each other."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 

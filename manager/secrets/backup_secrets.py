@@ -1,7 +1,5 @@
 """Finds the secrets that hold the credentials of backups. Does no I/O."""
 
-from __future__ import annotations
-
 from manager.core.state import View
 from manager.secrets.collector import versions
 from pyswarm.errors import Invalid

@@ -1,7 +1,5 @@
 """Relabels and removes secrets and configs. Does no I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import replace

@@ -5,8 +5,6 @@ Old versions come from config and secret rotation. When the content of a stack's
 deploy creates a new object, with its own name and the label `pyswarm.version-of`, and updates the services to use it.
 Each secret and config is reconciled separately."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable
 from typing import TypeVar
 

@@ -3,8 +3,6 @@
 The values of other stacks and of the cluster's settings are left out. These containers never got them, and a mask would
 confirm a guess that one of them prints."""
 
-from __future__ import annotations
-
 import zlib
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress

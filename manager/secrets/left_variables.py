@@ -2,8 +2,6 @@
 
 Those variables stay stored, because the data that the removal keeps may need them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from manager.core.factory import ObjectFactory

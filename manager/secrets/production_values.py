@@ -3,8 +3,6 @@
 Only the client knows which values are local (`deployer.previews.local_values`), and only the leader knows production's.
 A risk names variables and files, never a value."""
 
-from __future__ import annotations
-
 import posixpath
 import re
 from collections.abc import Iterator, Sequence

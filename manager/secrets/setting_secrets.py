@@ -1,7 +1,5 @@
 """Names the secret for a cluster setting whose content a request brings along. Does no I/O."""
 
-from __future__ import annotations
-
 from manager.core.factory import ObjectFactory
 from manager.core.state import View
 from pyswarm.objects import Secret

@@ -3,8 +3,6 @@
 A variable that names an image, a domain or a schedule is a setting, and readers need it whole. Only a generated value
 is masked there too, and nothing in an object's name."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import suppress
 

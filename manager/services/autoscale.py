@@ -8,8 +8,6 @@ Scaling up is immediate, but one step at most doubles the replicas or adds 4, wh
 lower than the highest count recommended in the last `cooldown` seconds. A count that a user has set stays for at least
 one period, and 0 stays until the user changes it."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field, replace

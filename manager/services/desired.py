@@ -4,8 +4,6 @@ Each function runs inside a transaction: it reads the cluster state, validates t
 objects. Nothing here waits or does I/O, so a whole stack is one transaction: either all of it is valid, or nothing
 changes."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from dataclasses import replace
 from itertools import chain

@@ -1,7 +1,5 @@
 """Describes what a change does to services and their tasks."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 

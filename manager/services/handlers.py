@@ -1,7 +1,5 @@
 """Stages what an `Update` request asks of a service. Does no I/O."""
 
-from __future__ import annotations
-
 from manager.core.planner import Transaction
 from manager.services import desired, holds, scaling, schedules
 from pyswarm.api import (

@@ -2,8 +2,6 @@
 
 The hold is recorded on all tasks of the slot (`Task.held`), and lasts until the slot gets a new task."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from manager.core.planner import Transaction

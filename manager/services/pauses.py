@@ -1,7 +1,5 @@
 """Predicts, for plans, whether an update leaves a service without a running task, and why. Does no I/O."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from manager.core.planner import Transaction

@@ -4,8 +4,6 @@ A work key (`manager.core.state.Key`) is either a whole service, `("service", id
 `("slot", slot_key)`. Outside of updates, a change to a task reconciles only that task's slot, so the cost does not grow
 with the service's size."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Collection, Iterable
 

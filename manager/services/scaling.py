@@ -3,8 +3,6 @@
 Clients read such a service with its current count in its spec (`with_current_count`). An update that sends another
 count therefore asks for that count, whichever client it comes from. The count in a deploy's files does not."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from manager.core.planner import Transaction

@@ -1,7 +1,5 @@
 """Pauses and resumes scheduled jobs, and warns a deploy about those that will not run. Does no I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
 

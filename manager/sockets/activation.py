@@ -3,8 +3,6 @@
 The manager holds the listening sockets and starts the server when a client connects. The server exits when it is
 idle."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import socket

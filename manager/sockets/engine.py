@@ -5,8 +5,6 @@ encoding thousands of tasks as JSON cannot delay the leader. The separate proces
 and exits when idle, so an unused API costs only a few file descriptors.
 """
 
-from __future__ import annotations
-
 import contextlib
 import logging
 import shutil

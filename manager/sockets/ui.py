@@ -1,7 +1,5 @@
 """Keeps a manager listening on the web UI's address, and applies changes of that address in the cluster's settings."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import logging

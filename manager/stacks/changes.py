@@ -1,7 +1,5 @@
 """Deploys and removes whole stacks."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Describes what a change does to stacks: their previews, history, variables, networks, secrets and configs."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from manager.core.effects import Draft, count, list_quoted, quote_name

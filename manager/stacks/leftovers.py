@@ -1,7 +1,5 @@
 """Finds the services that a deploy no longer defines, and keeps them off their successors' volumes. Does no I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
 

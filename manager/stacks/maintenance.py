@@ -3,8 +3,6 @@
 Only a user's choice is stored. That pyswarm has stopped a service for its data is read from its tasks and volumes, so
 no failure, interrupted command or change of leader can leave a page behind."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from typing import Literal
 

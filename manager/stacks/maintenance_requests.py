@@ -1,7 +1,5 @@
 """The Control service's method that turns a stack's maintenance page on and off, and reads it back from the proxies."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 

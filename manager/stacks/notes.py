@@ -1,7 +1,5 @@
 """Finds and remembers a stack's lasting notes. See `pyswarm.status.notes`. Does no I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 

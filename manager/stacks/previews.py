@@ -1,7 +1,5 @@
 """Creates previews, keeps their settings, and begins their removal. The callers check the user's role."""
 
-from __future__ import annotations
-
 import itertools
 from collections.abc import Iterator
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Deletes what otherwise outlasts a removed stack, for `stack rm --volumes`. Its backups stay."""
 
-from __future__ import annotations
-
 from manager import query
 from manager.core.planner import Transaction
 from manager.core.state import View

@@ -1,7 +1,5 @@
 """Removes objects, unless something still uses them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Keeps each stack's age key beside its stored variables. No method returns the private key."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 
 from manager.auth.rbac import Access, access_of

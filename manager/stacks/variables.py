@@ -3,8 +3,6 @@
 While a stack is connected to a repository, its variables are in the connection's inputs. Otherwise they are in a
 `StackVariables` record."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 from collections.abc import Callable, Collection, Mapping

@@ -3,8 +3,6 @@
 `prepare` runs in `pyswarm init`, before any daemon. It writes the records to an encrypted file, and the manager copies
 them to the store once etcd is up (`first_records`)."""
 
-from __future__ import annotations
-
 import base64
 import json
 from dataclasses import replace

@@ -2,8 +2,6 @@
 
 Users and the cluster's own entrances stay as they are. The restored stacks keep their guards, as in a rollback."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
 

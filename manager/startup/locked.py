@@ -1,8 +1,6 @@
 """Runs a manager that autolock has locked. Until a user enters the unlock key, it serves only its local socket and
 answers API calls with a "locked" error."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import signal

@@ -3,8 +3,6 @@
 A request is a file in the state directory, and counts only while its command holds a lock on it. The kernel releases
 the lock however the command ends, so a recovery cannot begin later, when the other managers may have newer state."""
 
-from __future__ import annotations
-
 import logging
 import os
 from collections.abc import Generator

@@ -3,8 +3,6 @@
 The manager never returns as its old Raft member, which would have forgotten its votes. It asks the leader for a new
 membership, and sets its data aside only after a quorum has granted that. Until then it keeps trying its own data."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import math

@@ -1,7 +1,5 @@
 """Configures a manager's etcd member, and joins it to the other managers as a voter."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 

@@ -11,8 +11,6 @@ Both the etcd store and the tests' in-memory store keep the following contract, 
   if given), even across server failures. If those revisions were compacted, it raises `Compacted`, and the caller must
   list again."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager
 from dataclasses import dataclass

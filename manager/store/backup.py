@@ -11,8 +11,6 @@ passphrase. The two formats are:
 
 Images may follow: see `manager.store.backup_images`."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 import os

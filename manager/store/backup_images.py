@@ -11,8 +11,6 @@ Images are in Docker's archive format, and volumes are tar archives. The file co
 - the length of the state in eight bytes, and "PYSWARM IMAGES 1\\n".
 """
 
-from __future__ import annotations
-
 import secrets
 import struct
 from collections.abc import Generator, Iterator

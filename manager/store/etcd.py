@@ -1,7 +1,5 @@
 """The store on etcd: paginated reads, compare-and-set transactions, and watches that yield whole commits."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Iterable, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager, aclosing, asynccontextmanager, suppress

@@ -1,7 +1,5 @@
 """Implements `manager.store.Blobs` on etcd."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 
 from manager.store.etcd_client import RANGE, TXN, EtcdClient

@@ -4,8 +4,6 @@ There is one gRPC channel per endpoint, and the first is preferred. An endpoint 
 is partitioned, is avoided for a while. Reads are retried on the next endpoint. A write with an unknown outcome raises
 `Unavailable` and is never sent twice."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncGenerator, Awaitable, Callable, Sequence
 from contextlib import aclosing, suppress

@@ -1,7 +1,5 @@
 """Leader election on etcd. Each candidate writes a key under a lease, and the oldest key is the leader."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import logging

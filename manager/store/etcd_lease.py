@@ -5,8 +5,6 @@ state, planning thousands of tasks or an overloaded machine. If the loop renewed
 stall and lose it. So a thread renews the lease and only checks that the loop is alive. If the loop does not respond for
 `HUNG_AFTER` seconds, renewals stop so that another manager takes over."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import threading

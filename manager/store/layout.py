@@ -9,8 +9,6 @@
 
 Newer kinds are kept apart because a leader of the previous release stops if it finds an unknown kind in its range."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 

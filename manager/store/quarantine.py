@@ -1,7 +1,5 @@
 """Moves a damaged record out of the store, so that the managers can keep running with all other objects."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import logging

@@ -5,8 +5,6 @@ New fields and kinds of object do not need a new schema number: missing fields r
 fields are preserved (`pyswarm.plumbing.message`). A new number is needed only when an older pyswarm would do harm with
 a newer one's data. The leader may store a new number only once all managers support it."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from pyswarm import __version__

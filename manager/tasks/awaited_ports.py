@@ -1,7 +1,5 @@
 """Chooses the ports that a new task has to open, from those on which its service's other tasks have listened."""
 
-from __future__ import annotations
-
 import math
 from collections import Counter
 from collections.abc import Sequence

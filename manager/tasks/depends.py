@@ -15,8 +15,6 @@ As in Docker Compose, a dependency with zero replicas is not waited for. While a
 its previous spec count too, because they are not going to be replaced. Dependencies only delay a task's start: no task
 is stopped because a dependency went away. A replica that has served waits for less: see `_is_awaited`."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from manager.core.state import View

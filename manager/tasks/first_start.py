@@ -3,8 +3,6 @@
 A first start often creates a database or runs migrations, for longer than the health check allows. Docker Compose
 never stops such a container, so Compose files rarely set a `start_period` that covers it."""
 
-from __future__ import annotations
-
 from pyswarm.identity.workloads import HAS_FIRST_START_GRACE
 from pyswarm.objects import Service, Task
 from pyswarm.rules.services.convergence.progress import progress_deadline

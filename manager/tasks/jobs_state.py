@@ -1,7 +1,5 @@
 """Queries about a job's progress, used by jobs, cron and `depends_on`."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Sequence
 
 from manager.core.state import View

@@ -4,8 +4,6 @@ It may only if the user has asked for `order: start-first`, both tasks are on on
 A running task's mounts are inspected rarely, so the node looks again when it prepares the new task. A drain never
 overlaps, because its tasks are on two nodes."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from manager.core.state import View

@@ -3,8 +3,6 @@
 As in Docker Compose, the hooks run once for the whole service: when a version of it starts and no replica of that
 version is running. A task's container starts only after its hooks, so that start shows that they have succeeded."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from manager.core.state import View

@@ -10,8 +10,6 @@ The reconciler has two kinds of work key (`manager.core.state.Key`):
 - `("service", id)`: finish removing a service, or remove one whose only task has exited (`docker run --rm`,
   `stack run`)."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Collection, Iterable
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Creates task records, and checks for conditions that block tasks: a paused update, or a lost node."""
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Iterable, Sequence
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Writes `Task.reserved_names`, so that a name in a stack's files never leads its tasks to another stack."""
 
-from __future__ import annotations
-
 import functools
 from collections.abc import Collection, Iterable
 from dataclasses import replace

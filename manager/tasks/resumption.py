@@ -2,8 +2,6 @@
 
 `depends_on` orders the starts that a user or a boot asked for, so such a task waits for less: see `depends.unmet`."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from manager.core.state import View

@@ -5,8 +5,6 @@ the cause may be gone by now. Only slots (replicas) that have failed, or that a 
 task. Running and completed tasks are left alone.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from manager.core.planner import Transaction

@@ -4,8 +4,6 @@ decides when the old task stops and the new one starts.
 A slot is a replica number of a replicated service or job, or a node of a global one. `settle` reconciles a slot from
 its tasks only. No other state is kept, so a change of leader makes no difference."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import dataclass, field, replace
 from functools import cached_property

@@ -1,7 +1,5 @@
 """Orders the removal of services: a service stops after the removed services that depend on it (`depends_on`)."""
 
-from __future__ import annotations
-
 import math
 
 from manager.core.state import View

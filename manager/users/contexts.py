@@ -1,7 +1,5 @@
 """Limits the lifetime of exported contexts, and records them so that their expiry can be reported."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Describes what a change does to users. Only administrators change them, so nothing is hidden here."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from manager.core.effects import Draft

@@ -3,8 +3,6 @@
 Users are stored in the cluster record (`pyswarm.objects.User`). Their permissions are enforced by
 `manager.auth.rbac`."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import secrets

@@ -9,8 +9,6 @@ attempts from there are therefore limited only by the counter for that combinati
 
 An attempt counts as a failure from the moment it is admitted, so that simultaneous attempts cannot skip the wait."""
 
-from __future__ import annotations
-
 import ipaddress
 import math
 from collections import Counter, OrderedDict

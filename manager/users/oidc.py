@@ -2,8 +2,6 @@
 
 Nothing is cached, so a provider may start late or rotate its keys at any time."""
 
-from __future__ import annotations
-
 import base64
 import hashlib
 import hmac

@@ -3,8 +3,6 @@
 A digest consists of its format (1), 16 bytes of salt, and the 32-byte scrypt hash (N = 2^15, r = 8, p = 3). Computing
 one takes a quarter of a second and 32 MiB."""
 
-from __future__ import annotations
-
 import hmac
 import secrets
 

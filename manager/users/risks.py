@@ -1,7 +1,5 @@
 """Finds what stops when a user is removed or loses her credentials or a role, and what she was able to read."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 
 from manager.core.sealed import inputs_of

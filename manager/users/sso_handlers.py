@@ -1,7 +1,5 @@
 """The Control methods for single sign-on: its settings, and the two steps of a sign-in."""
 
-from __future__ import annotations
-
 import asyncio
 import hmac
 import logging

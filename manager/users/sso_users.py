@@ -1,7 +1,5 @@
 """Turns the people whom the provider vouches for into users with the roles of their mappings. Does no I/O."""
 
-from __future__ import annotations
-
 import hashlib
 import re
 from collections.abc import Collection, Sequence

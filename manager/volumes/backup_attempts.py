@@ -1,7 +1,5 @@
 """Turns the outcome of a backup run into the volumes' status and the stacks' moments. Does no I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 

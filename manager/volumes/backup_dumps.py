@@ -1,7 +1,5 @@
 """Finds the database dumps that a backup needs, and records when a service was last dumped."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Sequence
 from contextlib import suppress

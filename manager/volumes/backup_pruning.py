@@ -1,7 +1,5 @@
 """Deletes the expired backups at the end of a round, with one command for each node."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from contextlib import AsyncExitStack
 from dataclasses import dataclass, field, replace

@@ -3,8 +3,6 @@
 Every start of restic costs half a second, and a check or a listing reads about all volumes. So runs with the same
 repositories share a round: each node unlocks and checks them before its first run, and prunes them at the end."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Sequence
 from dataclasses import dataclass, field

@@ -3,8 +3,6 @@
 Files must never be older than the database that refers to them. So a stack's volumes are due together, and its
 databases are frozen first."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass

@@ -4,8 +4,6 @@ A stack's volumes are backed up together (`backup_runs`), and stacks share a rou
 lock with the replication or moving of volumes, so a server that hangs delays only the backups that use it.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import AsyncGenerator, Callable, Iterable, Sequence

@@ -3,8 +3,6 @@
 A node reports after each step, and waits: it copies most of the data, freezes, and uploads. To prune, it finds the
 expired backups, and deletes them."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from contextlib import AsyncExitStack

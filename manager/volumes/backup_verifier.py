@@ -2,8 +2,6 @@
 
 A verification downloads a whole backup, so it is rare, and only one runs at a time."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import logging

@@ -1,7 +1,5 @@
 """Handles users' volume requests."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Decides what a checkpoint of a stack copies, and which older checkpoints it displaces. Does no I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 

@@ -1,7 +1,5 @@
 """Takes a checkpoint: a moment of a stack whose data is copied into kept volumes on the same nodes."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass, replace

@@ -2,8 +2,6 @@
 
 Such a copy is a move whose data comes from `VolumeMove.source`. See `manager.volumes.moves`."""
 
-from __future__ import annotations
-
 import posixpath
 from collections.abc import Iterator, Sequence
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Handles the request to copy one volume's data into another."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from dataclasses import replace
 

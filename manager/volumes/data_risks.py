@@ -1,7 +1,5 @@
 """Finds the changes that discard or hide a service's data, or let another stack write to it."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 
 from manager.core.staged import Staged, list_drained, list_queued

@@ -1,8 +1,6 @@
 """Produces the warnings of `stack deploy` and `stack plan` about data that a service would lose when a task is replaced
 or moved."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 
 from manager.core.planner import Transaction

@@ -1,7 +1,5 @@
 """Finds the data that `stack rm --volumes` deletes."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from manager.core.staged import Staged

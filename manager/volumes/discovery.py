@@ -8,8 +8,6 @@ that was never used gets its home from the scheduler instead.
 It also records the data that a node is known to have: see `_stored_volumes` and `_kept_volumes`.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import replace

@@ -4,8 +4,6 @@ A record from a backup does not know the moves, restores and failovers since. A 
 may have replaced the data all the same. A record that was inferred from the nodes' lists may name a replica. At any
 other time the record decides, so that no node can claim a volume."""
 
-from __future__ import annotations
-
 import asyncio
 import math
 from collections.abc import Container, Mapping, Sequence

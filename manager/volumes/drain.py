@@ -8,8 +8,6 @@ Each run of this reconciler checks all volumes. The volumes of running tasks are
 `manager.volumes.moves.move_with_tasks` instead, unless that has failed: this reconciler then tries
 again when another node becomes available."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable
 
 from manager.core.state import Changed, Key, Plan, View

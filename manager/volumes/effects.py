@@ -1,7 +1,5 @@
 """Describes what a change does to volumes and their data."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from manager import query

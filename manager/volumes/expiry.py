@@ -1,7 +1,5 @@
 """Deletes kept data when it expires. `pyswarm.rules.volumes.kept_data` says what has to stay."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from contextlib import suppress

@@ -8,8 +8,6 @@ Two nodes never write to a volume at once. If the old home node is only cut off 
 volume's tasks before the `failover` time is up (`node_agent.fence`).
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import replace

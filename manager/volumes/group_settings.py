@@ -2,8 +2,6 @@
 
 A deploy cannot do this, because anonymous and per-slot volumes get their records later."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable
 
 from manager.core.state import Changed, Key, Plan, View

@@ -1,8 +1,6 @@
 """Replicates a group of volumes to another node from a single snapshot, so that the replicas are consistent with each
 other."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace

@@ -3,8 +3,6 @@
 Each volume stores its memberships, which only `GroupRecorder` writes. Volumes on one node are in the same group if
 their memberships connect them. See ADR 0103."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from dataclasses import replace
 

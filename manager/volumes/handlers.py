@@ -1,7 +1,5 @@
 """Stages what an `Update` request asks of a volume. Does no I/O."""
 
-from __future__ import annotations
-
 from manager import query
 from manager.auth.rbac import Access
 from manager.core.planner import Transaction

@@ -1,7 +1,5 @@
 """Keeps the replicas and backups that a volume's new spec leaves out. Does no I/O."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from pyswarm.docker.labels import BACKUP_LABEL

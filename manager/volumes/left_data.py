@@ -4,8 +4,6 @@ A volume records where services have written to it (`Volume.uses`). Its data is 
 has the volume at that path. A deploy asks `review` about its staged changes, and the reconciler stores the answer for
 `why` and the notifications. If an anonymous volume only gets a name, its data is copied instead."""
 
-from __future__ import annotations
-
 import posixpath
 import shlex
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping

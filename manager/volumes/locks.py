@@ -1,7 +1,5 @@
 """The leader's locks on volumes and backup repositories, and the work that holds them."""
 
-from __future__ import annotations
-
 import asyncio
 from collections import Counter, defaultdict
 from collections.abc import AsyncGenerator, Callable, Iterable

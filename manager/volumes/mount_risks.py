@@ -1,7 +1,5 @@
 """Finds what a change to services does to their data."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import replace
 

@@ -3,8 +3,6 @@
 Replicas with volumes of their own take turns by their service's `update_config`. A service and its dependency
 (`depends_on`) take turns too, because neither should be down while the dependent's new task has to start."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 

@@ -4,8 +4,6 @@ progress.
 `manager.volumes.moves` decides when a move enters its next phase. Progress is stored in the volume's
 record, so a newly elected leader resumes unfinished moves and repeats any interrupted transfer."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import logging

@@ -20,8 +20,6 @@ The reconciler has three kinds of work key (`manager.core.state.Key`): `("move",
 `("node", id)` clears the recorded move failures of a node that is active again, and `("gather", service name)` brings
 a replica's inherited volumes to the node of its other volumes."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import replace
 

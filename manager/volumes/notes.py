@@ -1,7 +1,5 @@
 """Produces a deploy's warnings and lasting notes about where volumes are, and how they are protected. Does no I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from functools import cache
 

@@ -1,7 +1,5 @@
 """Finds the risks of moving, restoring, copying and reassigning volumes."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 

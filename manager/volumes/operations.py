@@ -1,7 +1,5 @@
 """Lets one operation run on a consistency group at a time, and cancels it for all of its volumes."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import replace
 from enum import Enum

@@ -3,8 +3,6 @@
 Labels that claim another owner are corrected in the round that brings them, by whichever route, so they are never
 stored."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable
 
 from manager.core.state import Changed, Key, Plan, View

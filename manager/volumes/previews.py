@@ -1,7 +1,5 @@
 """Keeps the volumes that the managers create for a preview, such as anonymous ones, out of the backups."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable
 from dataclasses import replace
 

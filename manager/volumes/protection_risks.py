@@ -3,8 +3,6 @@
 A setting that a change only leaves out stays (`manager.volumes.kept_protection`). So protection ends here by an
 explicit value, or else by a side effect, which is `PROTECTION_LOST`."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from manager.core.staged import Staged

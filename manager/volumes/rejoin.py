@@ -7,8 +7,6 @@ in the meantime keeps that home node.
 Only a node that joined after the old one had gone is believed. Otherwise any member could take the volumes of a node
 that is down, and with them its tasks and their secrets."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable
 from dataclasses import replace
 

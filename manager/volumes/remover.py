@@ -3,8 +3,6 @@
 The client that removes a volume deletes its data from the nodes that are up, and reports the sizes. This worker
 completes the removal if a node was away or the client was interrupted."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Sequence

@@ -2,8 +2,6 @@
 
 The stack gets a *replaced* moment with the old data, and its `pre_deploy` commands become due."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Decides when to refresh the replicas of volumes, and when to back volumes up."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field, replace

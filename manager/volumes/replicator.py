@@ -4,8 +4,6 @@
 stored in the volume's record, so a new leader can continue where the old one stopped.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from dataclasses import dataclass, field

@@ -3,8 +3,6 @@
 A record covers only the volume's own stack, which is the unit of users' roles. So it neither shows nor replaces another
 stack's volume, whoever has written it. Such a volume is restored only as a member of the present group."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 
 from manager import query

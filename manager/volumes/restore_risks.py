@@ -1,7 +1,5 @@
 """Finds the risks of returning a whole stack to an earlier time."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from manager.core.staged import Staged

@@ -1,7 +1,5 @@
 """Decides whose backups a restore reads: the volume's own, or those of a volume with another name. Does no I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 

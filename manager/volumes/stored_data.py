@@ -1,7 +1,5 @@
 """Checks what a node has of a volume, before the leader lets it send that data or replace it."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 
 from manager.core.broker import LogBroker

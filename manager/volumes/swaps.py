@@ -5,8 +5,6 @@ on a node that is down waits for that node. Only a user can give such a swap up.
 new generation like the others, so that its node refuses to serve the old data: it is like any volume that has lost
 its data."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 

@@ -4,8 +4,6 @@ between them.
 If the agents cannot reach each other, this manager relays the data in chunks. It buffers only a few, so the slower end
 sets the pace."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import re

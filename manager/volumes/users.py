@@ -2,8 +2,6 @@
 
 Moves, drains, replicas, failovers and restores all ask here, so that no data goes where its services cannot follow."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Base classes for the leader's work on volumes: moves, replicas and backups."""
 
-from __future__ import annotations
-
 import asyncio
 from abc import ABC, abstractmethod
 from collections.abc import AsyncGenerator, Callable, Coroutine, Iterable, Mapping, Sequence

@@ -15,8 +15,6 @@ The container may be hostile, and its image may be empty. Therefore:
   before the chroot, and nearly all are from the standard library.
 """
 
-from __future__ import annotations
-
 import array
 import bz2
 import ctypes

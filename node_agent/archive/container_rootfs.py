@@ -5,8 +5,6 @@ stopped standalone container (as from `docker run`) keeps its files; its root an
 request uses them.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncGenerator, Collection, Sequence
 from contextlib import asynccontextmanager

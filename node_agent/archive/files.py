@@ -1,7 +1,5 @@
 """Copies files into and out of containers, using an `archive_helper` subprocess."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import re

@@ -1,7 +1,5 @@
 """The input streams from which `archive_helper` reads an archive. Imports only the standard library."""
 
-from __future__ import annotations
-
 import io
 import os
 import re

@@ -3,8 +3,6 @@
 tarfile handles only the format here, because its `add` and `extract` open files by name. Paths are absolute, in the
 root directory of the process; see `archive_helper`."""
 
-from __future__ import annotations
-
 import io
 import os
 import posixpath

@@ -7,8 +7,6 @@
 Chunks and manifests are synced to the disk. Syncing every unpacked file would be slow, so a tree is trusted only until
 the machine restarts. It is then unpacked again, which needs no manager."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import logging

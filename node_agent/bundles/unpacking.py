@@ -1,7 +1,5 @@
 """Writes a bundle's parts into a new directory. Blocking."""
 
-from __future__ import annotations
-
 import hashlib
 import itertools
 from collections.abc import Iterable, Iterator

@@ -3,8 +3,6 @@
 The agent reports a task's end before it releases the task's storage, so that a large writable layer does not delay the
 replacement. The managers can therefore send such a command while the task still counts as a user on this node."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 from functools import partial
 from typing import Any

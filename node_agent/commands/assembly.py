@@ -1,7 +1,5 @@
 """Creates the handlers of all node commands, and gives each group the components that it works on."""
 
-from __future__ import annotations
-
 from node_agent.archive.container_rootfs import ContainerFiles
 from node_agent.archive.files import Files
 from node_agent.commands.after_cleanup import after_cleanup

@@ -1,7 +1,5 @@
 """Node commands for service containers and standalone containers."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable
 from contextlib import aclosing, suppress

@@ -1,7 +1,5 @@
 """Node commands that save PostgreSQL's log, list it, and fetch it for a replay."""
 
-from __future__ import annotations
-
 import asyncio
 from collections import Counter, defaultdict
 from collections.abc import AsyncGenerator, Callable, Mapping, Sequence

@@ -1,7 +1,5 @@
 """Dumps a task's database with the tools in its container."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
 from dataclasses import dataclass, field, replace

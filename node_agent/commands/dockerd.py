@@ -3,8 +3,6 @@
 Only administrators may send them.
 """
 
-from __future__ import annotations
-
 import asyncio
 import hashlib
 import json

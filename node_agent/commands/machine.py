@@ -1,7 +1,5 @@
 """Node commands for the machine as a whole: disk usage, kept logs and health checks."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass

@@ -1,8 +1,6 @@
 """Handles the commands to an agent that concern the node as a whole: its settings, its version and its connectivity to
 other nodes."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import asdict

@@ -1,7 +1,5 @@
 """Node commands for the paths that bind mounts name, and for copying such a path or a volume into a volume."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 from collections.abc import Mapping, Sequence

@@ -1,7 +1,5 @@
 """Relays one TCP connection between a node command's caller and a port on a container's loopback interface."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import socket

@@ -1,7 +1,5 @@
 """The node command that deletes what a removed preview has left on this node."""
 
-from __future__ import annotations
-
 import asyncio
 from dataclasses import dataclass
 from pathlib import Path

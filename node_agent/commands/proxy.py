@@ -1,7 +1,5 @@
 """The node command that reads the proxy's access log."""
 
-from __future__ import annotations
-
 import asyncio
 from collections import deque
 from pathlib import Path

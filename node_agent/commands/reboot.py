@@ -1,7 +1,5 @@
 """The node command that reboots the machine."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from dataclasses import dataclass

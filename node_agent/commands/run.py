@@ -1,7 +1,5 @@
 """Dispatches a node command to its handler and streams the replies."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import AsyncIterator
 

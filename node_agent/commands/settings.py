@@ -1,7 +1,5 @@
 """Node commands for the settings in `node.json` that can change while the node is in a cluster."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import signal

@@ -1,7 +1,5 @@
 """Node commands that report the installed pyswarm version and upgrade it."""
 
-from __future__ import annotations
-
 import asyncio
 import hashlib
 import json

@@ -1,7 +1,5 @@
 """Node commands for volumes, including transfers between nodes and backups."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
 from contextlib import aclosing, suppress

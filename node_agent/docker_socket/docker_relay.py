@@ -4,8 +4,6 @@ The socket exists only while the managers allow this node to have it. The manage
 for each connection.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import json

@@ -6,8 +6,6 @@ container that watches the cluster through the socket, such as a reverse proxy, 
 events.
 """
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Iterable
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Health checks of this machine: `facts` gathers its state, and `checks` evaluates it."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Any
 

@@ -3,8 +3,6 @@
 Each check covers one subject and yields findings: a problem, and the command or step that fixes it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
 

@@ -2,8 +2,6 @@
 
 Only mount points from the kernel's table are measured, and nothing is opened, since containers control many names."""
 
-from __future__ import annotations
-
 import json
 import os
 from collections import defaultdict

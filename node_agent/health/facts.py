@@ -1,7 +1,5 @@
 """Gathers the facts about this machine's health. `checks` evaluates them."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import platform

@@ -1,7 +1,5 @@
 """Tests whether this machine's nameservers answer."""
 
-from __future__ import annotations
-
 import socket
 from collections.abc import Iterable, Sequence
 from concurrent.futures import ThreadPoolExecutor

@@ -1,7 +1,5 @@
 """Asks file systems about paths without waiting for one that hangs, as a network mount does without its server."""
 
-from __future__ import annotations
-
 import threading
 import time
 from collections.abc import Callable, Collection, Mapping

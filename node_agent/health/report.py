@@ -1,8 +1,6 @@
 """Collects the health problems that a node reports to the managers. They appear in `pyswarm node ls`, `pyswarm why` and
 the metrics."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace

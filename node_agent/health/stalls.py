@@ -1,7 +1,5 @@
 """Detects that the disk of the state directory has stopped completing writes."""
 
-from __future__ import annotations
-
 import asyncio
 import math
 import os

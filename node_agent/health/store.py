@@ -1,7 +1,5 @@
 """Reads the state of this manager's etcd from its Prometheus metrics."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """Measure the whole machine's CPU, memory and disk usage, including processes outside containers."""
 
-from __future__ import annotations
-
 import shutil
 from pathlib import Path
 

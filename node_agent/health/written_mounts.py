@@ -1,7 +1,5 @@
 """Finds the paths that tasks write to, and the mounts that hold them. Does no I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from pathlib import Path

@@ -4,8 +4,6 @@ buildah's locks make it safe for several processes to open the store. An image t
 same store, so the node's tasks can use it without a registry.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import shutil

@@ -1,7 +1,5 @@
 """Serves root the part of the control API that one node can answer alone, so that the usual commands work unchanged."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncGenerator, AsyncIterator, Sequence
 from contextlib import aclosing

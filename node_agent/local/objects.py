@@ -1,7 +1,5 @@
 """Derives the control API's objects from what one node knows, and finds them by name or filter. Does no I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from typing import TypeVar
 

@@ -1,7 +1,5 @@
 """Describes this node's paths for `pyswarm join`, which on a worker cannot ask the managers."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Callable
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """This node's part of the answer to a logs request: the logs of its tasks and the kept ones, merged by time."""
 
-from __future__ import annotations
-
 import heapq
 import math
 from collections.abc import AsyncGenerator, Callable, Mapping, Sequence

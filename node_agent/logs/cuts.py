@@ -2,8 +2,6 @@
 
 The record is the modification time of an empty file, which needs no space on a full disk. All functions block."""
 
-from __future__ import annotations
-
 import logging
 import os
 from pathlib import Path

@@ -2,8 +2,6 @@
 
 conmon gives one timestamp to all the output that it reads at once, and splits a line where a read ends."""
 
-from __future__ import annotations
-
 from node_agent.interfaces import LogLine
 from pyswarm.logs.batches import TIME, Moments, format_time
 

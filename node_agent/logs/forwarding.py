@@ -6,8 +6,6 @@ when it is back, unless log rotation has deleted them. The position up to which 
 to the log, so that a restarted agent can resume there.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Mapping

@@ -5,8 +5,6 @@ line. Like Docker, this module joins each stream's records up to the newline, an
 KiB.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 
 from node_agent.interfaces import LogLine

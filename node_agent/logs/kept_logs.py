@@ -3,8 +3,6 @@
 A kept log is `logs/SERVICE_ID/FIRST_LAST_SLOT_TASK_ID`, with its rotated files beside it. FIRST and LAST are the times
 of its first and last lines, so a query opens only the files that it needs. All methods block."""
 
-from __future__ import annotations
-
 import heapq
 import itertools
 import logging

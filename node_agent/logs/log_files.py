@@ -4,8 +4,6 @@ conmon appends to `log`; rotated files are `log.1` (the newest), `log.2` and so 
 so none are lost while it is down. A reader knows that a file is complete when the name `log` refers to a different
 inode."""
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 import math

@@ -3,8 +3,6 @@
 Even with the `json-file` logging driver, the format is Kubernetes' CRI format, `time stream tag text`, with tag `P` for
 a partial line and `F` for the final piece."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field

@@ -7,8 +7,6 @@ In a flood, or while the agent is down, conmon enforces a hard limit by replacin
 counts towards that limit across rotations, so it also does this to slow logs now and then. The agent therefore keeps a
 hard link to the current file, and turns a replaced file into `log.1`."""
 
-from __future__ import annotations
-
 import itertools
 import os
 import time

@@ -4,8 +4,6 @@ Each log driver has its own message format. The formatting functions are pure, a
 Sinks block, so use them from a worker thread.
 """
 
-from __future__ import annotations
-
 import base64
 import gzip
 import json

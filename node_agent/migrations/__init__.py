@@ -13,8 +13,6 @@ To add a migration, append a function to `steps.MIGRATIONS`, and raise `NEWEST`.
 Some forms cannot be migrated once, and are converted by the function that reads them: those of volumes, whose disk may
 be absent, of running containers, and of what backups and other nodes send."""
 
-from __future__ import annotations
-
 import logging
 from pathlib import Path
 

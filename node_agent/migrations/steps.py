@@ -1,7 +1,5 @@
 """The migrations of the agent's state directory. They spell out old paths, which must not follow today's code."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Callable, Sequence
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Stores, in one file per task, the parts of a task's network state that cannot be read back from the kernel."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 from collections.abc import Mapping

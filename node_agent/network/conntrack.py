@@ -3,8 +3,6 @@
 Message layouts follow Linux's `include/uapi/linux/netfilter/nfnetlink_conntrack.h`. Calls block, so make them from
 worker threads."""
 
-from __future__ import annotations
-
 import errno
 import socket
 import struct

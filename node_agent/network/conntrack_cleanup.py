@@ -4,8 +4,6 @@ Connection tracking pins a connection to the server that it started with. Withou
 keep sending to the removed server, and so would a new connection that reuses the source port. After an entry is
 deleted, its next packet is routed again. Open TCP connections are reset."""
 
-from __future__ import annotations
-
 import socket
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field

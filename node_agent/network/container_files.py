@@ -1,7 +1,5 @@
 """Writes a container's network files: hosts, hostname and resolv.conf."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import socket

@@ -11,8 +11,6 @@ follow RFC 1035, 2181, 6891 (EDNS) and 7766 (TCP). They are encoded without a li
 only tens of microseconds. `dns_handover` keeps the sockets served while there is no agent.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import itertools

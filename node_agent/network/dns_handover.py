@@ -6,8 +6,6 @@ The agent keeps a shell waiting that has inherited the sockets. When the agent s
 In an upgrade, the agent and the stand-in are different releases, so `Handover` and the messages must stay compatible.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import logging

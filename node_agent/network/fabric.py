@@ -6,8 +6,6 @@ agent process reopens it, reads its state and continues from there.
 All calls block and run in worker threads. A lock serializes `change` and `repair`, but containers can be attached to
 their networks while either is running."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import threading

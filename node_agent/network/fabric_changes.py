@@ -1,8 +1,6 @@
 """Computes the netlink messages and nftables commands that take a node's overlay networks from one planned state to
 another. The *fabric* is the network namespace that holds these networks."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Reads the current state of the fabric (the namespace that holds the overlay networks) from the kernel."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 

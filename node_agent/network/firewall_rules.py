@@ -2,8 +2,6 @@
 
 It reads nft's text, because the JSON output omits the arguments of iptables' matches, such as connection states."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Iterator

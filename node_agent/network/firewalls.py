@@ -5,8 +5,6 @@ A packet must pass every nftables table, so an accept rule in pyswarm's table ca
 table. The rule has to be added to that other table.
 """
 
-from __future__ import annotations
-
 import contextlib
 import logging
 import re

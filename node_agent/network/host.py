@@ -4,8 +4,6 @@ limits.
 The previous forwarding settings are saved, so that they can be restored.
 """
 
-from __future__ import annotations
-
 import contextlib
 import errno
 import itertools

@@ -1,7 +1,5 @@
 """Notifications from the kernel about changes that other programs make to the machine's firewall and links."""
 
-from __future__ import annotations
-
 import asyncio
 import errno
 import socket

@@ -4,8 +4,6 @@ A veth pair (the *transit*) links the two. This module also sets up the nftables
 ports and outbound connections need.
 """
 
-from __future__ import annotations
-
 import ipaddress
 import socket
 from collections.abc import Collection, Iterable, Sequence

@@ -1,7 +1,5 @@
 """Builds rtnetlink messages that create, change and delete links. Send them with `netlink.Socket.run`."""
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Sequence
 

@@ -1,7 +1,5 @@
 """Finds out on which ports this node's tasks listen, and whether on IPv6, since many listen only on IPv4."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from pathlib import Path
 

@@ -7,8 +7,6 @@ Namespaces, links and rules are kernel state, so they survive an agent restart. 
 host-mode ports are saved in a small file under `records/`.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import logging

@@ -4,8 +4,6 @@ subprocesses.
 Every function blocks, so call it from a worker thread. A socket always stays in the namespace in which it was opened,
 so callers open their sockets inside once and then use them from any thread."""
 
-from __future__ import annotations
-
 import contextlib
 import ctypes
 import os

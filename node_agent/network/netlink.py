@@ -4,8 +4,6 @@ Message layouts follow Linux's `rtnetlink(7)` and the headers if_link.h, rtnetli
 `include/uapi/linux`. They are encoded here because a general library takes longer to encode one task's messages than
 the kernel takes to process them. The sockets block, so use them from worker threads."""
 
-from __future__ import annotations
-
 import ipaddress
 import os
 import socket

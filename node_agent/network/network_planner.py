@@ -1,7 +1,5 @@
 """Keeps the plan and the DNS zone of each of this node's networks up to date with the managers' tables."""
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Callable, Collection, Mapping, Sequence
 

@@ -3,8 +3,6 @@
 Each change is one atomic transaction. libnftables is called through ctypes, so a change takes 0.1 to 1 ms instead of 16
 ms for running `nft`. A libnftables context works in the network namespace of the thread that created it."""
 
-from __future__ import annotations
-
 import ctypes
 import json
 import re

@@ -1,7 +1,5 @@
 """Runs the probes of the tunnel and of plain VXLAN, and provides this node's path reports for the leader."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import logging

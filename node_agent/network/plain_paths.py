@@ -3,8 +3,6 @@
 As for tunnels, time is counted in rounds, and a reply counts however late it is. So an agent that gets no CPU time does
 not mistake that for a failure."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from node_agent.network.plan.probe_network import Target

@@ -1,7 +1,5 @@
 """Reserves published ports on the host by keeping them bound, and tracks those that other programs already use."""
 
-from __future__ import annotations
-
 import errno
 import logging
 import socket

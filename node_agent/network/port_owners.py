@@ -1,7 +1,5 @@
 """Finds the program on this node that listens on a port."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator
 from contextlib import suppress
 from dataclasses import dataclass

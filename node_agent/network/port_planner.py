@@ -1,7 +1,5 @@
 """Reserves this node's published ports, and keeps the plan of their nftables rules up to date."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace

@@ -4,8 +4,6 @@ All nodes run the probe at the same time, for a given duration. Each creates a V
 temporary namespace, sends requests to the others through it, and replies to theirs. Everything is removed
 afterwards."""
 
-from __future__ import annotations
-
 import select
 import socket
 import struct

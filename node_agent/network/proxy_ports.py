@@ -3,8 +3,6 @@
 They are saved in a file, because the proxy keeps using them while the agent restarts.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Collection, Mapping
 from contextlib import suppress

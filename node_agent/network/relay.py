@@ -7,8 +7,6 @@ proxied connection, the container sees the node as the client, and the connectio
 A port that is published on a single IPv6 address is always proxied.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import errno

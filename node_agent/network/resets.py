@@ -7,8 +7,6 @@ SYN from the server's address. The client replies with an ACK that carries the n
 Each call blocks only for one system call.
 """
 
-from __future__ import annotations
-
 import contextlib
 import secrets
 import socket

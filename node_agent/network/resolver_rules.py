@@ -1,7 +1,5 @@
 """The nftables rules that redirect a task's DNS queries to its resolver, as raw netlink messages."""
 
-from __future__ import annotations
-
 import socket
 import struct
 

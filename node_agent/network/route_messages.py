@@ -1,7 +1,5 @@
 """Builds rtnetlink messages for addresses, routes, rules and neighbours. Send them with `netlink.Socket.run`."""
 
-from __future__ import annotations
-
 import socket
 
 from node_agent.network.netlink import (

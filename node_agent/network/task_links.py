@@ -1,7 +1,5 @@
 """Creates the network namespaces of tasks, and connects them to the fabric's bridges. All calls block."""
 
-from __future__ import annotations
-
 import contextlib
 import errno
 import socket

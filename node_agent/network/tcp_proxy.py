@@ -3,8 +3,6 @@
 `python -m node_agent.network.tcp_proxy FD` runs it as a helper process. The agent sends it ports and their listening
 sockets over FD. It exits when the agent does, or after a period without clients."""
 
-from __future__ import annotations
-
 import asyncio
 import errno
 import json

@@ -1,7 +1,5 @@
 """Keeps the VXLAN devices of the overlay networks, and their forwarding entries, as planned. All calls block."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Reads the proxy's access log, which has one JSON object per request. Its functions block."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Collection, Iterable, Iterator
 from pathlib import Path

@@ -10,8 +10,6 @@ On an h2c route, both reach the task through `b1_connector`, which passes on byt
 request as sent before its connection is established, so it could not tell a refused connection from a dropped request.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from node_agent.proxy import balancer, relay

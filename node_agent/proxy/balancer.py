@@ -4,8 +4,6 @@ HAProxy's own balancer cannot make this choice, because it must send every retry
 Instead, each server has an arc of a circle, in proportion to its weight, and each request is one step further along.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from itertools import accumulate, pairwise
 

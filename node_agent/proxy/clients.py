@@ -1,7 +1,5 @@
 """Generates the frontend rules that identify a request's visitor, also behind a CDN or load balancer. Does no I/O."""
 
-from __future__ import annotations
-
 import ipaddress
 from collections.abc import Iterator
 

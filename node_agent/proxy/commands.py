@@ -1,7 +1,5 @@
 """Computes the runtime API commands that update a running HAProxy's servers, routes and certificates. Does no I/O."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping
 from dataclasses import replace

@@ -3,8 +3,6 @@
 File names are relative to the proxy's directory, in which HAProxy is started. The configuration enables HTTP/2 over TLS
 and the access log, and gives WebSocket connections a long idle timeout."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass
 

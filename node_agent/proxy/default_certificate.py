@@ -2,8 +2,6 @@
 
 A load balancer's health check and a redirected ACME challenge need a handshake, but do not verify it."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 
 from cryptography import x509

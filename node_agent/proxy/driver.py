@@ -3,8 +3,6 @@
 All calls are blocking, and must not run concurrently.
 """
 
-from __future__ import annotations
-
 import logging
 import time
 from collections.abc import Generator, Iterable, Mapping, Sequence

@@ -3,8 +3,6 @@
 `pyswarm.rules.domains.sign_in` describes the exchange. A route's rules get the keys from process variables, so they
 admit nobody while those are missing. The sessions are in a map, which changes without a reload."""
 
-from __future__ import annotations
-
 import base64
 import hashlib
 import re

@@ -5,8 +5,6 @@ with its own number, pid file and socket. The new process takes over the listeni
 process, which exits when its connections have ended.
 """
 
-from __future__ import annotations
-
 import errno
 import grp
 import pwd

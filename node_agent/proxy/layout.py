@@ -3,8 +3,6 @@
 Backends and servers cannot safely be added to a running HAProxy, so each configuration has spare ones. A change that
 fits into them needs no reload."""
 
-from __future__ import annotations
-
 import hashlib
 import re
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence

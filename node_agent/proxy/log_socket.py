@@ -4,8 +4,6 @@ HAProxy never waits for its log. If it wrote to a file or pipe, its threads woul
 whenever the thread that holds it is preempted. On a socket, they drop lines only while its queue is full. One `dd`
 empties that queue into a large pipe, and a second one writes to the disk, which may stall."""
 
-from __future__ import annotations
-
 import fcntl
 import os
 import socket

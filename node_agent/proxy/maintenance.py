@@ -3,8 +3,6 @@
 Every backend has the same rules, so a page comes and goes without a reload. A map holds it in base64, in which neither
 the configuration nor the runtime API finds anything to interpret."""
 
-from __future__ import annotations
-
 import base64
 from collections.abc import Iterator, Mapping
 

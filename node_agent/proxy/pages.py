@@ -1,7 +1,5 @@
 """Finds in samples of the access log which pages fail, and whether they have worked before. Its methods block."""
 
-from __future__ import annotations
-
 import math
 import re
 from collections import defaultdict

@@ -5,8 +5,6 @@
 
 HAProxy cannot end TLS on a connection that it has inspected, so the other domains' bytes take one more step."""
 
-from __future__ import annotations
-
 import base64
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field, replace

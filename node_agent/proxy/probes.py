@@ -2,8 +2,6 @@
 
 HAProxy's health checks would cost one check per route and task, with no limit on their total rate."""
 
-from __future__ import annotations
-
 import asyncio
 import heapq
 import socket

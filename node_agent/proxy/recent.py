@@ -3,8 +3,6 @@
 These are the requests of the last `WINDOW` seconds. On a quiet site, a streak without any answer counts for longer,
 up to `MAX_AGE`."""
 
-from __future__ import annotations
-
 from collections import defaultdict, deque
 from collections.abc import Collection, Mapping
 from typing import NamedTuple

@@ -15,8 +15,6 @@ Only the last pass routes, counts and logs the request. The relay's sockets alwa
 process that has been replaced relays all of its requests. `tests/golden/haproxy.cfg` shows a whole configuration.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from node_agent.proxy import trailers

@@ -6,8 +6,6 @@ example) and sticky sessions (session affinity).
 The managers have validated every field. Free text is also quoted here, so that HAProxy cannot read it as
 configuration."""
 
-from __future__ import annotations
-
 import hashlib
 import ipaddress
 import re

@@ -1,8 +1,6 @@
 """The node's HTTP reverse proxy (the `ProxyPort` interface). The agent keeps HAProxy running in the background,
 configured with the latest routing table from the managers."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import time

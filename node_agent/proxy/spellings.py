@@ -4,8 +4,6 @@ A guard is `sign_in`, `basic_auth` or `allow`. Routes match the decoded path, bu
 `/admin`, and Tomcat `/admin;x`. So on a host whose paths may differ in their guards, the path is also *folded*: read as
 loosely as any app might. A request whose folded path is below a guard goes to that route, or gets 400."""
 
-from __future__ import annotations
-
 import re
 from collections import defaultdict
 from collections.abc import Iterator, Mapping

@@ -4,8 +4,6 @@ A process that a reload has replaced still serves its streams, but its runtime A
 for each session in the chroot, which all processes share, and a Lua filter reads it while a stream lasts. The chroot is
 on a tmpfs, so reading never blocks."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from node_agent.proxy.lua import NEVER

@@ -4,8 +4,6 @@ HAProxy's own counters cannot serve as totals: it keeps them per backend and ser
 routes and tasks, and a reload resets them.
 """
 
-from __future__ import annotations
-
 import csv
 import time
 from collections.abc import Iterable, Mapping

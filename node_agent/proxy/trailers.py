@@ -10,8 +10,6 @@ debugging, and the size of trailers in a buffer. With supported means alone, the
 uploads, and relay each HTTP/2 GET. `make test-haproxy` sends forged trailers to each version.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from node_agent.proxy.syntax import IS_GRPC, LENGTH_REQUIRED

@@ -1,7 +1,5 @@
 """Adapts the web UI's route, whose targets are managers instead of tasks. Does no I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import replace
 

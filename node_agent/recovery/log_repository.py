@@ -2,8 +2,6 @@
 
 A window's snapshot has a file for each upload, whose name is the position of its first byte."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping, Sequence
 from dataclasses import asdict, dataclass, replace

@@ -1,7 +1,5 @@
 """Turns downloaded windows into the segment files that PostgreSQL replays. All calls block."""
 
-from __future__ import annotations
-
 import os
 import re
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Asks the PostgreSQL in a task for its log, with the image's own programs. All that it answers is untrusted."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 from collections.abc import AsyncIterator, Awaitable, Callable

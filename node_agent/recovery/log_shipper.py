@@ -3,8 +3,6 @@
 The server's slot holds all log that the destination lacks, and the destination says where to continue. So the spool is
 only a cache of the newest window, and after any failure the shipper starts from the destination again."""
 
-from __future__ import annotations
-
 import hashlib
 import logging
 import math

@@ -4,8 +4,6 @@ Only `read` and `load` access the machine; the other functions work from the `Ho
 References: apparmor.d(5), apparmor_parser(8), github.com/moby/profiles.
 """
 
-from __future__ import annotations
-
 import logging
 import os
 import shutil

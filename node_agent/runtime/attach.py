@@ -4,8 +4,6 @@ The socket preserves packet boundaries. Each incoming packet has one byte that i
 data; outgoing packets are the process's input. Shutting down our writing side closes that input, unless conmon was told
 to leave it open or the container has a terminal. See conmon(8), and `conn_sock.c` in its source."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import socket

@@ -5,8 +5,6 @@ nodes, libraries, variables and hooks. A service can name devices (`devices: ["n
 (`gpus: all`, `reservations.devices`), or reserve them exclusively (`generic_resources`). This module turns those
 requests into changes to the OCI configuration. Only `read` accesses the disk."""
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass

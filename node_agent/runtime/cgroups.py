@@ -4,8 +4,6 @@ Supports v1 (one hierarchy per controller), hybrid (v1 plus an empty v2) and v2,
 OCI runtime creates the directories, and with `systemd` it asks systemd for a scope. The files are documented in the
 kernel's admin-guide (cgroup-v1 and cgroup-v2)."""
 
-from __future__ import annotations
-
 import errno
 import os
 import signal

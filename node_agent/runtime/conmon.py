@@ -4,8 +4,6 @@ conmon creates the container through the OCI runtime and reports its pid (or the
 next to the container in its own session, with pid 1 as its parent, so the agent can restart without affecting it. See
 conmon(8), and parent_pipe_fd.c in its source for the pipe's protocol."""
 
-from __future__ import annotations
-
 import asyncio
 import fcntl
 import json

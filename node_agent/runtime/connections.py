@@ -4,8 +4,6 @@ Functions that take a pid read files; the others are pure. The kernel's socket t
 /proc/PID/net/tcp, give addresses as hexadecimal numbers in host byte order.
 """
 
-from __future__ import annotations
-
 import re
 import struct
 from collections.abc import Collection, Iterable, Sequence

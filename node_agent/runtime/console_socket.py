@@ -1,7 +1,5 @@
 """Receives a command's terminal from the OCI runtime (`--console-socket`)."""
 
-from __future__ import annotations
-
 import os
 import socket
 from contextlib import suppress

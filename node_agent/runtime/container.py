@@ -1,8 +1,6 @@
 """Tracks one container through its files and pidfds, so that a restarted agent can find it again and wait for its
 exit."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import logging

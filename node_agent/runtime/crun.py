@@ -1,7 +1,5 @@
 """Decides where crun replaces runc as the default OCI runtime, and evens out their differences."""
 
-from __future__ import annotations
-
 import json
 import logging
 import re

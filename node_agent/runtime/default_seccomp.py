@@ -4,8 +4,6 @@ A system call that is not listed fails with EPERM. io_uring and kernel keyrings 
 for address families that have been used in kernel exploits (such as AF_ALG) or that bypass network isolation
 (AF_VSOCK). Reference: github.com/moby/profiles, seccomp/default.json."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterator, Mapping
 from itertools import product

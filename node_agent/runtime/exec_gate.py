@@ -4,8 +4,6 @@ The OCI runtime refuses to start a command in a paused container. Unlike a `dock
 not requested by a user, so commands wait for it to end instead of failing.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncGenerator
 from contextlib import asynccontextmanager

@@ -1,7 +1,5 @@
 """Builds the process for `runc exec`: the container's own process with the request's overrides."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 from typing import Any
 

@@ -9,8 +9,6 @@ crun's relay for a terminal drops output, such as all of a short command's, so c
 A background process can keep the output open after the command's exit. As in Docker, it is read for two more seconds.
 """
 
-from __future__ import annotations
-
 import asyncio
 import fcntl
 import os

@@ -1,8 +1,6 @@
 """Reads the host features and agent privileges that affect a container's configuration. Reading them here keeps the
 `oci_spec` package free of I/O."""
 
-from __future__ import annotations
-
 import ctypes
 import json
 import os

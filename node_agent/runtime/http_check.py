@@ -1,7 +1,5 @@
 """Sends a route check to a container, from inside its network namespace, and reads the response's status."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 import socket

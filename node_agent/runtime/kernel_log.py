@@ -4,8 +4,6 @@ systemd removes a container's scope as soon as it is empty, often before conmon 
 The kernel's log still names the victim and its cgroup (mm/oom_kill.c).
 """
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Generator, Iterable, Iterator

@@ -1,7 +1,5 @@
 """Finds out whether a container's ports accept connections from the network, and why not."""
 
-from __future__ import annotations
-
 import asyncio
 import socket
 import ssl

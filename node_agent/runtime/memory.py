@@ -1,7 +1,5 @@
 """Reads how much memory a node has, and derives the limit of its builds."""
 
-from __future__ import annotations
-
 import os
 from contextlib import suppress
 from pathlib import Path, PurePosixPath

@@ -8,8 +8,6 @@ reboot clears everything, as intended.
 A container keeps the OCI runtime that created it, which its bundle records. Pidfds are used to send signals and to
 detect exits."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import logging

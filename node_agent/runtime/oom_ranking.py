@@ -1,7 +1,5 @@
 """Updates the `oom_score_adj` of running containers when the node's memory reservations change."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Describes the machine's processes as `ps -ef` does. It reads /proc, because a node need not have `ps`."""
 
-from __future__ import annotations
-
 import os
 import pwd
 import time

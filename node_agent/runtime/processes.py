@@ -1,7 +1,5 @@
 """Helpers for watching processes that are not the agent's children: pidfds, start times and exits."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import select

@@ -1,7 +1,5 @@
 """Finds and runs this node's OCI runtimes: runc, or another container runtime such as crun, gVisor's runsc or Kata."""
 
-from __future__ import annotations
-
 import asyncio
 import fcntl
 import os

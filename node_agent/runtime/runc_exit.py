@@ -3,8 +3,6 @@
 runc relays the command's output through pipes of its own, and exits only once every process has closed those. If a
 background process keeps them open, only runc's debug log has the command's exit code."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os

@@ -4,8 +4,6 @@ Docker's format is a superset of the OCI one: it has an `archMap` instead of `ar
 and `excludes` by architecture, capability and kernel version. `Profiles` caches the JSON text for each set of
 capabilities, because it is the largest part of every config.json."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field

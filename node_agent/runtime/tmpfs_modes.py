@@ -4,8 +4,6 @@ runc before 1.1.8 (Debian 12 has 1.1.5) ignores `mode=` if the image has a direc
 that directory's mode instead. Without `mode=`, that is the right mode, but Debian 12's crun does not use it.
 """
 
-from __future__ import annotations
-
 import stat
 from collections.abc import Iterable, Mapping
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Looks up users and groups in a container's own /etc/passwd and /etc/group."""
 
-from __future__ import annotations
-
 import os
 from contextlib import suppress
 from dataclasses import dataclass

@@ -1,8 +1,6 @@
 """Copies base images from the node's image store into the sandbox in which an untrusted build runs. This is needed for
 images that exist only on the node, because the sandbox cannot pull them from a registry."""
 
-from __future__ import annotations
-
 import json
 import posixpath
 import tarfile

@@ -5,8 +5,6 @@ and an error to standard error. The build context is read from an archive in the
 and the built image is saved as an archive in the directory of the sandbox's image store (`STORE`).
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import sys

@@ -1,7 +1,5 @@
 """The node command for sandboxed builds. Each user, git repository or preview has a sandbox with its own cache."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import json

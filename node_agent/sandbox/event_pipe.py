@@ -1,7 +1,5 @@
 """Carries a build's events out of its sandbox: each is one line of standard output, as protobuf in base64."""
 
-from __future__ import annotations
-
 import asyncio
 import base64
 import sys

@@ -5,8 +5,6 @@ then runs the module `build_process` in a user namespace. DIRECTORY contains the
 which the build may write to. FILES is the directory with the build's `hosts` and `resolv.conf`.
 """
 
-from __future__ import annotations
-
 import ctypes
 import os
 import sys

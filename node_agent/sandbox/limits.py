@@ -1,7 +1,5 @@
 """Limits the memory, processes and time of a sandboxed build, so that it cannot take its node down."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 from collections.abc import AsyncGenerator, Sequence

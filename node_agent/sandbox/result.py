@@ -1,7 +1,5 @@
 """Copies the finished image out of a build sandbox, whose files are not trusted."""
 
-from __future__ import annotations
-
 import hashlib
 import io
 import json

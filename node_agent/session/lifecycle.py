@@ -4,8 +4,6 @@ A session is one TaskGroup. If any part fails, the whole session ends, and a new
 after a backoff of 100 ms to 8 s. Containers are not affected: the worker keeps its assignments and pending reports
 while the managers are unreachable. Bulk data has a second connection, so that no heartbeat waits behind it."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import random

@@ -1,7 +1,5 @@
 """Passes what the managers say on to the agent's components, and records the session's state for the CLI."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """What this node tells a manager when it registers."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from node_agent import address_change

@@ -3,8 +3,6 @@
 To add a report, give `UpdateStatusRequest` a field for it, write a `ReportStream` here, and add the stream to the
 session's `reports` in `node_agent.main`. The leader receives it in `update_status` (`manager.dispatcher.service`)."""
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import suppress
 from dataclasses import replace

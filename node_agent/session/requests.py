@@ -1,7 +1,5 @@
 """Serves the requests that a manager sends during a session: logs, exec and node commands."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections import deque

@@ -1,7 +1,5 @@
 """The tasks' side of a session: assignments come from the manager, and task statuses go back."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Sequence
 from typing import Protocol

@@ -12,8 +12,6 @@ names with a symlink, a device or a pipe. So the agent never opens such a name, 
 Every `root` argument is a pinned path, or a path that no container can change. Errors are OSErrors. All calls block.
 """
 
-from __future__ import annotations
-
 import ctypes
 import errno
 import os

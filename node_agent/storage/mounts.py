@@ -4,8 +4,6 @@ No subprocess is used: the system call takes well under a millisecond, the `moun
 the `os` module, the functions raise an OSError that includes the path.
 """
 
-from __future__ import annotations
-
 import ctypes
 import errno
 import os

@@ -1,7 +1,5 @@
 """Copies a directory tree while containers may be changing its source or its target."""
 
-from __future__ import annotations
-
 import errno
 import fcntl
 import os

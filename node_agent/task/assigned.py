@@ -1,7 +1,5 @@
 """Holds a task that is assigned to this node, and saves and reports its status."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Mapping
 from dataclasses import replace

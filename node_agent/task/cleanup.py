@@ -2,8 +2,6 @@
 
 The agent later removes whatever a failed step has left behind."""
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Awaitable, Callable
 

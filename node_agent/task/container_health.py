@@ -1,7 +1,5 @@
 """Runs a container's health checks (Compose's `healthcheck`), which act as its readiness and liveness probes."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections import deque

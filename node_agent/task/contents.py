@@ -1,7 +1,5 @@
 """Reports what a running task's writable mounts hold. See `pyswarm.rules.data`."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Iterable
 from dataclasses import replace

@@ -3,8 +3,6 @@
 This state consists of the agent's components and the data that the managers have sent.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Collection
 from dataclasses import dataclass, field

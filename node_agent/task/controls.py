@@ -1,7 +1,5 @@
 """Finds a running task of this node and acts on it, without changing which tasks are assigned."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Mapping, Sequence
 

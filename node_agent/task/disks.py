@@ -1,7 +1,5 @@
 """Holds a task back while a disk of its mounts is missing, and has the node record the disks that the task uses."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Sequence
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Lifecycle hooks (`post_start`, `pre_stop`): commands that run in a container after its start and before its stop."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import AsyncIterator

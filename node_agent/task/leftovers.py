@@ -1,7 +1,5 @@
 """Handles the containers, network namespaces and files that an earlier agent left on this node."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Collection, Mapping, Sequence

@@ -4,8 +4,6 @@ results of health checks (including their start period).
 Modelled on SwarmKit's `exec.Do` (agent/exec/controller.go) and moby's health monitor (daemon/health.go). These
 functions do no I/O and read no clock; the task's supervisor carries out their decisions."""
 
-from __future__ import annotations
-
 import math
 from dataclasses import dataclass, replace
 from enum import Enum

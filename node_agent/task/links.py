@@ -1,7 +1,5 @@
 """Pure functions for `docker run --link`: the host names and environment variables that point to a linked container."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from node_agent.interfaces import ImageConfig

@@ -1,7 +1,5 @@
 """Reports the processes that the kernel kills for lack of memory while their container keeps running."""
 
-from __future__ import annotations
-
 import asyncio
 
 from node_agent.task.assigned import AssignedTask

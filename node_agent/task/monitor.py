@@ -1,7 +1,5 @@
 """Brings a started container to RUNNING (hooks, health check or ports, route checks), and keeps watching it."""
 
-from __future__ import annotations
-
 import asyncio
 import math
 from dataclasses import replace

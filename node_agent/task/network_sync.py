@@ -1,7 +1,5 @@
 """Keeps this node's network and HTTP proxy in step with its assignments."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Collection, Mapping, Sequence

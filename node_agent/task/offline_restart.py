@@ -4,8 +4,6 @@ Normally the managers replace a task that has exited. Without them the node appl
 same container, and reports the number of restarts when a manager is back.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable
 

@@ -1,7 +1,5 @@
 """Pauses a task's container, either for a user (`docker pause`) or for a volume snapshot (a freeze)."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from contextlib import suppress

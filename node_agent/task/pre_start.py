@@ -3,8 +3,6 @@
 Each has its own root file system, and otherwise the task's settings. It runs under the task's id, so it writes
 to the task's log, is removed when the task stops, and is found again by a restarted agent."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import replace
 

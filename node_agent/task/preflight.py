@@ -5,8 +5,6 @@ The managers request the check when the new task cannot be scheduled yet, becaus
 reserved resources or IP address (`manager.services.rollouts.preflight`). The check itself uses none of these.
 """
 
-from __future__ import annotations
-
 import logging
 
 from node_agent.task import disks, lifecycle, project_files

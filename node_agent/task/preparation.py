@@ -1,8 +1,6 @@
 """Prepares a container's inputs: its image, root file system, mounts, host name, network, and the namespaces that a
 sidecar shares with another container."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 from pathlib import Path

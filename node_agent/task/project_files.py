@@ -1,7 +1,5 @@
 """Fetches a task's bundles, and decides whether a conflict with a container's changes fails the task."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from node_agent.bundles.cache import UnpackedBundle

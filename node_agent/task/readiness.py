@@ -1,7 +1,5 @@
 """Waits until a task without a health check listens, and keeps reporting its ports for its successor."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Collection, Set
 

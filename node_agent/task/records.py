@@ -7,8 +7,6 @@ A file on disk (`Paths.task_state(id)/status`) records only that a task was star
 that ran before a reboot is reported as failed instead of being run again.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import os

@@ -1,7 +1,5 @@
 """Finds the bind mounts whose source is no longer the file or directory that a container has. Blocking."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from contextlib import suppress
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Restarts a task's process in place: for `docker restart`, on new volume data, or while no manager is reachable."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Runs a task's route checks when the managers ask for them. See `manager.tasks.serving`."""
 
-from __future__ import annotations
-
 import asyncio
 
 from node_agent.task import traffic

@@ -8,8 +8,6 @@ A stop request starts a graceful shutdown: connection draining, the `pre_stop` h
 the container is still running after `stop_grace_period`.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Coroutine

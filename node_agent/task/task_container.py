@@ -1,7 +1,5 @@
 """Prepares, creates, starts, signals and removes the container of one task. The supervisor decides when."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Generator, Sequence

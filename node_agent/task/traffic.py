@@ -1,7 +1,5 @@
 """Waits until a starting task can take the proxies' requests, and until a stopping task has answered its last one."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable
 from dataclasses import replace

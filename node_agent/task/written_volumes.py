@@ -2,8 +2,6 @@
 
 See `pyswarm.objects.anonymous_volumes` and `pyswarm.rules.volumes.changed_files`."""
 
-from __future__ import annotations
-
 import asyncio
 
 from node_agent.interfaces import StoragePort

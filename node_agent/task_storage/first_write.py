@@ -1,7 +1,5 @@
 """Waits for the first write to an anonymous volume, with inotify."""
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import closing, suppress
 from itertools import chain, islice

@@ -2,8 +2,6 @@
 
 It lists a few directories, reads the first bytes of a few files, and writes nothing."""
 
-from __future__ import annotations
-
 import os
 import posixpath
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Measures the disk space of writable layers a few files at a time, so that a large layer delays no report."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping
 from contextlib import suppress
 from itertools import islice

@@ -7,8 +7,6 @@ any `docker cp` while it is stopped, use the same layer and mount point. So do t
 container: both kinds are kept containers (`Task.kept_container`).
 """
 
-from __future__ import annotations
-
 import os
 import shutil
 import stat

@@ -3,8 +3,6 @@
 Writable layers come from `node_agent.task_storage.layers`, and mounts from `node_agent.task_storage.task_mounts` and
 `node_agent.task_storage.task_files`."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import shutil

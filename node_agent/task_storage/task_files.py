@@ -1,7 +1,5 @@
 """A task's secret and config files. They are written to the tmpfs below `Paths.task_run`, never to a disk."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Mapping
 from pathlib import Path

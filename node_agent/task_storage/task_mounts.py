@@ -3,8 +3,6 @@
 Mounts are made with mount(2), without a subprocess. An empty volume or `subpath` is first filled with the image's
 files, unless the mount sets `nocopy`."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace

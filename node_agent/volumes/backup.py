@@ -5,8 +5,6 @@ snapshot. restic then uploads that copy while the containers run. The restic rep
 or in a directory. Old backups are deleted according to the volume's retention policy (`keep`).
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import re

@@ -13,8 +13,6 @@ Containers can replace a directory with a symlink at any time, so no path below 
 This file is run by its path and imports nothing from pyswarm, to start quickly: containers may be paused while it runs.
 """
 
-from __future__ import annotations
-
 import errno
 import fcntl
 import hashlib

@@ -1,7 +1,5 @@
 """Copies volumes that are in use into kept volumes on the same disk, unless that would cost too much."""
 
-from __future__ import annotations
-
 import asyncio
 import shutil
 from collections.abc import AsyncGenerator, Mapping

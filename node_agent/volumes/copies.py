@@ -1,7 +1,5 @@
 """Metadata of this node's copies of named volumes: their sizes, generations and last writers."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import threading

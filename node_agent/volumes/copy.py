@@ -20,8 +20,6 @@ are stored. Changed small files are always staged as a tar archive.
 The lists of file names are kept on disk, not in memory, because there may be millions of names.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import re

@@ -1,7 +1,5 @@
 """The file system that holds the node's volumes: its free space, its type, and whether it has reflinks."""
 
-from __future__ import annotations
-
 import asyncio
 import fcntl
 import os

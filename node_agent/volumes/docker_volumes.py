@@ -6,8 +6,6 @@ volume and the original Docker volume then exchange their directories, so the sp
 data.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import defaultdict
 from contextlib import aclosing

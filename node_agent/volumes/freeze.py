@@ -5,8 +5,6 @@ A hook command in the container may flush the data before the pause (`before`), 
 The paused tasks are listed in a file, so that the next agent can unpause them if this one dies.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import time

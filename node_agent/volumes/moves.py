@@ -13,8 +13,6 @@ Replaced data is deleted only if it is empty, or an earlier state of the incomin
 `generation.json` shows. Any other data is kept as a separate volume.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import logging

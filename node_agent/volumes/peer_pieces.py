@@ -1,7 +1,5 @@
 """Sends and receives the named pieces of a volume or an image on a direct connection. All of it blocks."""
 
-from __future__ import annotations
-
 import socket
 import ssl
 import struct

@@ -6,8 +6,6 @@ archive in pieces (see `node_agent.volumes.copy`). For an image, see `node_agent
 the bytes between pipes and sockets. If the nodes cannot reach each other, the managers relay the data.
 """
 
-from __future__ import annotations
-
 import asyncio
 import fcntl
 import json

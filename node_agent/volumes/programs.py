@@ -4,8 +4,6 @@ A container may replace a directory with a symlink while its file names are bein
 names run in a chroot that contains only the volume and, read-only, the system's binaries. It may also replace a
 file with a device. The volume is mounted there with `nodev` and `nosymfollow`, so no name leads to those binaries."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import sys

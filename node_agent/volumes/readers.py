@@ -3,8 +3,6 @@
 The managers stop a volume's writers first, but not a global service or standalone container that only reads it. A mount
 stays with the directory that it was made from, so such a reader has to start again to see the new data."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncGenerator, Callable, Collection, Mapping, Sequence
 from contextlib import asynccontextmanager

@@ -5,8 +5,6 @@ or CIFS (SMB) share.
 
 All calls block; `Storage` runs the slow ones in a thread."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

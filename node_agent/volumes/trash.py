@@ -5,8 +5,6 @@ are deleted when they expire, when the trash exceeds its limits, and when the di
 methods block.
 """
 
-from __future__ import annotations
-
 import json
 import logging
 import os

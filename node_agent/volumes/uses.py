@@ -1,7 +1,5 @@
 """This node's volumes and the tasks and standalone containers that use them."""
 
-from __future__ import annotations
-
 import json
 import os
 from collections.abc import Collection, Mapping, Sequence

@@ -1,7 +1,5 @@
 """Messages of the Control service about the cluster's backup destination."""
 
-from __future__ import annotations
-
 from dataclasses import field
 
 from pyswarm.objects import Reason

@@ -1,7 +1,5 @@
 """Messages of the Control service about image builds and their progress."""
 
-from __future__ import annotations
-
 from typing import Literal
 
 from pyswarm.plumbing.message import Message, dataclass

@@ -1,7 +1,5 @@
 """Messages that carry bundles of project files from clients to the managers, and on to the agents."""
 
-from __future__ import annotations
-
 from pyswarm.objects import ChunkSummary
 from pyswarm.plumbing.message import Message, dataclass
 

@@ -1,7 +1,5 @@
 """Messages of the Control service: objects, stacks, events and the cluster itself."""
 
-from __future__ import annotations
-
 from dataclasses import field
 from typing import Literal
 

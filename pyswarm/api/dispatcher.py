@@ -1,7 +1,5 @@
 """Messages of the Dispatcher service, between an agent and the leader."""
 
-from __future__ import annotations
-
 from pyswarm.api.streams import (
     ExecInputMessage,
     ExecOutputMessage,

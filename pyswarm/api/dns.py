@@ -1,7 +1,5 @@
 """Messages about the DNS provider and the records that the cluster keeps there."""
 
-from __future__ import annotations
-
 from dataclasses import field
 
 from pyswarm.objects import DnsAddress, DnsName, Reason

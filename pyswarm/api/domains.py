@@ -1,7 +1,5 @@
 """Messages of the Control service about domains and their certificates."""
 
-from __future__ import annotations
-
 from typing import Literal
 
 from pyswarm.objects import Reason, RouteTraffic

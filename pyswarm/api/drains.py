@@ -1,7 +1,5 @@
 """Messages with which a client learns whether a drained node can be switched off."""
 
-from __future__ import annotations
-
 from pyswarm.plumbing.message import Message, dataclass
 
 

@@ -1,7 +1,5 @@
 """Messages of the Control service about stacks that are deployed from git."""
 
-from __future__ import annotations
-
 from dataclasses import field
 from typing import Literal
 

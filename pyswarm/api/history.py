@@ -1,7 +1,5 @@
 """Messages about the cluster's history, and the form in which it is stored."""
 
-from __future__ import annotations
-
 from pyswarm.api.control import EventMessage
 from pyswarm.api.streams import LogMessage
 from pyswarm.objects import Task

@@ -3,8 +3,6 @@
 Each function is the `leaves` of some methods in `pyswarm.api.methods`. It takes the request and the response, which is
 None until it has arrived."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from pyswarm.api.control import DeployRequest, ObjectBox, UpdateRequest

@@ -1,7 +1,5 @@
 """The commands that an agent accepts only from root, on its own socket."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import TypedDict
 

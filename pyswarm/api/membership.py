@@ -1,8 +1,6 @@
 """Messages for joining the cluster as a node or a manager: certificate requests, Raft membership, and the managers'
 encryption keys."""
 
-from __future__ import annotations
-
 from pyswarm.api.dispatcher import ManagerHosts
 from pyswarm.plumbing.message import Message, dataclass
 

@@ -4,8 +4,6 @@ repeated, and the work that they leave running.
 Callers and handlers name a method by its constant, so that the type checker knows its request and its response:
 `await stub.unary(methods.GET, GetRequest(...))` is an `ObjectBox`."""
 
-from __future__ import annotations
-
 import dataclasses
 from collections.abc import Callable, Mapping
 from typing import Any, Generic, Literal, TypeVar

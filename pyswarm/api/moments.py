@@ -1,7 +1,5 @@
 """Messages of the Control service about the times to which a stack can return."""
 
-from __future__ import annotations
-
 from pyswarm.objects import Omission, StackMoment
 from pyswarm.plumbing.message import Message, dataclass
 

@@ -1,7 +1,5 @@
 """Messages of the Control service about notification channels."""
 
-from __future__ import annotations
-
 from pyswarm.objects import Channel, Topic
 from pyswarm.plumbing.message import Message, dataclass
 

@@ -1,7 +1,5 @@
 """Messages about the paths between nodes."""
 
-from __future__ import annotations
-
 from dataclasses import field
 
 from pyswarm.objects import EncryptionState, PathReport, Reason

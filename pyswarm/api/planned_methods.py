@@ -1,7 +1,5 @@
 """The methods whose writes `CheckRisks` can describe as a plan. A release has a dry run of its own."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from pyswarm.api import methods

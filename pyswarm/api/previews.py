@@ -1,7 +1,5 @@
 """Messages of the Control service about previews."""
 
-from __future__ import annotations
-
 from typing import Literal
 
 from pyswarm.objects import PreviewSettings, StackPreviews

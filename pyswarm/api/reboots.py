@@ -1,7 +1,5 @@
 """The request to reboot nodes, one at a time."""
 
-from __future__ import annotations
-
 from pyswarm.plumbing.message import Message, dataclass
 
 

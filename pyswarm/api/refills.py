@@ -1,7 +1,5 @@
 """Messages of the Control service for refilling volumes. See `manager.databases.refills`."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import field
 from typing import Literal

@@ -1,7 +1,5 @@
 """Messages of the Control service for giving one stack a copy of another's data."""
 
-from __future__ import annotations
-
 from dataclasses import field
 from typing import Literal
 

@@ -1,7 +1,5 @@
 """Messages of the Control service about a stack's revisions: their content, their history and rollbacks."""
 
-from __future__ import annotations
-
 from dataclasses import field
 from typing import Literal
 

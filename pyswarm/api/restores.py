@@ -1,7 +1,5 @@
 """Messages of the Control service for returning a stack's code and data to an earlier time."""
 
-from __future__ import annotations
-
 from typing import Literal
 
 from pyswarm.objects import MomentKind

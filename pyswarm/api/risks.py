@@ -1,7 +1,5 @@
 """Messages with which a client learns the risks and effects of its writes before it sends them."""
 
-from __future__ import annotations
-
 from typing import Literal
 
 from pyswarm.api.backups import SetUpBackupsRequest

@@ -1,7 +1,5 @@
 """Messages that pass between a client and a node through the managers: logs, exec and commands."""
 
-from __future__ import annotations
-
 from typing import Literal
 
 from pyswarm.api.builds import BuildEvent

@@ -1,7 +1,5 @@
 """Messages of the Control service about the tasks' resource usage."""
 
-from __future__ import annotations
-
 from pyswarm.objects import (
     ContainerStats,
 )

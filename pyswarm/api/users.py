@@ -1,7 +1,5 @@
 """Messages of the Control service about users: their certificates, roles, passwords and sessions."""
 
-from __future__ import annotations
-
 from pyswarm.objects import (
     Grant,
     User,

@@ -1,7 +1,5 @@
 """Messages of the Control service about the variables that are stored with a stack."""
 
-from __future__ import annotations
-
 from dataclasses import field
 
 from pyswarm.plumbing.message import Message, dataclass

@@ -1,7 +1,5 @@
 """Connects a program to a cluster, as the command line does."""
 
-from __future__ import annotations
-
 import logging
 import os
 from collections.abc import AsyncGenerator

@@ -2,8 +2,6 @@
 
 gRPC reports only the error of the last address, and reports a refused client certificate as a closed socket."""
 
-from __future__ import annotations
-
 import ssl
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial

@@ -5,8 +5,6 @@ unless it uses SSH, a certificate.
 `contexts/NAME/{meta.json,ca.pem,cert.pem,key.pem}`. Directories have mode 0700 and keys 0600. The context `default` is
 the local manager's socket and has no directory."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 import os

@@ -1,7 +1,5 @@
 """Connects to the managers that `--host` or a context names, and keeps the context's list of managers current."""
 
-from __future__ import annotations
-
 import contextlib
 import shlex
 import socket

@@ -4,8 +4,6 @@ The cache lists the managers that the CLI can fail over to, and the nodes' SSH a
 the context's directory, and also holds the cluster's id. Without it, the context accepts the next cluster that answers.
 """
 
-from __future__ import annotations
-
 import contextlib
 import json
 from collections.abc import Mapping

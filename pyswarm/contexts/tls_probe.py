@@ -1,7 +1,5 @@
 """Checks that a server belongs to a cluster, without sending it any credentials."""
 
-from __future__ import annotations
-
 import socket
 import ssl
 

@@ -2,8 +2,6 @@
 
 `pyswarm backup --status`, `doctor` and the web UI all show this result."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from enum import StrEnum

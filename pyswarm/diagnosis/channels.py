@@ -1,7 +1,5 @@
 """Says what is wrong with a notification channel, and what to do about it."""
 
-from __future__ import annotations
-
 from pyswarm.objects import Channel
 
 

@@ -4,8 +4,6 @@
 `pyswarm.diagnosis.health` decides whether an object is healthy. A diagnosis (`Answer`) adds how long the problem has
 lasted, what the cluster has tried, what the user can do, and which task's log has the details."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 

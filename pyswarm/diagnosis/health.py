@@ -5,8 +5,6 @@ Health differs from convergence, which is what a deploy waits for. A cron job al
 unhealthy while its runs fail. A deploy whose update was rolled back has failed, but the service is healthy again once
 its previous version runs."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from typing import Literal

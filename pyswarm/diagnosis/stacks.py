@@ -3,8 +3,6 @@
 `health` and `explanations` judge each object. A summary reduces their verdicts to a short state, and to one
 cause and one remedy for each problem. `pyswarm.remote.status` fetches the input."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from enum import StrEnum

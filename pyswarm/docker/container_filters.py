@@ -2,8 +2,6 @@
 
 If a key has several values, one must match; for labels, all must."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field

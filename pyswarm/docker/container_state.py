@@ -4,8 +4,6 @@ A container is a task that has been assigned to a node. A standalone container k
 is that of its newest task, or `created` before the first one. A container whose node is down counts as exited, until
 the node reports it again."""
 
-from __future__ import annotations
-
 from typing import Literal
 
 from pyswarm.docker import human

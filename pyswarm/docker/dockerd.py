@@ -4,8 +4,6 @@ Request paths have no version prefix, so each daemon answers in its own API vers
 since Docker 20.10 are used.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import AsyncGenerator
 from contextlib import aclosing, suppress

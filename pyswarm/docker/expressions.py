@@ -1,7 +1,5 @@
 """Matches users' regular expressions with RE2, which has Docker's syntax and never backtracks. Does no I/O."""
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Callable, Iterator

@@ -1,7 +1,5 @@
 """The matching rule common to all of Docker's filters. Does no I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 
 from pyswarm.errors import Invalid

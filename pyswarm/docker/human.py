@@ -1,7 +1,5 @@
 """Human-readable formats for ages, sizes, ids and texts, with Docker's wording. Does no I/O."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Sequence
 

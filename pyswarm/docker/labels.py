@@ -1,7 +1,5 @@
 """Container labels and label filters. Does no I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from pyswarm.identity import stack_names

@@ -1,7 +1,5 @@
 """Object names: generating random ones, suggesting corrections for misspelled ones, and filtering by name."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from pyswarm.docker import expressions

@@ -1,7 +1,5 @@
 """Docker's notation for ports: ranges, mappings and filters."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection
 from typing import NamedTuple

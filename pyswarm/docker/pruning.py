@@ -1,7 +1,5 @@
 """Selects the unused objects that a `prune` removes, by Docker's filters (label, label!, until). Does no I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 

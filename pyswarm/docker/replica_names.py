@@ -3,8 +3,6 @@
 A full name is made from a stack's name and a service's: `blog_db`, `blog_db.2`, `tasks.blog_db` or `blog-db-2`. It
 belongs to that stack while the service exists, with or without replicas, even if another stack chose it earlier."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from collections.abc import Set as AbstractSet
 

@@ -1,7 +1,5 @@
 """Parses times and durations as users and Docker's clients write them. Does no I/O."""
 
-from __future__ import annotations
-
 import re
 from datetime import UTC, datetime
 

@@ -1,8 +1,6 @@
 """Parsers for durations and sizes in Docker's notation. They return None for invalid text, so that each caller can
 raise its own error."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 

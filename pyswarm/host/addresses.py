@@ -1,7 +1,5 @@
 """Asks the kernel about this machine's IP addresses. Sends no packets."""
 
-from __future__ import annotations
-
 import errno
 import socket
 from collections.abc import Iterable

@@ -1,7 +1,5 @@
 """Identifies the machine and its current boot."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

@@ -3,8 +3,6 @@
 Both files are in the run directory, so they outlast the daemons but not the containers. The kernel's boot id would not
 do, because machines that are containers share it."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

@@ -3,8 +3,6 @@
 Most are from cloud-init's data sources. Other link-local addresses stay open, because Tencent Cloud serves its object
 storage and package mirrors there."""
 
-from __future__ import annotations
-
 from ipaddress import IPv6Address, ip_address, ip_network
 
 SUBNETS = tuple(

@@ -1,7 +1,5 @@
 """Starts and stops the node's daemons: as systemd units if systemd is init, otherwise under pyswarm's supervisor."""
 
-from __future__ import annotations
-
 import contextlib
 import grp
 import os

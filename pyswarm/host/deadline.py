@@ -5,8 +5,6 @@ the time in which none of the processes runs, waits for a CPU or waits for a dis
 `BUSY_FACTOR` times the limit. This module uses only the standard library.
 """
 
-from __future__ import annotations
-
 import os
 import time
 from collections.abc import Callable, Iterable, Iterator

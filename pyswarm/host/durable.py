@@ -1,7 +1,5 @@
 """Writes files so that they survive a power cut. Every call waits for the disk: keep them off event loops."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable, Generator, Iterable, Iterator
 from contextlib import contextmanager, suppress

@@ -1,7 +1,5 @@
 """Detects a disk that is too full for the daemons to work, and says how to clear it."""
 
-from __future__ import annotations
-
 import errno
 import os
 from pathlib import Path

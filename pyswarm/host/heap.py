@@ -2,8 +2,6 @@
 
 glibc's malloc shrinks a heap only at its end. One live block there keeps the freed buffers of an upload resident."""
 
-from __future__ import annotations
-
 import asyncio
 import ctypes
 

@@ -2,8 +2,6 @@
 
 aiohttp is imported on first use: it costs 8 MiB and 160 ms, and most managers and commands never send a request."""
 
-from __future__ import annotations
-
 import asyncio
 import base64
 import os

@@ -2,8 +2,6 @@
 
 By default a user may have only 128 inotify descriptors, so watchers share one."""
 
-from __future__ import annotations
-
 import asyncio
 import ctypes
 import errno

@@ -1,8 +1,6 @@
 """Gives an installation its own copy of Python, so that it keeps running when a distribution upgrade removes the
 original. `keep-python.sh` does the work."""
 
-from __future__ import annotations
-
 import re
 import subprocess
 import sys

@@ -3,8 +3,6 @@
 A shape is a dataclass, list, mapping, union, literal or JSON scalar type. pydantic would do the same, but the daemons
 do not load it, to save memory."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping, Sequence
 from contextlib import suppress

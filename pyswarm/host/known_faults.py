@@ -1,7 +1,5 @@
 """Lists the versions of external programs that pyswarm must not use because they have serious bugs. Does no I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 Numbers = tuple[int, ...]

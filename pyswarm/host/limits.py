@@ -1,7 +1,5 @@
 """Raises a daemon's resource limits, and recognizes errors that mean a resource is exhausted."""
 
-from __future__ import annotations
-
 import errno
 import logging
 import os

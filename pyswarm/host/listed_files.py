@@ -5,8 +5,6 @@ Every path here is absolute and had no symlink in it when it was listed, so a sy
 
 This is the client's counterpart of `node_agent.storage.confined`, which needs a recent Linux. Errors are OSErrors."""
 
-from __future__ import annotations
-
 import errno
 import os
 import stat

@@ -1,7 +1,5 @@
 """Writes a daemon's log in a thread, so that logging never waits for the disk or the journal."""
 
-from __future__ import annotations
-
 import logging
 import os
 import threading

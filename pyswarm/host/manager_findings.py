@@ -2,8 +2,6 @@
 
 They are files on the run directory's tmpfs, so they need neither the store nor free disk space."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 from typing import Literal, NamedTuple, get_args

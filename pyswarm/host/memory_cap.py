@@ -1,7 +1,5 @@
 """Caps the memory of the manager's child processes that load users' projects: the git job and the web UI."""
 
-from __future__ import annotations
-
 import resource
 
 CAP = 1536 << 20

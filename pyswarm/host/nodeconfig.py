@@ -13,8 +13,6 @@ read by its daemons.
 <run>/                   a tmpfs of pyswarm's own: sockets, pid files, bundles, secrets in use
 """
 
-from __future__ import annotations
-
 import dataclasses
 import fcntl
 import json

@@ -1,7 +1,5 @@
 """Reads and writes `oom_score_adj`, which decides the process that the kernel kills when memory runs out."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from pathlib import Path
 

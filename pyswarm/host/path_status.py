@@ -1,7 +1,5 @@
 """Describes a path on this machine, in the same way for clients and agents. Blocking."""
 
-from __future__ import annotations
-
 import os
 import socket
 import stat

@@ -5,8 +5,6 @@ NFS handle. These functions raise the OSError instead. Use them wherever a missi
 lets something be deleted, overwritten or started empty.
 """
 
-from __future__ import annotations
-
 import stat
 from pathlib import Path
 

@@ -5,8 +5,6 @@ wrapped with `timed` are measured, and each SIGUSR1 writes the totals since the 
 If PYSWARM_STALLS is set too, that file also has the longest stall of the daemon's event loop.
 """
 
-from __future__ import annotations
-
 import asyncio
 import functools
 import inspect

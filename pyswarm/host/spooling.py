@@ -1,7 +1,5 @@
 """Chooses the directory for large temporary files. /tmp is memory on Debian 13, and since Ubuntu 24.10."""
 
-from __future__ import annotations
-
 import os
 import tempfile
 from pathlib import Path

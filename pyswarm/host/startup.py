@@ -3,8 +3,6 @@
 Uses only the standard library, because the upgrade installer bundles it (`pyswarm.self_update.standalone`).
 """
 
-from __future__ import annotations
-
 import os
 import subprocess
 import time

@@ -1,7 +1,5 @@
 """statfs(2) on Linux, through the C library. `os.statvfs` omits the file system's type."""
 
-from __future__ import annotations
-
 import ctypes
 import os
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Runs subprocesses, and kills them if the calling code fails or is cancelled, so that they never outlive it."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import shutil

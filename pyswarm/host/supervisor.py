@@ -7,8 +7,6 @@ daemons start a new one (see `ensure`), which adopts the running daemons by pid 
 SIGTERM stops the daemons and then the supervisor; containers keep running. On SIGHUP, the supervisor reads the node's
 role again, and starts or stops the manager daemon to match."""
 
-from __future__ import annotations
-
 import contextlib
 import fcntl
 import json

@@ -3,8 +3,6 @@
 Each behaves like the standard library's function of its name, and raises OSError.
 """
 
-from __future__ import annotations
-
 import functools
 import os
 from typing import TYPE_CHECKING

@@ -1,7 +1,5 @@
 """Reads the kernel's measurements of open TCP connections (sock_diag(7)), which no busy process distorts."""
 
-from __future__ import annotations
-
 import socket
 import struct
 from collections.abc import Collection, Iterator

@@ -1,7 +1,5 @@
 """Logs of the daemons: text or JSON lines on standard error."""
 
-from __future__ import annotations
-
 import json
 import logging
 import sys

@@ -1,7 +1,5 @@
 """Lists the versions of external programs that pyswarm's tests have run with. The manual's table is made from it."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping
 

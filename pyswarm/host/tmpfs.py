@@ -4,8 +4,6 @@
 command before they start.
 """
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """The basics for writing systemd units. Uses only the standard library, because the upgrade installer bundles it."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 UNIT_DIR = Path("/etc/systemd/system")

@@ -4,8 +4,6 @@ Python's tarfile has extraction filters for this since 3.11.4. Debian 12 ships a
 implements the filters' rules itself: leading slashes are stripped, and paths outside the target are refused.
 """
 
-from __future__ import annotations
-
 import copy
 import os
 import tarfile

@@ -1,7 +1,5 @@
 """Reads the files that users name, and their standard input, within a limit. A wrong path may name a disk image."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import IO
 

@@ -4,8 +4,6 @@ In a Compose-style stack, the id has Docker's form: 64 hexadecimal digits. Tools
 table for such an id, and compare it with the ids on the Docker socket. The id starts with the task's id, so a task's id
 and its prefixes also name the container. In a Compose project it starts with `Task.replica_container` instead."""
 
-from __future__ import annotations
-
 import hashlib
 import re
 

@@ -1,7 +1,5 @@
 """Mentions objects in messages, so that only those who may see an object read about it. Does no I/O."""
 
-from __future__ import annotations
-
 from pyswarm.identity.stack_names import stack_of
 from pyswarm.objects import Node, Object, Reference, Task, kind_of, unique_name
 from pyswarm.status.phrases import Phrase, refer

@@ -1,7 +1,5 @@
 """One-off commands: jobs that run a command once with the settings of a stack's service. Does no I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 

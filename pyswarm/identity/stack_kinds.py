@@ -2,8 +2,6 @@
 
 The managers and the deploy library ask `RULE.holds(kind)` instead of testing for a preview or a repository."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from enum import Enum
 

@@ -3,8 +3,6 @@
 `shop_web` is the member `web` of the stack `shop`, and `shop--login` is the stack of its preview `login`. Its previews
 share the variables and the key that are stored under `shop:previews`."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Protocol
 

@@ -3,8 +3,6 @@
 Every workload is stored as a service with tasks, but users expect the rules of the command that created it. The
 managers, the agent and the Engine API ask `RULE.holds(task)` instead of testing for the labels that mark a kind."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 from enum import Enum

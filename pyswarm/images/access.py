@@ -1,7 +1,5 @@
 """A node's registry settings: insecure registries, registry mirrors, an HTTP proxy and per-registry certificates."""
 
-from __future__ import annotations
-
 import ipaddress
 import re
 import urllib.parse

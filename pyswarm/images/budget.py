@@ -1,7 +1,5 @@
 """Limits how much a Dockerfile may expand, so that a small one cannot exhaust an agent's memory or time."""
 
-from __future__ import annotations
-
 from pyswarm.errors import Invalid
 
 MAX_CHARACTERS = 8_000_000

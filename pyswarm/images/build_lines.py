@@ -3,8 +3,6 @@
 A line of output belongs to the step of the last heading. Stages run at the same time, so a step's heading is repeated
 whenever the output returns to that step."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from pyswarm.api import BuildEvent, BuildStep

@@ -1,7 +1,5 @@
 """The network in which a build's steps run."""
 
-from __future__ import annotations
-
 from enum import Enum, auto
 
 _TASK_PREFIX = "container:"

@@ -15,8 +15,6 @@ sends a series of messages followed by an empty message:
 If no part differs, the node lacks nothing, and the client ends the last step without waiting for the third.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 import os

@@ -1,7 +1,5 @@
 """Follows a build's events for a display that has room for one step and one line."""
 
-from __future__ import annotations
-
 from pyswarm.api import BuildEvent, BuildStep
 from pyswarm.images.build_lines import CACHED
 

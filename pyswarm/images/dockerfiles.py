@@ -1,8 +1,6 @@
 """Extracts the information from a Dockerfile and its `.dockerignore` that both clients and the builder need. Does no
 I/O."""
 
-from __future__ import annotations
-
 import posixpath
 import re
 from collections.abc import Mapping, Sequence

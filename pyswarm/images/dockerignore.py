@@ -1,7 +1,5 @@
 """Selects the files of a build context: its Dockerfile, and the files that its `.dockerignore` does not exclude."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterator, Sequence
 from pathlib import Path

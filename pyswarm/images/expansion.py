@@ -1,7 +1,5 @@
 """Quote removal and variable expansion in the words of a Dockerfile, by BuildKit's rules. Does no I/O."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 

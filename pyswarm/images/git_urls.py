@@ -1,7 +1,5 @@
 """Parses the URL of a git repository in a build, by BuildKit's rules. Does no I/O."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass
 from urllib.parse import parse_qsl

@@ -1,7 +1,5 @@
 """Asks the nodes where images are, and decides which of them a backup must hold."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Mapping, Sequence
 from dataclasses import dataclass

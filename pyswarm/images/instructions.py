@@ -1,7 +1,5 @@
 """Split a Dockerfile into instructions, with their flags and here-documents. Does no I/O."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Generator, Iterator, Sequence

@@ -1,7 +1,5 @@
 """Parse image references as Docker does: `nginx` is `docker.io/library/nginx:latest`. Does no I/O."""
 
-from __future__ import annotations
-
 import ipaddress
 import re
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """Registry logins: normalizes the registry names that Docker's clients use, and checks credentials."""
 
-from __future__ import annotations
-
 import base64
 import json
 from collections.abc import Mapping

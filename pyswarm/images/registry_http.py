@@ -5,8 +5,6 @@ never sent to the target of a redirect (such as the storage behind a registry), 
 to a token service without TLS.
 """
 
-from __future__ import annotations
-
 import base64
 import json
 import re

@@ -1,7 +1,5 @@
 """Says which stack an image belongs to by its name, such as `shop-web`. Does no I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from pyswarm.errors import Invalid

@@ -2,8 +2,6 @@
 
 The stacks are in a label, so they pass to its tags, copies and archives, and to images built on it."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 
 VISIBLE_TO = "pyswarm.visible-to"

@@ -1,7 +1,5 @@
 """Builds regular expressions for patterns with wildcards, without exponential backtracking."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 

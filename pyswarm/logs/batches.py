@@ -1,8 +1,6 @@
 """Batches of log lines in the container monitor's format: `time stream tag text`, where the tag `P` marks a partial
 line. Individual lines are parsed only by readers that need them."""
 
-from __future__ import annotations
-
 import contextlib
 import time
 from collections.abc import AsyncGenerator, AsyncIterator, Iterator, Sequence

@@ -1,7 +1,5 @@
 """Limits the size of a log by keeping its beginning and its end."""
 
-from __future__ import annotations
-
 MAX_BYTES = 1 << 20
 GAP = b"\n[the log is too long: its middle was left out]\n"
 

@@ -1,7 +1,5 @@
 """Followed logs have two parts: the past, which is merged by time, and new lines, which are sent as they arrive."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncGenerator, AsyncIterator, Sequence
 from contextlib import aclosing

@@ -1,7 +1,5 @@
 """Detects the severity of a log line, in its text without color codes. Does no I/O."""
 
-from __future__ import annotations
-
 import json
 import re
 from contextlib import suppress

@@ -3,8 +3,6 @@
 Nodes and the leader only order whole batches, by their first lines (`merged`). The last reader then sorts the lines of
 the batches that overlap (`in_order`)."""
 
-from __future__ import annotations
-
 import asyncio
 import heapq
 from bisect import bisect_right

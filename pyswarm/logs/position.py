@@ -1,7 +1,5 @@
 """Tracks how much of a log has been delivered, so that it can be resumed without repeating lines. Does no I/O."""
 
-from __future__ import annotations
-
 from collections import Counter
 from dataclasses import replace
 from typing import NamedTuple

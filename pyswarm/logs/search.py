@@ -3,8 +3,6 @@
 A batch says whether it has been searched, and each receiver searches those that have not. So the search runs on the
 node unless the leader must first cut or mask the lines, and a peer that ignores it does not change the answer."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 from collections import defaultdict

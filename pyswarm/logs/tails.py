@@ -1,7 +1,5 @@
 """Cuts the merged logs of several tasks down to the last lines of each replica, as they pass. Does no I/O."""
 
-from __future__ import annotations
-
 from collections import Counter
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """Applies the options `since`, `until` and `timestamps` to a logs request. Does no I/O."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from pyswarm.api.streams import ExactTimes, LogsRequest

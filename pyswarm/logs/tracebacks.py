@@ -2,8 +2,6 @@
 
 Each line gets a letter for its kind, and a traceback is a pattern of these letters."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterator, Sequence
 from functools import cache

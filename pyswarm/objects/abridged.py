@@ -2,8 +2,6 @@
 
 Specs are rebuilt from a list of fields, because environments, commands and driver options often hold passwords."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from pyswarm.objects import Cluster, Config, Node, Object, Secret, Service, Task, Volume

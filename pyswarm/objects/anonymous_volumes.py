@@ -4,8 +4,6 @@ An anonymous volume starts as its task's own, and is deleted with it. Once a tas
 to it, it becomes an inherited volume: the agent reports it (`TaskStatus.written_volumes`), the managers record it as an
 ordinary volume with a `Volume.owner`, and the replica's later tasks mount it by name (`Task.inherited_volumes`)."""
 
-from __future__ import annotations
-
 import hashlib
 import posixpath
 import re

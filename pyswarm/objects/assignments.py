@@ -1,7 +1,5 @@
 """The assignments that the dispatcher sends to a node's agent."""
 
-from __future__ import annotations
-
 from pyswarm.objects.networks import IngressChange, IngressPort, NetworkChange, NetworkTable
 from pyswarm.objects.peers import PeerTable
 from pyswarm.objects.proxy import ProxyTable

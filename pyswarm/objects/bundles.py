@@ -1,7 +1,5 @@
 """The stored form of the project files that deploys ship. See `manager.bundles`."""
 
-from __future__ import annotations
-
 from dataclasses import field
 
 from pyswarm.objects.meta import Meta

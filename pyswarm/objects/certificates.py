@@ -1,7 +1,5 @@
 """The TLS certificates of domains, with their orders and issuers."""
 
-from __future__ import annotations
-
 from dataclasses import field
 from typing import Literal
 

@@ -1,7 +1,5 @@
 """The cluster object, with its root CA, join tokens and users."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import field
 from typing import Literal

@@ -1,7 +1,5 @@
 """What a writable mount holds, as its node has seen it. See `pyswarm.rules.data`."""
 
-from __future__ import annotations
-
 from pyswarm.plumbing.message import Message, dataclass
 
 

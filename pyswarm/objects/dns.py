@@ -1,7 +1,5 @@
 """The DNS records that the cluster keeps for its domains, and the node addresses that go into them."""
 
-from __future__ import annotations
-
 from dataclasses import field
 
 from pyswarm.objects.meta import Meta, Reason

@@ -1,7 +1,5 @@
 """The kinds of stored object, and the unique name of an object within its kind."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Literal
 

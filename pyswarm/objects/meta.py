@@ -1,7 +1,5 @@
 """The parts that objects of many kinds share: their metadata, and the reason for a status."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from pyswarm.plumbing.message import Message, dataclass

@@ -1,7 +1,5 @@
 """The states of a stack that one can return to, and the code and settings that they share. See `manager.moments`."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import field
 from typing import Literal

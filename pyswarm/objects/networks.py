@@ -1,7 +1,5 @@
 """Networks, and the network tables and ingress ports that are sent to agents."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import field
 from typing import Literal

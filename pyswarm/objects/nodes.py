@@ -1,7 +1,5 @@
 """Nodes, with their description and status."""
 
-from __future__ import annotations
-
 from dataclasses import field
 from enum import IntEnum
 from typing import Literal

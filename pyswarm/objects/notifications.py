@@ -1,7 +1,5 @@
 """Notification channels, and the notices and incidents that are reported to them."""
 
-from __future__ import annotations
-
 from dataclasses import field
 from typing import Literal
 

@@ -1,7 +1,5 @@
 """The data path between nodes: the peer table that agents receive, and the paths that they report."""
 
-from __future__ import annotations
-
 from dataclasses import field, replace
 from typing import Literal
 

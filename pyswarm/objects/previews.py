@@ -1,7 +1,5 @@
 """Previews: short-lived copies of a stack, each of which is a stack of its own."""
 
-from __future__ import annotations
-
 from dataclasses import field, replace
 from typing import Literal
 

@@ -1,7 +1,5 @@
 """The reverse proxy's table, which is sent to agents, and the traffic that they report."""
 
-from __future__ import annotations
-
 from dataclasses import field
 from typing import Literal
 

@@ -1,7 +1,5 @@
 """Stack revisions, and the git sources and image watches that create them."""
 
-from __future__ import annotations
-
 from dataclasses import field
 from typing import Literal
 

@@ -1,7 +1,5 @@
 """Secrets and configs."""
 
-from __future__ import annotations
-
 from dataclasses import field
 
 from pyswarm.objects.meta import Meta

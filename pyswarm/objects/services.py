@@ -1,7 +1,5 @@
 """Services, with their endpoints and the status of updates, jobs and autoscaling."""
 
-from __future__ import annotations
-
 from dataclasses import field, replace
 from typing import Literal
 

@@ -1,7 +1,5 @@
 """Tasks, their states, and the status and resource usage that agents report for them."""
 
-from __future__ import annotations
-
 from dataclasses import field
 from enum import IntEnum
 from functools import cache

@@ -1,7 +1,5 @@
 """Volumes, with their moves, copies and backups."""
 
-from __future__ import annotations
-
 from dataclasses import field
 from typing import Literal
 

@@ -1,7 +1,5 @@
 """Keeps a node serving until its addresses have left DNS and resolvers' caches, before it stops."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable
 

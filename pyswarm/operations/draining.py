@@ -1,7 +1,5 @@
 """Drains a node, and waits until the drain is complete."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """The events with which upgrades, drains, reboots and restarts report their progress."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from enum import Enum, auto

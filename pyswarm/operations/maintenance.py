@@ -1,7 +1,5 @@
 """Turns a stack's maintenance page on or off, and waits until the proxies confirm it."""
 
-from __future__ import annotations
-
 import asyncio
 from typing import TYPE_CHECKING
 

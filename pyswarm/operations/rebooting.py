@@ -1,7 +1,5 @@
 """Asks the leader to reboot nodes, and follows it. The reboots go on without this client."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Sequence
 from typing import TYPE_CHECKING

@@ -1,7 +1,5 @@
 """Deploys the commit that a stack from git runs again, so that it gets new variables."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from pyswarm.api import ChangeGitRequest, ConnectGitRequest

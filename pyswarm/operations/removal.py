@@ -1,7 +1,5 @@
 """Waits for removed objects to disappear. Nodes that are down are skipped, and the wait for the others is bounded."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Collection, Sequence
 from dataclasses import dataclass

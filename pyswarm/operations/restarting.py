@@ -1,7 +1,5 @@
 """Replaces the tasks of services in a rolling update, without changing their settings."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 

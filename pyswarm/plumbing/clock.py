@@ -4,8 +4,6 @@ Other code gets time from a `Clock` and identifiers from an `IdSource`, so that 
 both.
 """
 
-from __future__ import annotations
-
 import time
 from datetime import UTC, datetime
 from typing import Protocol

@@ -1,7 +1,5 @@
 """Structured concurrency helpers for asyncio. None of them leaves a task running."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import signal

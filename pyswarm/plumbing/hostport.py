@@ -1,7 +1,5 @@
 """Parses IP addresses, and formats and parses `host:port`, in which an IPv6 address has brackets."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from ipaddress import IPv4Address, IPv6Address, ip_address
 

@@ -5,8 +5,6 @@ or client. If the leader dropped those fields, the whole cluster would lose them
 known fields (`pyswarm.transport.wire`) and survive every `dataclasses.replace`.
 """
 
-from __future__ import annotations
-
 import annotationlib
 import dataclasses
 from collections.abc import Callable, Mapping

@@ -2,8 +2,6 @@
 
 Importing tenacity takes 12 ms, so the modules of everyday commands do not import this one."""
 
-from __future__ import annotations
-
 import asyncio
 import math
 from collections.abc import Awaitable, Callable

@@ -1,7 +1,5 @@
 """Decodes the files and secrets that users write. Does no I/O."""
 
-from __future__ import annotations
-
 from pyswarm.errors import Invalid
 
 

@@ -1,7 +1,5 @@
 """The key sequence with which a user detaches from a terminal and leaves its process running."""
 
-from __future__ import annotations
-
 from pyswarm.errors import Invalid
 
 DETACH_KEYS = "ctrl-p,ctrl-q"

@@ -1,7 +1,5 @@
 """Finds and describes the failed tasks in the cluster's history."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Sequence
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING

@@ -1,7 +1,5 @@
 """Resolves names to the services and tasks whose logs are wanted, and formats log lines for display."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Callable, Sequence
 from contextlib import suppress

@@ -2,8 +2,6 @@
 
 asyncio is imported only where it is needed, because `pyswarm ps` sends commands without an event loop."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Iterable
 from contextlib import aclosing, suppress

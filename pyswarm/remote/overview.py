@@ -1,7 +1,5 @@
 """Summarizes the whole cluster for `pyswarm status`: its stacks, and whatever else needs attention. Does no I/O."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, replace

@@ -1,7 +1,5 @@
 """Waits until a stack's revision has succeeded or failed, and formats the error of a failed one."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING

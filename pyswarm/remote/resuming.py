@@ -1,7 +1,5 @@
 """Repeats calls and resumes streams after a lost connection or a leader change."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Sequence
 from contextlib import aclosing

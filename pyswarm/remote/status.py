@@ -1,7 +1,5 @@
 """Fetches the snapshot of the cluster from which diagnoses and summaries are made."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Coroutine, Sequence
 from contextlib import suppress
 from typing import TYPE_CHECKING, Any, TypeVar

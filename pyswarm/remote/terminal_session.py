@@ -1,7 +1,5 @@
 """Connects a user to a process in a container: input, output and terminal size."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 from contextlib import aclosing

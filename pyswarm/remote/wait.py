@@ -1,7 +1,5 @@
 """Wait until services have converged, show their progress in a `View`, and explain a failure."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass, replace

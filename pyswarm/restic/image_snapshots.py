@@ -3,8 +3,6 @@
 A snapshot holds one image under one name. Each further name is an alias: a snapshot of its own, which has only tags
 that matter. Adding a tag to the first would replace it, which an append-only destination refuses."""
 
-from __future__ import annotations
-
 import json
 import tempfile
 from collections.abc import Collection, Mapping, Sequence

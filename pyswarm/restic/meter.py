@@ -1,7 +1,5 @@
 """Measures how far a node's backup or restore has come."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from contextlib import suppress

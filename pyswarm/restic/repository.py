@@ -1,7 +1,5 @@
 """Run restic on a repository, and stop it when it makes no progress."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import logging

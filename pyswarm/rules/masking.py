@@ -3,8 +3,6 @@
 Only exact values are masked, and nothing is guessed from names. This guards against a program that prints its settings,
 not against one that means to leak them: any other encoding passes."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterable, Iterator

@@ -3,8 +3,6 @@
 The rules are SwarmKit's (`manager/controlapi`), extended to catch mistakes that Swarm only finds on the node. All
 problems in a spec are reported together, each with the path of its field."""
 
-from __future__ import annotations
-
 import ipaddress
 import posixpath
 import re

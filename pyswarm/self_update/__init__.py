@@ -3,5 +3,3 @@
 The installer cannot depend on the installation that it replaces. So it uses only the standard library, and
 `standalone` bundles it into one file. It calls the version that it has installed only through `__main__`.
 """
-
-from __future__ import annotations

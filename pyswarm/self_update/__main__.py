@@ -5,8 +5,6 @@
 
 The installer belongs to the previous or the next release, so this module's name and arguments must not change."""
 
-from __future__ import annotations
-
 import importlib
 import sys
 from pathlib import Path

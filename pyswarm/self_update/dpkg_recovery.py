@@ -4,8 +4,6 @@ dpkg replaces files one by one, so a power cut can leave a mix of two versions, 
 package is installed again, because another one would not remove the files that dpkg has not yet recorded.
 """
 
-from __future__ import annotations
-
 from collections.abc import Generator
 from contextlib import contextmanager
 

@@ -6,8 +6,6 @@ directory holds the job (`job.json`) and its packages, and the installer writes 
 (`progress.json`). The agent creates the file `good` to confirm the upgrade, or `bad` to reject it.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import signal

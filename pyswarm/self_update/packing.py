@@ -1,7 +1,5 @@
 """Describes how pyswarm is installed on this machine, and packs that installation into a package again."""
 
-from __future__ import annotations
-
 import base64
 import contextlib
 import csv

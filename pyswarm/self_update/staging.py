@@ -4,8 +4,6 @@ pip deletes a package before it writes the new version, and syncs nothing. In th
 leave neither version.
 """
 
-from __future__ import annotations
-
 import errno
 import os
 import shutil

@@ -3,8 +3,6 @@
 The file runs on Python 3.11 or later, as `python -I program.pyz DIRECTORY`.
 """
 
-from __future__ import annotations
-
 import zipfile
 from pathlib import Path
 

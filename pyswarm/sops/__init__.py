@@ -1,7 +1,5 @@
 """Recognizes files that SOPS has encrypted, so that their ciphertext is not taken for a value. Does no I/O."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Makes and uses age keys. SOPS encrypts a file with a random data key, and wraps that for each public key."""
 
-from __future__ import annotations
-
 import importlib
 from typing import Any
 

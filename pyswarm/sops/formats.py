@@ -2,8 +2,6 @@
 
 Invalid input raises one of `ERRORS`, whose text may quote the file."""
 
-from __future__ import annotations
-
 import base64
 import json
 import re

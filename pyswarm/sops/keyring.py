@@ -1,7 +1,5 @@
 """Decrypts SOPS files in memory, with the user's own age keys or with data keys from the managers."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Awaitable, Callable, Mapping
 from contextlib import suppress

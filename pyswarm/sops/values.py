@@ -1,7 +1,5 @@
 """Decrypts the values of one SOPS file with its data key, and verifies the file's MAC."""
 
-from __future__ import annotations
-
 import base64
 import hashlib
 import re

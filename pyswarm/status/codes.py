@@ -5,8 +5,6 @@ A code's value is its name in lower case. Codes are stored in the cluster's stat
 a code that has been released must keep its name and meaning. `pyswarm.status.wording` has the text and the arguments of
 each code."""
 
-from __future__ import annotations
-
 from enum import StrEnum, auto
 
 CHECK_TIMED_OUT = 124

@@ -4,8 +4,6 @@ These programs report errors only as text. The agent converts the text to an err
 immediately, in the step that failed. Classifying a task's error text later would be unreliable. By then it may include
 output from the container or its health check, which can look like one of these errors."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 

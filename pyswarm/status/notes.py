@@ -5,8 +5,6 @@ A lasting note describes how a stack is set up, so every deploy would repeat it.
 
 A warning about what one deploy does, or about a current failure, is not a lasting note."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from pyswarm.objects import Reason

@@ -5,8 +5,6 @@
 The leader renders a phrase for each reader (`manager.auth.readers`). References lie beside the text and are never read
 from it, so no user's text can become one."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from string import Formatter
 

@@ -6,8 +6,6 @@ set both fields.
 To add a kind of reason, add a member to `Code`, its text to `pyswarm.status.wording`, and its arguments to
 `pyswarm.status.scopes`."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from dataclasses import replace
 from string import Formatter

@@ -2,8 +2,6 @@
 
 The leader's table finds them (`manager.risks`)."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 from collections.abc import Collection, Iterable, Mapping

@@ -4,8 +4,6 @@ An *own* text is about what its reader sees anyway: the object that has the reas
 A *shared* text can be about anything, so its author passes a `Phrase`. If it has no references all the same, as from an
 earlier release, only roles for the whole cluster show it. That also holds for all that is not declared here."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from pyswarm.objects import Argument, Reason

@@ -1,7 +1,5 @@
 """Keeps the references of the messages that a record stores as plain text, in its field `phrases`. Does no I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from dataclasses import replace
 from typing import TypeVar

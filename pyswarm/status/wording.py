@@ -9,8 +9,6 @@ is not set is the empty string.
 
 Texts marked "Docker" are Swarm's own, which Docker's clients and users' scripts look for."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Mapping
 from dataclasses import replace

@@ -3,8 +3,6 @@
 The node listens while it asks to join, and sends a value that identifies its request to each caller. A mere connection
 would prove nothing: a router, or another machine with the same private address, could have accepted it."""
 
-from __future__ import annotations
-
 import asyncio
 import hashlib
 from collections.abc import AsyncGenerator, Sequence

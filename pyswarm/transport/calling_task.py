@@ -5,8 +5,6 @@ A container on this machine is recognized by its cgroup. A container on a worker
 relays its connection. The relay encodes the task's id in the address of its own end of the socket (see
 `socket_for`)."""
 
-from __future__ import annotations
-
 import re
 import secrets
 import socket

@@ -1,7 +1,5 @@
 """Tells a caller that polls the cluster when to check again: soon after a cluster event, and at least once a second."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Callable
 from contextlib import suppress

@@ -3,8 +3,6 @@
 A transfer consists of named pieces. Each is compressed on its own, and then has `ZSTD` after its name,
 because a relayed piece and the frame of a direct transfer hold only a name and data."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import AsyncGenerator, AsyncIterator, Callable, Generator

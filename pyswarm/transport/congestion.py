@@ -4,8 +4,6 @@ gRPC has no option for congestion control and hides its sockets. The workaround 
 where nothing tells gRPC's sockets from others. So only pyswarm's own programs enable the search: a program that imports
 the library keeps its sockets as they are, and gets the system's default."""
 
-from __future__ import annotations
-
 import os
 import stat
 import sys

@@ -1,7 +1,5 @@
 """Sends a client's writes with the risks that its user accepts, and tells or asks the user about the others."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass, field, replace
 from typing import TypeVar

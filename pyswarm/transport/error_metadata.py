@@ -1,7 +1,5 @@
 """Encodes an error's class and fields as the metadata of a failed gRPC call, and recreates the error from it."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from urllib.parse import quote, unquote
 

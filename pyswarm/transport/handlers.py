@@ -1,7 +1,5 @@
 """Binds each method of a gRPC service to the function that handles it."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable
 from typing import Any, NamedTuple, NoReturn, overload
 

@@ -4,8 +4,6 @@ Only the leader sends nodes the list of managers, so a node's list is as old as 
 current leader may have become a manager after that, in which case the node can find it only through a redirect.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Iterable, Iterator
 

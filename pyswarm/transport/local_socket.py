@@ -5,8 +5,6 @@ proxy, which checks their credentials and forwards the connection to gRPC's own 
 from a socket address that contains the user's uid, so that gRPC's handlers can identify the user.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import errno

@@ -1,7 +1,5 @@
 """Measures how far a transfer has come, and how fast it is."""
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import AsyncGenerator, AsyncIterator, Callable
 

@@ -3,8 +3,6 @@
 A daemon sets it once at its start, and restarts when it changes. It is kept out of `os.environ`, because every child
 process would then get the proxy's password, and send even the cluster's own requests there."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from pyswarm.images.access import RegistryAccess

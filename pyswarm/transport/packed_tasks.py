@@ -1,7 +1,5 @@
 """Encodes a standalone container as an argument of a node command."""
 
-from __future__ import annotations
-
 import base64
 
 from google.protobuf.message import DecodeError

@@ -11,8 +11,6 @@ subject identifies its owner:
 Nothing here reads the clock; the caller passes the time.
 """
 
-from __future__ import annotations
-
 import contextlib
 import hashlib
 import hmac

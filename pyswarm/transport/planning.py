@@ -1,7 +1,5 @@
 """Turns a client's first write into a request for its plan. See `Client.planning`."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncGenerator, AsyncIterator, Sequence
 from contextlib import aclosing
 from typing import TYPE_CHECKING, NoReturn

@@ -3,8 +3,6 @@
 An empty nested message takes two bytes, and becomes an object of several hundred. The values are therefore counted in
 the wire format, before protobuf allocates anything."""
 
-from __future__ import annotations
-
 from google.protobuf.descriptor import Descriptor, FieldDescriptor
 from google.protobuf.message import DecodeError
 

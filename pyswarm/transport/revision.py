@@ -1,7 +1,5 @@
 """The revision of a manager's state, in memory shared with its Engine API process."""
 
-from __future__ import annotations
-
 import mmap
 import os
 

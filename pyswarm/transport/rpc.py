@@ -5,8 +5,6 @@ An error is sent as a gRPC status: the error's class selects the status code, an
 The class name is sent as trailing metadata, so that the caller gets the same class that was raised.
 """
 
-from __future__ import annotations
-
 import asyncio
 import concurrent.futures
 import contextlib

@@ -3,8 +3,6 @@
 If the server ends a call while the client is sending, gRPC's asyncio client reports a send error. That error overwrites
 the server's status if it has arrived. Otherwise the status arrives later, or not at all."""
 
-from __future__ import annotations
-
 import asyncio
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Sends equal reads only once, until the cluster may have changed. See `Client.sharing_reads`."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncGenerator, AsyncIterator
 from typing import TYPE_CHECKING, Any

@@ -1,7 +1,5 @@
 """Remembers the work that a client's calls have started in the cluster. See `Client.recording`."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable
 from typing import TYPE_CHECKING
 

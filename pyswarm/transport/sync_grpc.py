@@ -6,8 +6,6 @@ every release understand it. A response outside that subset raises `NotUnderstoo
 library. See ADR 0182.
 """
 
-from __future__ import annotations
-
 import socket
 import struct
 from collections.abc import AsyncGenerator, AsyncIterator, Callable, Coroutine, Iterable, Iterator

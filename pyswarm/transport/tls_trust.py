@@ -1,7 +1,5 @@
 """Creates TLS contexts that trust the same CAs on every version of Python."""
 
-from __future__ import annotations
-
 import ssl
 
 VERIFY_FLAGS = ssl.VERIFY_X509_TRUSTED_FIRST | ssl.VERIFY_X509_PARTIAL_CHAIN

@@ -11,8 +11,6 @@ The mapping, which `proto/generate.py` writes as .proto files:
 Only values that differ from the default are written. Unknown fields of a newer version are preserved
 (`pyswarm.plumbing.message`). Unknown enum numbers are not preserved: each is read as the next lower known value."""
 
-from __future__ import annotations
-
 import dataclasses
 import types
 import typing

@@ -1,7 +1,5 @@
 """Build the corpus with a real dockerd and buildx, and record the images in buildkit.json (`make record-builds`)."""
 
-from __future__ import annotations
-
 import io
 import json
 import os

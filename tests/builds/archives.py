@@ -1,7 +1,5 @@
 """Archives of three files, in each compression, that are intact, unusual or damaged."""
 
-from __future__ import annotations
-
 import bz2
 import gzip
 import io

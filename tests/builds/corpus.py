@@ -1,7 +1,5 @@
 """Read the corpus, lay out each build's context, and describe a built image in a comparable form."""
 
-from __future__ import annotations
-
 import gzip
 import hashlib
 import io

@@ -1,7 +1,5 @@
 """Plans a Dockerfile without an image store."""
 
-from __future__ import annotations
-
 from node_agent.images.builds.plan.planner import Planner
 from node_agent.images.builds.plan.steps import ImageConfig, Plan
 from pyswarm.api.node_commands import BuildImage

@@ -3,8 +3,6 @@
 With CHAOS=1h in the environment (or --for 1h), it runs successive seeds for two minutes each until the time is up.
 """
 
-from __future__ import annotations
-
 import argparse
 import os
 import re

@@ -4,8 +4,6 @@ They write services and configs. The value in the history is a label that is uni
 service also changes its number of replicas.
 """
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 import random

@@ -4,8 +4,6 @@ Linux has no namespace for the wall clock, so this uses libfaketime for pyswarm'
 not affect etcd, because Go bypasses the C library. The monotonic clock is shared and never set, as on a real machine.
 """
 
-from __future__ import annotations
-
 import contextlib
 import json
 import os

@@ -1,7 +1,5 @@
 """Gives a lab machine its own small disk: an ext4 image, mounted at its state directory."""
 
-from __future__ import annotations
-
 import contextlib
 import errno
 import os

@@ -4,8 +4,6 @@ A fault counts only if it had an effect: a process got a signal, a packet was dr
 change.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import functools

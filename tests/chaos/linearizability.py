@@ -8,8 +8,6 @@ The search tries every possible order. An operation can come next if it was call
 among the remaining operations. Each combination of completed operations and resulting state is tried only once.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Hashable, Iterable, Sequence
 from dataclasses import dataclass

@@ -5,8 +5,6 @@ permanently or leaves is removed from the cluster, and later joins again with a 
 permanent loss of quorum (two of three managers losing their disks), so only one machine at a time is absent or demoted.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import os

@@ -7,8 +7,6 @@ A removed service lingers until its containers have exited. Reads no longer find
 removing it again is not an error.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Literal
 

@@ -4,8 +4,6 @@ Each fault has a start time and a duration, and faults may overlap. A fault's ta
 (whichever manager leads at that time), so that the plan does not depend on how the cluster behaves.
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Sequence
 from dataclasses import dataclass

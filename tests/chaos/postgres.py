@@ -5,8 +5,6 @@ acknowledged write must survive, unless it is newer than the replica that the da
 must never write at once. Needs root.
 """
 
-from __future__ import annotations
-
 import argparse
 import random
 import shutil

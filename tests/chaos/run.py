@@ -1,7 +1,5 @@
 """Runs one chaos test: starts a cluster and clients, injects a seed's faults, and checks the result afterwards."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import os

@@ -4,8 +4,6 @@ pyswarm cluster. Prints the responses that differ, and exits with 1 if any do.
 `--record` saves dockerd's responses for the tests, which run without a dockerd.
 """
 
-from __future__ import annotations
-
 import argparse
 import difflib
 import subprocess

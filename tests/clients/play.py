@@ -1,7 +1,5 @@
 """Runs a session of real clients against an engine, and normalizes its output for comparison."""
 
-from __future__ import annotations
-
 import os
 import re
 import shutil

@@ -10,8 +10,6 @@ What is normalised away, and why:
 - the order of hosts given as a mapping: Go's maps have none.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

@@ -1,7 +1,5 @@
 """Generates seeded random Compose files from values that Docker Compose accepts."""
 
-from __future__ import annotations
-
 import random
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Compares `pyswarm compose config` and its flags with Docker Compose's, over the corpus."""
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

@@ -1,7 +1,5 @@
 """Compares how pyswarm and Docker Compose parse each file of the corpus."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

@@ -1,7 +1,5 @@
 """Every command and flag of the real docker compose plugin (2.40.3) is known to `pyswarm compose`, or named here."""
 
-from __future__ import annotations
-
 import re
 import subprocess
 from pathlib import Path

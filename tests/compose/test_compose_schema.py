@@ -3,8 +3,6 @@
 The schema is the one inside the docker-compose program that the other tests compare with.
 """
 
-from __future__ import annotations
-
 import functools
 import json
 from pathlib import Path

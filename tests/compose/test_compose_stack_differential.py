@@ -3,8 +3,6 @@
 Docker's client supports Compose files only up to version 3.13. A file that it accepts must mean the same to pyswarm.
 """
 
-from __future__ import annotations
-
 import os
 import subprocess
 from pathlib import Path

@@ -1,7 +1,5 @@
 """`stack import` turns Traefik's labels into domains, and never opens a route that Traefik restricted."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

@@ -1,7 +1,5 @@
 """The table of images, their common base layer, and the way into a cluster."""
 
-from __future__ import annotations
-
 import shutil
 import subprocess
 import tarfile

@@ -1,7 +1,5 @@
 """Writes uncompressed layers and image archives from files of this machine, without a builder."""
 
-from __future__ import annotations
-
 import hashlib
 import io
 import json

@@ -1,7 +1,5 @@
 """Unpacks the servers' packages into the test cache. Nothing is installed on this machine."""
 
-from __future__ import annotations
-
 import fcntl
 import hashlib
 import os

@@ -1,7 +1,5 @@
 """Fills each server's layer, with the paths, users and settings of its official image."""
 
-from __future__ import annotations
-
 import shutil
 import subprocess
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """A lab with a spare machine, which can restore the cluster from its backups."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Runs real backup servers on the loopback address, or on the host's address in a lab."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 import shutil

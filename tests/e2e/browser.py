@@ -4,8 +4,6 @@ A browser aborts its requests whenever a network interface of its machine change
 time. The web UI's server needs only the manager's local socket.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import shutil

@@ -1,7 +1,5 @@
 """Clients that call a service at a steady rate, by any of its names or addresses, and record failures."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import itertools

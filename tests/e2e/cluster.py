@@ -1,7 +1,5 @@
 """A real one-node cluster for tests: its own directories, ports, cgroup and link names on this machine."""
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 import json

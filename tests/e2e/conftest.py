@@ -1,7 +1,5 @@
 """End-to-end fixtures: a shared cluster for tests that leave it unchanged, and a new one for each other test."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 from collections.abc import Callable, Iterator

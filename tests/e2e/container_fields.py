@@ -1,7 +1,5 @@
 """A stack that sets Compose's container fields, and where the other fields are tested."""
 
-from __future__ import annotations
-
 STACK = """
 services:
   all:

@@ -1,7 +1,5 @@
 """Client contexts, and commands that reach a cluster through one."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

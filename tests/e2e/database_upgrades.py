@@ -1,7 +1,5 @@
 """A project with a real database and an app that writes to it, for the tests of `pyswarm database upgrade`."""
 
-from __future__ import annotations
-
 import json
 import os
 import signal

@@ -1,7 +1,5 @@
 """The flags that keep a script's `init` apart from other tests' clusters."""
 
-from __future__ import annotations
-
 from tests.e2e.cluster import Cluster
 
 

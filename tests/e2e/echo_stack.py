@@ -1,7 +1,5 @@
 """A stack with an echo server on each node of a routed cluster, and checks of the paths between them."""
 
-from __future__ import annotations
-
 import contextlib
 import http.client
 import itertools

@@ -1,7 +1,5 @@
 """The example stacks, their base image's build context, and free ports for them."""
 
-from __future__ import annotations
-
 import shutil
 import subprocess
 from pathlib import Path

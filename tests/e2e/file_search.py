@@ -1,7 +1,5 @@
 """Finds the files that contain a secret's plain text."""
 
-from __future__ import annotations
-
 import os
 import stat
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The steps of `test_gitops.py` that a user takes in the web UI."""
 
-from __future__ import annotations
-
 import re
 
 from playwright.sync_api import Page, expect

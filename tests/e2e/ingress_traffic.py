@@ -1,7 +1,5 @@
 """Clients that keep sending HTTP/1.1, HTTP/2 and WebSocket traffic to a domain, and record every failure."""
 
-from __future__ import annotations
-
 import asyncio
 import subprocess
 import threading

@@ -6,8 +6,6 @@ Each router is a network namespace in the lab's directory, so `lab down` removes
     python -m tests.e2e.internet LAB public cloud home home
 """
 
-from __future__ import annotations
-
 import argparse
 import contextlib
 import enum

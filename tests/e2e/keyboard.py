@@ -1,7 +1,5 @@
 """Operates a page with keys alone. Nothing here moves the focus by script or uses the pointer."""
 
-from __future__ import annotations
-
 from playwright.sync_api import Locator, expect
 
 MAX_TABS = 100

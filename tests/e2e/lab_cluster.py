@@ -1,7 +1,5 @@
 """A real cluster of several machines for tests: the lab, with the command line and the API of its first manager."""
 
-from __future__ import annotations
-
 import contextlib
 import ctypes
 import os

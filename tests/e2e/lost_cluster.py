@@ -1,7 +1,5 @@
 """Backs up a three-node cluster to S3 and destroys it, for the tests and the benchmark of `pyswarm restore`."""
 
-from __future__ import annotations
-
 import json
 import shutil
 import subprocess

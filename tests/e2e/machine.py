@@ -1,7 +1,5 @@
 """Lists pyswarm's traces on a machine, to compare before and after a test and to find processes to kill."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 from dataclasses import dataclass, fields

@@ -1,7 +1,5 @@
 """Which manager of a lab cluster leads."""
 
-from __future__ import annotations
-
 import contextlib
 
 from cli.machine.lab import Machine

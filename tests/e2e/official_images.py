@@ -6,8 +6,6 @@ Put these files in a directory, and name it in PYSWARM_OFFICIAL_ENTRYPOINTS:
 - `mariadb-10.11.sh` and `mariadb-11.8.sh`: `VERSION/docker-entrypoint.sh` of https://github.com/MariaDB/mariadb-docker.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import tarfile

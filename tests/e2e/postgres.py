@@ -1,7 +1,5 @@
 """A real PostgreSQL in the lab, and clients that write to it and know what it has acknowledged."""
 
-from __future__ import annotations
-
 import shutil
 import subprocess
 import threading

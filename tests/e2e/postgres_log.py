@@ -1,7 +1,5 @@
 """A PostgreSQL stack in a lab, and waiting until its log has reached the backup destination."""
 
-from __future__ import annotations
-
 import time
 from datetime import UTC, datetime
 

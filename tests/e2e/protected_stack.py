@@ -1,7 +1,5 @@
 """A stack whose one service has two volumes, both with a replica and a backup destination."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from pyswarm.objects import Volume

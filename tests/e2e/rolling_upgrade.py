@@ -1,7 +1,5 @@
 """A cluster of the previous release, and the checks of its upgrade under traffic."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 import threading

@@ -1,7 +1,5 @@
 """A real cluster whose machines reach each other only through the routers of `internet.py`."""
 
-from __future__ import annotations
-
 from concurrent.futures import ThreadPoolExecutor
 
 from cli.machine.lab import Machine, isolation_flags

@@ -3,8 +3,6 @@
 Each server boots systemd on an overlay of this machine's root, so an installation changes nothing here. The laptop runs
 the command line as `nobody`, and its firewall lets it reach only the ports in `OPEN_PORTS`."""
 
-from __future__ import annotations
-
 import shlex
 import shutil
 import subprocess

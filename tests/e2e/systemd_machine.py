@@ -1,7 +1,5 @@
 """A machine with systemd as its init, in namespaces of this one: a real systemd that runs real units."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import shutil

@@ -3,8 +3,6 @@
 The laptop is a lab machine that never joins. The browser and the tests' servers run in its network namespace, so they
 outlive any node, and parallel tests leave their interfaces alone."""
 
-from __future__ import annotations
-
 import socket
 import ssl
 from collections.abc import Iterator, Mapping

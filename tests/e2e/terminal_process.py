@@ -1,7 +1,5 @@
 """A command that runs on a pseudo-terminal."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import pty

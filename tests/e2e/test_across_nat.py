@@ -1,7 +1,5 @@
 """A cluster without flags across networks: a public manager, w1 behind 1:1 NAT, and w2 and w3 behind home routers."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 

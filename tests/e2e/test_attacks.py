@@ -1,7 +1,5 @@
 """Attacks on a real manager must fail, whether from strangers, a man in the middle or the cluster's own nodes."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import io

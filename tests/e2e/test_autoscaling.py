@@ -1,7 +1,5 @@
 """A service gets another replica because of the CPU time that its real container uses."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """A backup, restored on an empty machine with another address."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """A cluster backs itself up and is destroyed. An empty machine restores its volumes and its built image."""
 
-from __future__ import annotations
-
 import subprocess
 from pathlib import Path
 

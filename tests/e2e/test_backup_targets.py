@@ -1,7 +1,5 @@
 """`volume backup` and `restore` with real servers."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

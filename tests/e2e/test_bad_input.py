@@ -1,7 +1,5 @@
 """Bad input to the real command line gives a clear error and exit code 1 (2 for usage errors), and changes nothing."""
 
-from __future__ import annotations
-
 import os
 import re
 import shutil

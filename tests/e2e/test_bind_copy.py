@@ -1,7 +1,5 @@
 """`--bind PATH=copy` fills a volume once, and a failed deploy leaves the stack as it was."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator
 from pathlib import Path

@@ -1,7 +1,5 @@
 """A RUN step has its own localhost, and still reaches the node's address and a proxy on the node's loopback."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path

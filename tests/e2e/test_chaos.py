@@ -1,7 +1,5 @@
 """A short fault injection run on five machines; `make chaos` runs longer ones."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

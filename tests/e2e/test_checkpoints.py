@@ -1,7 +1,5 @@
 """A real PostgreSQL server returns to the checkpoint before a migration, and its stack is removed without a trace."""
 
-from __future__ import annotations
-
 import os
 import signal
 

@@ -1,7 +1,5 @@
 """Sessions of Docker's clients get the responses recorded from a real dockerd; see `tests.clients`."""
 
-from __future__ import annotations
-
 import difflib
 from collections.abc import Iterator
 from pathlib import Path

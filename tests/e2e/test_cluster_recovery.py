@@ -2,8 +2,6 @@
 
 The test uses the restic in PATH, and prints how long the restore takes."""
 
-from __future__ import annotations
-
 import json
 import random
 import shutil

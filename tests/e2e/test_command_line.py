@@ -1,7 +1,5 @@
 """The command line on a real node: deploy, inspect, logs, exec, scale, update, failures and removal."""
 
-from __future__ import annotations
-
 import os
 import pty
 import select

@@ -1,7 +1,5 @@
 """Runs the same commands with `docker compose` on dockerd and with `pyswarm compose`; see `tests.scenarios.shell`."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 

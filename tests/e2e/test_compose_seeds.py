@@ -1,7 +1,5 @@
 """Replays recorded cases of `make test-compose-seeds` with `pyswarm compose`. They need no dockerd."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 

@@ -1,7 +1,5 @@
 """`pyswarm compose` on a real node: build, up, inspection, run, watch, and a down that leaves nothing behind."""
 
-from __future__ import annotations
-
 import json
 import shutil
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """A container's settings in a Compose file reach the kernel and are visible to its process."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 

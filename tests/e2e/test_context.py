@@ -1,7 +1,5 @@
 """Remote access with a context's client certificate over mutual TLS; other clients are rejected."""
 
-from __future__ import annotations
-
 import http.client
 import json
 import ssl

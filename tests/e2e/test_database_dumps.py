@@ -1,7 +1,5 @@
 """`database dump`, `database load` and the setting `dump`, with real servers."""
 
-from __future__ import annotations
-
 import gzip
 import json
 import os

@@ -1,7 +1,5 @@
 """The images of `tests/databases` behave like the official ones, on which the other tests of databases rely."""
 
-from __future__ import annotations
-
 import json
 import re
 

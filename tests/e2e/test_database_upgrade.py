@@ -1,7 +1,5 @@
 """`pyswarm database upgrade` with real PostgreSQL servers."""
 
-from __future__ import annotations
-
 import json
 import signal
 import time

@@ -1,7 +1,5 @@
 """`pyswarm database upgrade` with real servers of MySQL, MariaDB and MongoDB."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.databases import images

@@ -2,8 +2,6 @@
 
 Clients connect to m1, and the tasks start on w1. They have no health check."""
 
-from __future__ import annotations
-
 import json
 import os
 import shutil

@@ -1,7 +1,5 @@
 """`make demo` and `make demo-down`: runs their script with the test's own directories and ports."""
 
-from __future__ import annotations
-
 import os
 import socket
 import subprocess

@@ -1,7 +1,5 @@
 """Edit, build, distribute and update on three nodes, one of which still runs the previous release."""
 
-from __future__ import annotations
-
 import json
 import os
 from collections.abc import Iterator

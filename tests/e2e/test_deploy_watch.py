@@ -1,7 +1,5 @@
 """`deploy --watch` with real builds and containers."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 

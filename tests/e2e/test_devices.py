@@ -1,7 +1,5 @@
 """GPUs and other CDI devices, from the vendor's spec on the node to the containers of a stack."""
 
-from __future__ import annotations
-
 import json
 import os
 import signal

@@ -1,8 +1,6 @@
 """Full and broken disks, damaged data and wrong clocks. Each is reported with its cause and fix, and no acknowledged
 write is lost."""
 
-from __future__ import annotations
-
 import itertools
 import os
 import random

@@ -3,8 +3,6 @@
 The lab's addresses are from a documentation range, which counts as public. The name server and pebble run on a fifth
 machine, which is not in the cluster. Each test has its own lab, because a node's earlier failures delay its return."""
 
-from __future__ import annotations
-
 import itertools
 import json
 import os

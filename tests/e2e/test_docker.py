@@ -1,7 +1,5 @@
 """Docker's unmodified CLI and Python library work against a pyswarm cluster."""
 
-from __future__ import annotations
-
 import urllib.request
 from pathlib import Path
 from typing import Any

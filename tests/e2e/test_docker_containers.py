@@ -1,7 +1,5 @@
 """docker run, cp, build and docker compose, unchanged, on a cluster of pyswarm's."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import tarfile

@@ -1,7 +1,5 @@
 """Images and registries through Docker's clients: push, pull, login, private base images, save, load and stats."""
 
-from __future__ import annotations
-
 import json
 import select
 import socket

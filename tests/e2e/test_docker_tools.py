@@ -1,7 +1,5 @@
 """Replays the startup requests of tools made for Swarm: a reverse proxy and a web interface."""
 
-from __future__ import annotations
-
 import ipaddress
 from collections.abc import Iterator
 from typing import Any

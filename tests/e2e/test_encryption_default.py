@@ -1,7 +1,5 @@
 """A cluster on a private network, made by `init` and `join` without flags, grows from one node to two."""
 
-from __future__ import annotations
-
 import json
 import os
 import shutil

@@ -1,7 +1,5 @@
 """A cluster on public addresses is switched to encryption and back under load."""
 
-from __future__ import annotations
-
 import threading
 import time
 from collections import Counter

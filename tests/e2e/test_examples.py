@@ -4,8 +4,6 @@ An example has a compose.yml whose published ports are `${NAME_PORT:-default}`, 
 those ports, prints the responses, and fails if they are wrong. A new directory is tested automatically.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import subprocess

@@ -1,7 +1,5 @@
 """A team's everyday tasks, done only in the web UI, on a real cluster."""
 
-from __future__ import annotations
-
 import re
 from concurrent.futures import ThreadPoolExecutor
 

@@ -1,7 +1,5 @@
 """Following a tag in a real registry, and sandboxed builds from git, on one node."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 from urllib.request import Request, urlopen

@@ -3,8 +3,6 @@
 The extended variant cuts the power of the leader's machine instead of killing its manager,
 follows the commits and rolls back in Chromium, and adds the incidents that take minutes to observe."""
 
-from __future__ import annotations
-
 import hmac
 import json
 import os

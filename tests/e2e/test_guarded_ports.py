@@ -1,7 +1,5 @@
 """A container can reach services at its node's address, but not the manager's ports."""
 
-from __future__ import annotations
-
 import socket
 from dataclasses import astuple
 

@@ -1,7 +1,5 @@
 """Certificates and canary releases in a lab of three managers with no route out. pebble is the CA and name server."""
 
-from __future__ import annotations
-
 import hmac
 import json
 import os

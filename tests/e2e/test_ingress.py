@@ -3,8 +3,6 @@ change.
 
 Each change is made once. `make test-ingress` repeats them for ten minutes."""
 
-from __future__ import annotations
-
 import http.client
 import json
 import os

@@ -1,8 +1,6 @@
 """Installs pyswarm from a Debian package, and from a wheel that pip builds from a git repository. Each installation
 creates a cluster, runs a service and leaves nothing behind."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 import sysconfig

@@ -1,7 +1,5 @@
 """A restore of three nodes from S3 is killed at ten seeded points, and the repeated command ends with every row."""
 
-from __future__ import annotations
-
 import os
 import random
 import signal

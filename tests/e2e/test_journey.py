@@ -1,7 +1,5 @@
 """Three real nodes: join, deploy, scale, the overlay network, HTTPS, and the loss of a node."""
 
-from __future__ import annotations
-
 import subprocess
 from collections.abc import Callable, Iterator
 from functools import partial

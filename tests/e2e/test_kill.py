@@ -1,7 +1,5 @@
 """After kill -9 of any process at any moment, all desired tasks run again, none runs twice, and no record is lost."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import random

@@ -1,7 +1,5 @@
 """Lab machines can be given internet access; a second lab stands in for the internet."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

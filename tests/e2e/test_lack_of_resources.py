@@ -1,7 +1,5 @@
 """When a node runs out of a resource, its containers keep running, and it recovers once the cause is gone."""
 
-from __future__ import annotations
-
 import os
 import resource
 import subprocess

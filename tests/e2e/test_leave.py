@@ -1,7 +1,5 @@
 """`pyswarm leave` removes all processes, mounts, links, namespaces, cgroups, nftables tables and files."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

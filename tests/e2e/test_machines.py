@@ -1,8 +1,6 @@
 """Several machines: joining, networks between nodes, images, and nodes that die, are partitioned, are drained or
 leave."""
 
-from __future__ import annotations
-
 import json
 import os
 import shutil

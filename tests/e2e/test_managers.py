@@ -1,7 +1,5 @@
 """Three managers and a worker on separate machines: joining, failures, stalls, demotion, promotion and leaving."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import itertools

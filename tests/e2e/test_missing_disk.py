@@ -1,7 +1,5 @@
 """Services on a real node wait for a loop disk that is missing."""
 
-from __future__ import annotations
-
 import shutil
 import subprocess
 import tempfile

@@ -1,7 +1,5 @@
 """A cluster in the middle of an upgrade: the manager and w2 run this version, and w1 runs the previous release."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 

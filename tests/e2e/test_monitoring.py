@@ -1,7 +1,5 @@
 """Checks the alerts and dashboard in examples/monitoring with promtool, against a real cluster's metrics."""
 
-from __future__ import annotations
-
 import json
 import re
 import shutil

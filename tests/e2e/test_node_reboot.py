@@ -1,7 +1,5 @@
 """`node reboot --all` fails no request to a stateless service, and stops a database once."""
 
-from __future__ import annotations
-
 import subprocess
 import time
 from concurrent.futures import ThreadPoolExecutor

@@ -1,7 +1,5 @@
 """`database upgrade`, `dump` and `load` with real servers under the official images' own entrypoints."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.e2e import official_images

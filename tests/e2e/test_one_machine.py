@@ -2,8 +2,6 @@
 
 Only the directories and ports are changed, so that the test can share its machine with other clusters."""
 
-from __future__ import annotations
-
 import os
 import re
 import subprocess

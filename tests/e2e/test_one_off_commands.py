@@ -1,7 +1,5 @@
 """One-off commands, `port-forward`, `cp` and `stack restart` on one deployed stack."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

@@ -4,8 +4,6 @@
 line and Compose files, as users run them.
 """
 
-from __future__ import annotations
-
 import http.client
 import itertools
 import os

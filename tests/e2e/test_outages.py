@@ -1,7 +1,5 @@
 """Healthy containers are left alone, and crashed ones come back, while a node cannot reach its manager."""
 
-from __future__ import annotations
-
 import os
 import signal
 

@@ -1,7 +1,5 @@
 """A container's environment matches the one recorded under dockerd by `make compare-docker ARGS=--record`."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

@@ -1,7 +1,5 @@
 """A crash can be examined after its task is deleted and the manager has restarted."""
 
-from __future__ import annotations
-
 import os
 import signal
 

@@ -1,7 +1,5 @@
 """PostgreSQL's log outlasts the faults of a real cluster, and brings its rows back."""
 
-from __future__ import annotations
-
 import os
 import signal
 import time

@@ -2,8 +2,6 @@
 
 The repository, the clients and the CA all run inside the first machine's network namespace."""
 
-from __future__ import annotations
-
 import json
 import os
 import shutil

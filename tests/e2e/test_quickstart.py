@@ -3,8 +3,6 @@
 The lab has its own registry, ACME CA, mail server and S3 server. Only the values that the page tells its reader to
 replace are changed in its text."""
 
-from __future__ import annotations
-
 import re
 from contextlib import ExitStack, closing
 

@@ -1,7 +1,5 @@
 """After a power failure, the next start restores the desired state and leaves nothing over."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import signal

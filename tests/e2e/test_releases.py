@@ -3,8 +3,6 @@
 The decisions are tested in `tests/unit/manager/releases/` and `tests/unit/deployer/`.
 """
 
-from __future__ import annotations
-
 import os
 import pty
 import shutil

@@ -1,7 +1,5 @@
 """Managers behind NAT, with IPv6 only, and with both IP versions."""
 
-from __future__ import annotations
-
 import contextlib
 import subprocess
 from collections.abc import Iterator

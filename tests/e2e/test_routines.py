@@ -1,7 +1,5 @@
 """The short selection of `make routines` and `make failures` that CI runs: the WebSocket app on two servers."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.failures import catalog as failure_catalog

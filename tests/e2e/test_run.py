@@ -1,7 +1,5 @@
 """`pyswarm run` and `pyswarm container start|stop|rm` on a real node."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 

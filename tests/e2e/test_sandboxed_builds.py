@@ -1,7 +1,5 @@
 """The operator of one stack builds and deploys it, and the build has no access to the node."""
 
-from __future__ import annotations
-
 import socket
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Compares what the containers of a stack observe with Docker Compose's recorded answers; see `tests.scenarios`."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """A secret's plain text is only in the container's tmpfs: not on disk, in the process list or in API responses."""
 
-from __future__ import annotations
-
 import os
 import secrets
 from pathlib import Path

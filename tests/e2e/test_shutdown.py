@@ -1,7 +1,5 @@
 """Clean reboots of a lab's machines, without a drain."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import suppress
 from pathlib import Path

@@ -1,7 +1,5 @@
 """A cluster has a forgotten worker, whose release is two behind this one."""
 
-from __future__ import annotations
-
 import shutil
 from collections.abc import Iterator
 from pathlib import Path

@@ -1,7 +1,5 @@
 """A short soak with each fault once; `make soak` runs a long one."""
 
-from __future__ import annotations
-
 import pytest
 
 from manager.images.keeper import COLLECT_DELAY

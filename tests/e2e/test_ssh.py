@@ -1,7 +1,5 @@
 """From a laptop without root to a page that two servers serve, with nothing but SSH."""
 
-from __future__ import annotations
-
 import shutil
 import sys
 from collections.abc import Iterator

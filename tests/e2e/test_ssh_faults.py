@@ -1,7 +1,5 @@
 """Installation over SSH under faults, and failover between real managers."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import closing
 

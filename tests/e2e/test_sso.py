@@ -2,8 +2,6 @@
 
 The browser and the providers run in the first machine's network namespace, which has no route out."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

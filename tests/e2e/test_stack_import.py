@@ -2,8 +2,6 @@
 
 The node is in a lab, because the proxy needs ports 80 and 443. The cluster CA signs the certificates."""
 
-from __future__ import annotations
-
 import base64
 import re
 import socket

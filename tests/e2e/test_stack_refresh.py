@@ -1,7 +1,5 @@
 """Staging, on another node and with other names and passwords, gets production's PostgreSQL and uploads."""
 
-from __future__ import annotations
-
 import time
 from pathlib import Path
 

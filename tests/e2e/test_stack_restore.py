@@ -1,7 +1,5 @@
 """A stack with PostgreSQL on one node and uploads on another returns to earlier times, code and data together."""
 
-from __future__ import annotations
-
 import signal
 import subprocess
 import time

@@ -1,7 +1,5 @@
 """Generated and SOPS-encrypted values reach real containers, and a plan leaves those containers alone."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from pathlib import Path

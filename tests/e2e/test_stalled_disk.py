@@ -1,7 +1,5 @@
 """The agent's event loop serves DNS and heartbeats, so it must not use the state directory, whose disk may stall."""
 
-from __future__ import annotations
-
 import os
 import shutil
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Managers with damaged etcd data recover without a backup that a user made."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from pathlib import Path

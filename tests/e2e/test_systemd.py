@@ -1,7 +1,5 @@
 """pyswarm under systemd: its units on a machine that systemd has booted, in namespaces of this one."""
 
-from __future__ import annotations
-
 import json
 import sys
 from collections.abc import Iterator

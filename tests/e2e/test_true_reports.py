@@ -1,8 +1,6 @@
 """Takes a stack with Postgres, an autoscaled web service and a nightly job through a deploy under overload, a rollback
 and a power cut. After each, all reports must match what the stack's clients observe."""
 
-from __future__ import annotations
-
 import json
 import socket
 import threading

@@ -1,7 +1,5 @@
 """Root CA rotation, autolock and encryption at rest, in a running cluster of three managers."""
 
-from __future__ import annotations
-
 import os
 import secrets
 import signal

@@ -1,7 +1,5 @@
 """The web UI in a browser, on a cluster of three machines: its views, and the effects of its actions."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor

@@ -1,7 +1,5 @@
 """Runs the current code on the recorded state of each release, and on state from an unknown version."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os

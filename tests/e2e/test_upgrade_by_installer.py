@@ -1,7 +1,5 @@
 """Each documented way to install pyswarm upgrades the previous release to versions with new dependencies."""
 
-from __future__ import annotations
-
 import os
 import re
 import shlex

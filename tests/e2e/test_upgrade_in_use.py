@@ -2,8 +2,6 @@
 
 Nothing that worked may fail, or be stopped, refused or reported."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from pathlib import Path

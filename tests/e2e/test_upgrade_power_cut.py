@@ -1,7 +1,5 @@
 """A machine with systemd loses power during an upgrade."""
 
-from __future__ import annotations
-
 import subprocess
 from collections.abc import Iterator
 from contextlib import closing

@@ -1,7 +1,5 @@
 """A cluster of the previous release, with a consistency group, its replicas and its backups, is upgraded."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterator
 from pathlib import Path

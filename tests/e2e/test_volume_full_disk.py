@@ -1,7 +1,5 @@
 """Volumes move between two nodes while the disk of one is full."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import pytest

@@ -1,7 +1,5 @@
 """Drains and then partitions the node of a real PostgreSQL under write load. `make chaos-postgres` does more."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Iterator
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Volumes on a cluster of several machines: a service either finds its data or waits for it."""
 
-from __future__ import annotations
-
 import shutil
 import time
 from collections.abc import Iterator

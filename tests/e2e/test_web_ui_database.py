@@ -1,7 +1,5 @@
 """A real browser shows a real database, and downloads its dump."""
 
-from __future__ import annotations
-
 import pytest
 from playwright.sync_api import expect
 

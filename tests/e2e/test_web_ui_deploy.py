@@ -1,7 +1,5 @@
 """The web UI in a browser, on a real cluster: deploying a stack, its logs, a shell, and events."""
 
-from __future__ import annotations
-
 import itertools
 import json
 import re

@@ -1,7 +1,5 @@
 """A real browser undoes a DELETE in a real PostgreSQL, and its tab closes while the restore runs."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """A team's web UI on three managers, with real containers and real servers for git, images and backups."""
 
-from __future__ import annotations
-
 import hmac
 import json
 import re

@@ -1,7 +1,5 @@
 """A typical first week with a cluster, from installation to upgrade, on machines with their own installations."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """The steps of `test_https.py` that a browser and a git server take at the web UI's domain."""
 
-from __future__ import annotations
-
 import base64
 import hashlib
 import shlex

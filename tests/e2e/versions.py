@@ -1,7 +1,5 @@
 """Gives each lab machine its own pyswarm installation, from wheels of any version."""
 
-from __future__ import annotations
-
 import shutil
 import subprocess
 import sys

@@ -2,8 +2,6 @@
 
 The apps take turns, so that few failures have to wait until an earlier one has cleared."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 
 from tests.failures import certificates, channels, databases, processes, releases, servers

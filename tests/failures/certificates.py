@@ -1,7 +1,5 @@
 """A certificate that the team has bought, and forgets to renew."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """A channel that breaks just when it is needed."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import replace

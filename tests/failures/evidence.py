@@ -1,7 +1,5 @@
 """The three views of one failure: the visits, the readings of `status`, and the channel's mails. Does no I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 

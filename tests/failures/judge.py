@@ -1,7 +1,5 @@
 """Compares the three views of a failure with each other, and with its promise. Does no I/O."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Iterator, Sequence

@@ -1,7 +1,5 @@
 """Causes and repairs failures, while a thread keeps reading `status` and the channel."""
 
-from __future__ import annotations
-
 import re
 import threading
 import time

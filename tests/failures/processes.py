@@ -1,7 +1,5 @@
 """Failures of the apps' own processes, and the bad traffic that is no failure."""
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 from collections.abc import Awaitable, Callable, Iterator

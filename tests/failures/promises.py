@@ -1,7 +1,5 @@
 """What visitors, `status` and the channel must get during a failure."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from enum import StrEnum

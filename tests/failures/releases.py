@@ -1,7 +1,5 @@
 """Releases that fail, and one that only seems to."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Prints the results of a run."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from tests.failures.playing import Result

@@ -1,7 +1,5 @@
 """Failures of the servers, their disks and their network."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 

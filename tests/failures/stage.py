@@ -1,7 +1,5 @@
 """Prepares the routines' apps for the failures. They have no health checks, a domain each, and a crowd of readers."""
 
-from __future__ import annotations
-
 from tests.e2e.cluster import until
 from tests.routines import daily_work, servers
 from tests.routines.lab import DEADLINE, Lab

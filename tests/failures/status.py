@@ -1,7 +1,5 @@
 """Reads the problems out of `pyswarm status`. Does no I/O."""
 
-from __future__ import annotations
-
 import json
 
 from tests.failures.evidence import Finding

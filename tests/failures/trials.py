@@ -3,8 +3,6 @@
 Only one thing is broken at a time. But "Resolved" comes half a minute after a repair, so meanwhile the next failure
 may begin in another app."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from contextlib import AbstractContextManager
 from dataclasses import dataclass, field

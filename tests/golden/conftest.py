@@ -1,7 +1,5 @@
 """`pytest tests/golden --rewrite` stores the actual output as the expected output; review the diff."""
 
-from __future__ import annotations
-
 import pytest
 
 

@@ -1,7 +1,5 @@
 """Splits a text scenario into commands and their expected output."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 SEPARATOR = "----"

@@ -4,8 +4,6 @@ A container's image decides its behavior: `hang` stays STARTING, `missing` canno
 runs, `once` completes as soon as it runs, and `busy` never stops. Any other container runs until the scenario ends it.
 """
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Keeps the example of the proxy's configuration current. Rewrite it with `pytest tests/golden --rewrite`."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from node_agent.proxy import config, layout, rules

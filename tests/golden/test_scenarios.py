@@ -4,8 +4,6 @@ final line for each service shows what a command that waits for it would report.
 Rewrite the expected parts with `pytest tests/golden --rewrite`, and review the difference.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

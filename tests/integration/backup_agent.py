@@ -1,7 +1,5 @@
 """An agent in this process that runs the real restic for a manager's backup scheduler."""
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import aclosing, contextmanager, nullcontext, suppress
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """A manager in this process, and an agent that backs its volumes up with the real restic."""
 
-from __future__ import annotations
-
 from contextlib import contextmanager
 from dataclasses import replace
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Fixtures with real containers and real images, in scratch directories."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

@@ -1,7 +1,5 @@
 """Builds and inspects real containers, for tests that use the `runtime` fixture."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Stands in for the node's networks in tests of builds."""
 
-from __future__ import annotations
-
 import subprocess
 from pathlib import Path
 

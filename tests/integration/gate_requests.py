@@ -1,7 +1,5 @@
 """Routes and requests for the tests of the proxy's guards."""
 
-from __future__ import annotations
-
 import time
 
 from manager.domains.ui_domain import new_link

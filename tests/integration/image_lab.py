@@ -1,7 +1,5 @@
 """For tests with real images: scratch paths on a private tmpfs, an image store, and a local registry."""
 
-from __future__ import annotations
-
 import asyncio
 import shutil
 import socket

@@ -1,8 +1,6 @@
 """Simulated machines for the network tests: network namespaces on one switch, each with an agent process. Tests can
 open sockets inside any of them. All files are in one directory, and `Lab.close` removes everything."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import os

@@ -1,8 +1,6 @@
 """The agent process of one machine in the network tests. It runs a NetworkManager in the namespace that it was started
 in, reads pickled calls from its standard input, and answers them in order."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import pickle

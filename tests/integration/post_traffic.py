@@ -3,8 +3,6 @@
 Like a browser, curl sends a request again if its connection is closed or its stream is refused. So the server's ledger
 shows the requests that the proxy repeats, and those that it makes a client repeat."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import socket

@@ -1,7 +1,5 @@
 """A real PostgreSQL and restic under the agent's log commands, without containers."""
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 import os

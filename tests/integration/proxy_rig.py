@@ -1,7 +1,5 @@
 """The agent's proxy with the real HAProxy on free ports, and web servers on loopback in place of tasks."""
 
-from __future__ import annotations
-
 import asyncio
 import datetime
 import os

@@ -1,8 +1,6 @@
 """Servers that put the behaviour of public registries in front of a local one: TLS with a private CA, token
 authentication, rate limits, and an HTTP proxy. All listen on the loopback interface."""
 
-from __future__ import annotations
-
 import base64
 import datetime
 import http.client

@@ -1,7 +1,5 @@
 """A realistic sample cluster: three machines, three stacks, and a few problems."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Sequence
 

@@ -1,7 +1,5 @@
 """Runs a build in a real sandbox with limits."""
 
-from __future__ import annotations
-
 import asyncio
 import io
 import json

@@ -1,7 +1,5 @@
 """Real sshd servers on loopback, each in front of a manager."""
 
-from __future__ import annotations
-
 import os
 import socket
 import subprocess

@@ -1,8 +1,6 @@
 """Certificates from a real ACME CA: the leader's reconciler and worker against pebble, in a network namespace that has
 only loopback. Rate limits and renewal information, which Debian 12's pebble lacks, come from a scripted CA."""
 
-from __future__ import annotations
-
 import asyncio
 import base64
 import json

@@ -1,7 +1,5 @@
 """The real restic against a REST server that refuses requests, loses objects, or is shared with other clients."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import re

@@ -1,7 +1,5 @@
 """Automatic backups of a real store report their problems as the node's findings."""
 
-from __future__ import annotations
-
 import asyncio
 from dataclasses import replace
 from pathlib import Path

@@ -1,7 +1,5 @@
 """A node measures the real restic's uploads and downloads in bytes."""
 
-from __future__ import annotations
-
 import asyncio
 import fcntl
 import os

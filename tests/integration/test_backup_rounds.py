@@ -1,7 +1,5 @@
 """Many volumes in one round of backups, with a manager in this process and agents that run the real restic."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import shutil

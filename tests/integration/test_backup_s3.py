@@ -1,7 +1,5 @@
 """The real restic against a loopback server that answers like S3 without the bucket. It also acts as an HTTP proxy."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

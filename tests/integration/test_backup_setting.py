@@ -1,7 +1,5 @@
 """`backup --to`, `--now` and `--off`, with a manager in this process and agents that run the real restic."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import re

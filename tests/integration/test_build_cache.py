@@ -1,7 +1,5 @@
 """Cached steps do not run, and the cache never gives a stale image. The corpus has more kinds of change."""
 
-from __future__ import annotations
-
 import asyncio
 import hashlib
 from functools import partial

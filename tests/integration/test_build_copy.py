@@ -1,7 +1,5 @@
 """The files that COPY, ADD and WORKDIR write, and the digests of their sources."""
 
-from __future__ import annotations
-
 import bz2
 import gzip
 import io

@@ -1,7 +1,5 @@
 """A build's layers reach the image store and registries intact, and with no needless work."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import struct

@@ -1,7 +1,5 @@
 """Every build of the corpus gives the image that BuildKit gave, or is refused with an error that names the reason."""
 
-from __future__ import annotations
-
 import asyncio
 import io
 import json

@@ -1,7 +1,5 @@
 """A leader that cannot confirm its leadership with etcd serves no reads from memory, and callers do not wait long."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncGenerator
 from contextlib import asynccontextmanager, suppress

@@ -1,7 +1,5 @@
 """Which disks can hold containers' layers: real file systems, mounted for the test."""
 
-from __future__ import annotations
-
 import subprocess
 from collections.abc import Iterator
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Which paths lack their disk, with real file systems on loop devices."""
 
-from __future__ import annotations
-
 import asyncio
 import shutil
 import subprocess

@@ -1,8 +1,6 @@
 """The tested DNS providers, through the real child process: Knot, PowerDNS, moto, and stand-ins for the others. All
 run in a network namespace that has only loopback."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 import sqlite3

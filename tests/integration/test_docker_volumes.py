@@ -1,7 +1,5 @@
 """Copies between pyswarm's and Docker's volume directories, with real files. Only Docker's API is simulated."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """Layers reach a node before their image is complete, and only once."""
 
-from __future__ import annotations
-
 import asyncio
 import hashlib
 import os

@@ -1,8 +1,6 @@
 """The Engine API's listeners: access control by address and certificate, and clients that only hold a connection
 open."""
 
-from __future__ import annotations
-
 import asyncio
 import ssl
 import time

@@ -1,7 +1,5 @@
 """The manager's etcd child process: starting, monitoring, restarting and stopping it, kills, and damaged data."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import dataclasses

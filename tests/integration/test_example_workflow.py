@@ -1,7 +1,5 @@
 """The example of a CI workflow passes actionlint. test_named_commands checks its commands."""
 
-from __future__ import annotations
-
 import subprocess
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Text from containers, images, commits, providers and other users controls no terminal and no chat."""
 
-from __future__ import annotations
-
 import io
 import json
 import re

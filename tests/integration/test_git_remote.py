@@ -1,7 +1,5 @@
 """The managers' git client against Debian's sshd and a server of static files, both on loopback."""
 
-from __future__ import annotations
-
 import ssl
 import subprocess
 import sys

@@ -2,8 +2,6 @@
 
 The markers lie outside: a directory, of which inotify reports every use, and the file behind a loop device."""
 
-from __future__ import annotations
-
 import ctypes
 import errno
 import hashlib

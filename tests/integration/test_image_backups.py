@@ -1,7 +1,5 @@
 """Backups of images: a leader in memory, with real image stores and real restic."""
 
-from __future__ import annotations
-
 import os
 from contextlib import asynccontextmanager
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Images and build cache stay within their bounds, on a real file system of 128 MiB."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os

@@ -1,7 +1,5 @@
 """Whether an image is a registry's or the cluster's own does not depend on the compression of its layers."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import subprocess

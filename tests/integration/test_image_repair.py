@@ -1,7 +1,5 @@
 """The check of a real image store at the agent's start, after the kinds of damage that a power cut leaves."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 import shutil

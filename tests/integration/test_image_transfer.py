@@ -1,7 +1,5 @@
 """Image transfers between stores keep the digest: built, pulled and forged images, and parallel transfers."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os

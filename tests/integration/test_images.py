@@ -1,7 +1,5 @@
 """The real buildah in a private image store: build, mount, pull, push, log in, remove and prune."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os

@@ -1,7 +1,5 @@
 """install-deps.sh with the real apt, which has its own root directory and only downloads."""
 
-from __future__ import annotations
-
 import hashlib
 import os
 import subprocess

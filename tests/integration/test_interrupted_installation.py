@@ -1,7 +1,5 @@
 """The upgrade's installer and the real pip, on a disk that loses power together with all that was not synced."""
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess

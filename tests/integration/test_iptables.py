@@ -1,7 +1,5 @@
 """Real iptables with reject rules like those of Oracle Cloud's images, in namespaces of the test's own."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from ipaddress import ip_network

@@ -1,7 +1,5 @@
 """An installation's copy of Python, against changes to the distribution's Python on an overlay of /usr."""
 
-from __future__ import annotations
-
 import subprocess
 from pathlib import Path
 

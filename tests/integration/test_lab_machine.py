@@ -1,7 +1,5 @@
 """A machine of the lab, without a cluster."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

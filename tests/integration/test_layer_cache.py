@@ -1,7 +1,5 @@
 """The cache of build layers on a real kernel: overlays, power cuts, collection and cache mounts."""
 
-from __future__ import annotations
-
 import asyncio
 import shutil
 import signal

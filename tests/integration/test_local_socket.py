@@ -1,7 +1,5 @@
 """The local socket with real users: root and the group can connect, and others cannot even see it."""
 
-from __future__ import annotations
-
 import asyncio
 import grp
 import subprocess

@@ -1,7 +1,5 @@
 """Three real etcd members on 127.0.0.x: growing, failing over, shrinking, recovering."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import os

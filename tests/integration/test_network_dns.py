@@ -1,7 +1,5 @@
 """The resolver in real namespaces: names of the task's networks, and forwarding to servers outside."""
 
-from __future__ import annotations
-
 import contextlib
 import socket
 from concurrent.futures import ThreadPoolExecutor

@@ -1,7 +1,5 @@
 """Encrypted networks between machines: the packets on the wire, and changes of nodes, keys and processes."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import socket

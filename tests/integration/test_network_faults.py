@@ -1,7 +1,5 @@
 """What can go wrong around the network: firewalls, broken networks, cancelled attachments, changed addresses."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import os

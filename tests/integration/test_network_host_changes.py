@@ -1,7 +1,5 @@
 """The node follows changes that other programs make to its machine, without waiting for the periodic repair."""
 
-from __future__ import annotations
-
 import asyncio
 import socket
 import subprocess

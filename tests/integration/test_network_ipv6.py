@@ -1,7 +1,5 @@
 """Networks with both families: addresses, names and virtual IPs."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import socket

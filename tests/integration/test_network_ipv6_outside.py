@@ -1,7 +1,5 @@
 """IPv6 to and from the outside: outbound access, published ports, and host settings that survive forwarding."""
 
-from __future__ import annotations
-
 import socket
 from collections.abc import AsyncIterator
 from pathlib import Path

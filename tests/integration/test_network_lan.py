@@ -1,7 +1,5 @@
 """Containers on the LAN (macvlan), combined with an overlay network and published ports."""
 
-from __future__ import annotations
-
 import pytest
 
 from pyswarm.errors import Unavailable

@@ -1,7 +1,5 @@
 """Containers that call a node: only the managers' own ports are closed, and proxies see a node's address."""
 
-from __future__ import annotations
-
 import contextlib
 
 import pytest

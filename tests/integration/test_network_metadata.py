@@ -1,7 +1,5 @@
 """Who reaches a cloud's metadata service. A stand-in has its addresses, in a lab that has no link to anything else."""
 
-from __future__ import annotations
-
 import socket
 import ssl
 from collections.abc import AsyncGenerator

@@ -1,7 +1,5 @@
 """When a node dies, clients of its tasks are notified, and new connections go to the remaining tasks."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import socket

@@ -1,7 +1,5 @@
 """Networks across machines: isolation, outbound access, agent restarts, drift repair and cleanup."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import errno

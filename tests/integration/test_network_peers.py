@@ -1,7 +1,5 @@
 """The overlay under a peer table: who may send plain VXLAN, the switch to encryption, and the repair of both."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import socket

@@ -1,7 +1,5 @@
 """Published ports: ingress and host mode, TCP and UDP, from outside, from the machine itself and from tasks."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import select

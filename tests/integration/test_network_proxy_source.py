@@ -1,7 +1,5 @@
 """The address from which tasks see the HTTP proxies connect, and which no other client may have."""
 
-from __future__ import annotations
-
 from contextlib import closing
 from ipaddress import ip_address
 

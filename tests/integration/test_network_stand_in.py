@@ -1,7 +1,5 @@
 """Name lookups while a node has no agent."""
 
-from __future__ import annotations
-
 import socket
 
 import dnslib

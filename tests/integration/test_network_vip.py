@@ -1,8 +1,6 @@
 """VIPs in real namespaces: they balance over healthy tasks, work from the task itself, and refuse connections without
 tasks."""
 
-from __future__ import annotations
-
 import socket
 from collections import Counter
 

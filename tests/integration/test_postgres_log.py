@@ -1,7 +1,5 @@
 """PostgreSQL's log reaches the destination, and brings a frozen copy of the files to any time."""
 
-from __future__ import annotations
-
 import shutil
 import tempfile
 import time

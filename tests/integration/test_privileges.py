@@ -1,7 +1,5 @@
 """`init`, the demo and the tests name a missing privilege. Each case really gives the privilege up."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

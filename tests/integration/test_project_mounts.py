@@ -1,7 +1,5 @@
 """Bundles and project volumes, written to a real disk and mounted by the real kernel."""
 
-from __future__ import annotations
-
 import asyncio
 import hashlib
 import json

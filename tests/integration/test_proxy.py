@@ -1,7 +1,5 @@
 """The agent's proxy against the real HAProxy: routes and their options, changes under traffic, and its life cycle."""
 
-from __future__ import annotations
-
 import asyncio
 import base64
 import json

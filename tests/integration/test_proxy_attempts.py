@@ -1,7 +1,5 @@
 """How often the real HAProxy delivers a request whose task fails, counted at the tasks."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import shutil

@@ -1,7 +1,5 @@
 """Guards in front of real Express, FastAPI and Tomcat: what fools the app by itself does not pass the proxy."""
 
-from __future__ import annotations
-
 import itertools
 import os
 import subprocess

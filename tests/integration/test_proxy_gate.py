@@ -1,7 +1,5 @@
 """Domains with `sign_in` in the real HAProxy: whom the gate admits, and what the app learns."""
 
-from __future__ import annotations
-
 import asyncio
 import base64
 import hashlib

@@ -1,7 +1,5 @@
 """The real HAProxy serves maintenance pages."""
 
-from __future__ import annotations
-
 import asyncio
 import html
 

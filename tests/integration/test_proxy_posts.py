@@ -2,8 +2,6 @@
 
 `make test-posts` sends 100,000 to each server, and prints the counts."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import subprocess

@@ -1,7 +1,5 @@
 """The web UI's route in the real HAProxy, with the managers' TLS settings on servers on loopback."""
 
-from __future__ import annotations
-
 import socket
 import ssl
 import time

@@ -1,7 +1,5 @@
 """The real HAProxy behind a CDN or load balancer, and its rate limits, compression and HTTPS backends."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import socket

@@ -1,7 +1,5 @@
 """Managers that join, are killed while joining, are demoted and are promoted again, with real etcd and mutual TLS."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import shutil

@@ -2,8 +2,6 @@
 
 Every store here uses a proxy that reaches only the test's own servers, so no request can go to Docker Hub."""
 
-from __future__ import annotations
-
 import gzip
 import io
 import json

@@ -1,7 +1,5 @@
 """IPv6 clients of published ports: the agent proxies a few itself, and many through a helper process."""
 
-from __future__ import annotations
-
 import asyncio
 import socket
 import struct

@@ -1,7 +1,5 @@
 """What the agent concludes from a task's real sockets: whether its port is open, and whether requests remain."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import socket

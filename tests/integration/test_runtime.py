@@ -1,7 +1,5 @@
 """Real containers under conmon and runc: lifecycle, exits and cleanup."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os

@@ -1,7 +1,5 @@
 """Attaching to the streams of a container's main process, also before it starts."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 

@@ -1,7 +1,5 @@
 """The choice between crun and runc. `make test-crun` runs these tests where crun works."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 from contextlib import closing

@@ -1,7 +1,5 @@
 """Exec in running containers: streams, terminals, exits, and health probes."""
 
-from __future__ import annotations
-
 import asyncio
 import hashlib
 import time

@@ -1,7 +1,5 @@
 """Containers behave as under Docker, whatever the machine's runc and init system do."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import struct

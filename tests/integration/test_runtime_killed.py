@@ -1,7 +1,5 @@
 """If the agent is killed at any point in a container's lifecycle, the next agent recovers and nothing leaks."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import random

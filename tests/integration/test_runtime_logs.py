@@ -1,7 +1,5 @@
 """Logs of real containers: nothing lost over rotation, following to the very end."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Every field of the spec takes effect, as seen from inside the container or in the kernel's files."""
 
-from __future__ import annotations
-
 import asyncio
 import ctypes
 import os

@@ -1,7 +1,5 @@
 """A sandboxed build that exceeds a limit fails with the reason, and leaves no process or cgroup behind."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os

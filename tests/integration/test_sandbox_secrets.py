@@ -1,7 +1,5 @@
 """A sandboxed build reads its own secrets, and nothing that another sandbox has made with one."""
 
-from __future__ import annotations
-
 import pytest
 
 from node_agent.sandbox.limits import Limits

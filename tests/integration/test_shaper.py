@@ -1,7 +1,5 @@
 """The shaper of lab links. Times on real links are only checked from below, which a busy machine cannot break."""
 
-from __future__ import annotations
-
 import socket
 import time
 from concurrent.futures import ThreadPoolExecutor

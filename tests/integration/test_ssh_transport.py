@@ -1,7 +1,5 @@
 """Commands over real sshd servers on loopback, each in front of a manager of `tests/unit/cli_manager.py`."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import shutil

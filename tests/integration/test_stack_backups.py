@@ -1,7 +1,5 @@
 """A stack's backups as moments, with a manager in this process and agents that run the real restic."""
 
-from __future__ import annotations
-
 import json
 import math
 import time

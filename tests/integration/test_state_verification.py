@@ -1,7 +1,5 @@
 """The backups of the state and of images are verified: a leader in memory, with a real store and real restic."""
 
-from __future__ import annotations
-
 import os
 from dataclasses import replace
 from pathlib import Path

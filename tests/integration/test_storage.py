@@ -1,7 +1,5 @@
 """Layers, volumes, binds, tmpfs, secrets and configs, mounted by the real kernel."""
 
-from __future__ import annotations
-
 import asyncio
 import errno
 import json

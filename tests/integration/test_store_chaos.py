@@ -1,8 +1,6 @@
 """Three etcd members are killed and paused at random while managers write, watch and lead. No write is lost, no event
 is seen twice, and the store never accepts writes from two leaders at once."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import os

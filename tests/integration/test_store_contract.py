@@ -1,7 +1,5 @@
 """The contract of all stores, tested against a real etcd."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import os

@@ -1,7 +1,5 @@
 """One damaged record in a real etcd affects only its own object."""
 
-from __future__ import annotations
-
 from contextlib import AsyncExitStack
 from pathlib import Path
 

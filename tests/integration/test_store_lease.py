@@ -1,7 +1,5 @@
 """The lease keep-alive thread against a real etcd, with one long-lived stream and with a stream per renewal."""
 
-from __future__ import annotations
-
 import asyncio
 import math
 import threading

@@ -1,7 +1,5 @@
 """A store that reaches its quota reports it, frees space automatically, and loses nothing."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import random

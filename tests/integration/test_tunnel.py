@@ -1,7 +1,5 @@
 """The tunnel with real WireGuard: NAT, relays, IPv6, small MTUs, and changes of addresses, keys and agents."""
 
-from __future__ import annotations
-
 import contextlib
 import socket
 import subprocess

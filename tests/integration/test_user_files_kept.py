@@ -1,7 +1,5 @@
 """pyswarm never removes or disables what it did not create."""
 
-from __future__ import annotations
-
 import socket
 import subprocess
 from contextlib import closing

@@ -1,7 +1,5 @@
 """restic backups restore the saved data, are point-in-time snapshots, and cannot be read without the password."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import socket

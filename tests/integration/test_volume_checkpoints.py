@@ -1,7 +1,5 @@
 """A node copies volumes for a checkpoint, within its limits."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import shutil

@@ -1,7 +1,5 @@
 """Full and incremental volume copies preserve names, owners, times, links, holes and extended attributes."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import threading

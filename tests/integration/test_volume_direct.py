@@ -1,7 +1,5 @@
 """Direct volume transfers between nodes accept only the expected peer, and apply completely or not at all."""
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import aclosing
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Snapshots of consistency groups, block transfers and full disks, on real ext4, XFS and btrfs."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import random

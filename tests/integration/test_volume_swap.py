@@ -1,7 +1,5 @@
 """How a received copy replaces the data that its node already had under the volume's name."""
 
-from __future__ import annotations
-
 import asyncio
 import tracemalloc
 from collections.abc import AsyncIterator, Sequence

@@ -1,7 +1,5 @@
 """The web UI in a browser: what it shows for a problem, and the buttons that fix or dismiss it."""
 
-from __future__ import annotations
-
 import json
 import re
 import time

@@ -3,8 +3,6 @@
 `SCREENSHOT=docs/ui.png pytest tests/integration/test_web_ui.py` updates the manual's screenshot.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import time

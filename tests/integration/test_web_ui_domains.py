@@ -1,7 +1,5 @@
 """The web UI's view of domains in a browser. `SCREENSHOT=FILE` saves a picture of it."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

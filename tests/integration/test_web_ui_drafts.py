@@ -1,7 +1,5 @@
 """In a browser: a plan belongs to one text, a draft to one revision, and a command to one press of Run."""
 
-from __future__ import annotations
-
 import re
 from concurrent.futures import ThreadPoolExecutor
 

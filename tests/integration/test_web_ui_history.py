@@ -1,7 +1,5 @@
 """A stack's history in a browser: diffs, editing the deployed files, and rolling back."""
 
-from __future__ import annotations
-
 import re
 
 from playwright.sync_api import expect

@@ -1,7 +1,5 @@
 """A stack's moments in a browser: the history's list, and restoring from the command line's plan."""
 
-from __future__ import annotations
-
 import asyncio
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager

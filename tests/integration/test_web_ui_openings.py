@@ -1,7 +1,5 @@
 """The web UI names what a change opens to strangers, and asks first."""
 
-from __future__ import annotations
-
 import json
 import re
 

@@ -1,7 +1,5 @@
 """Previews on the web UI's Stacks pages, in a browser."""
 
-from __future__ import annotations
-
 import pytest
 from playwright.sync_api import expect
 

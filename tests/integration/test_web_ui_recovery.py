@@ -1,7 +1,5 @@
 """The web UI in a browser, on a restored copy of a cluster that has lost a node."""
 
-from __future__ import annotations
-
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 

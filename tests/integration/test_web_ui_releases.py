@@ -1,7 +1,5 @@
 """Setting up and running releases in a browser: repositories, variables, channels, logs and dropped folders."""
 
-from __future__ import annotations
-
 import re
 from concurrent.futures import ThreadPoolExecutor
 

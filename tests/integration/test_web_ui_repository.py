@@ -1,7 +1,5 @@
 """A stack's page in a browser: its git repository, a running build, the notification channels, a canary and a job."""
 
-from __future__ import annotations
-
 import re
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace

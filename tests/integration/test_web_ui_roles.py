@@ -1,7 +1,5 @@
 """The web UI with several users: nothing outlives a session or a role, and a button appears only where it works."""
 
-from __future__ import annotations
-
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest

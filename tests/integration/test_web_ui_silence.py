@@ -1,7 +1,5 @@
 """A page tells a quiet server from one that has gone without closing its connections."""
 
-from __future__ import annotations
-
 import math
 
 from playwright.sync_api import WebSocketRoute, expect

@@ -1,7 +1,5 @@
 """What a browser shows of an application: its addresses, revision and volumes, and a failed update."""
 
-from __future__ import annotations
-
 import re
 from concurrent.futures import ThreadPoolExecutor
 

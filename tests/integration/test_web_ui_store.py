@@ -1,7 +1,5 @@
 """The web UI shows what is true now: an error ends with its cause, and without current data there is no verdict."""
 
-from __future__ import annotations
-
 from contextlib import ExitStack, contextmanager
 from urllib.parse import urljoin
 

@@ -1,7 +1,5 @@
 """A service's values in a browser: an operator gets them when she asks, and a viewer never."""
 
-from __future__ import annotations
-
 import pytest
 from playwright.sync_api import expect
 

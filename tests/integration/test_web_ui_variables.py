@@ -1,7 +1,5 @@
 """In a browser: a pasted file that needs variables, and a changed variable that makes its task crash."""
 
-from __future__ import annotations
-
 from playwright.sync_api import expect
 
 from tests.e2e.browser import check, open_web_ui, visit

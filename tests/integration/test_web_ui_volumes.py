@@ -1,7 +1,5 @@
 """The web UI's Volumes view in a browser."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from playwright.sync_api import expect

@@ -1,7 +1,5 @@
 """A write of the web UI acts on what the user saw, and does so once."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

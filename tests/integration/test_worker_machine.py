@@ -1,7 +1,5 @@
 """The worker with real components: a buildah image, an overlay mount, a network namespace, conmon and runc."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import signal

@@ -1,7 +1,5 @@
 """The two ends of a direct transfer between nodes."""
 
-from __future__ import annotations
-
 import ssl
 from contextlib import aclosing
 from pathlib import Path

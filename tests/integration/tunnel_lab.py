@@ -2,8 +2,6 @@
 
 The test runs the rounds of probes itself, faster than an agent does."""
 
-from __future__ import annotations
-
 import contextlib
 import subprocess
 import time

@@ -1,7 +1,5 @@
 """A DNS server for a node's resolver to forward to."""
 
-from __future__ import annotations
-
 import contextlib
 import socket
 import struct

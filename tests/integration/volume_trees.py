@@ -2,7 +2,6 @@
 
 # File names here are arbitrary bytes, which pathlib does not accept.
 # ruff: noqa: PTH101, PTH102, PTH103, PTH104, PTH108, PTH115, PTH118, PTH120, PTH211
-from __future__ import annotations
 
 import os
 import shutil

@@ -1,7 +1,5 @@
 """A stand-in for the agent's worker in tests of volumes."""
 
-from __future__ import annotations
-
 from pyswarm.errors import NotFound
 from pyswarm.specs import Hook
 

@@ -1,7 +1,5 @@
 """Steps in a browser that tests of the web UI share."""
 
-from __future__ import annotations
-
 import re
 
 from playwright.sync_api import Page, expect

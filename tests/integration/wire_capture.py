@@ -1,7 +1,5 @@
 """Sends text between machines, and captures the packets on the wire."""
 
-from __future__ import annotations
-
 import contextlib
 import socket
 import threading

@@ -1,7 +1,5 @@
 """A Debian 13 guest on arm64. Its image is built without emulation, so no package's installation script runs."""
 
-from __future__ import annotations
-
 import shutil
 import tempfile
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Checks that apply to a cluster of any size that runs the stack SITE. Each leaves the cluster as it found it."""
 
-from __future__ import annotations
-
 from tests.machines import registry
 from tests.machines.cluster import Cluster, server_pid
 from tests.machines.guest import Guest, until

@@ -1,7 +1,5 @@
 """A pyswarm cluster on guests, driven by the commands that the documentation gives to users."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from tests.machines import registry

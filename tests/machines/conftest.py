@@ -1,7 +1,5 @@
 """Fixtures for the tests on guests, and the guests' logs for the report of a failed test."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import tempfile

@@ -1,7 +1,5 @@
 """Debian root file systems for the tests: bootstraps them, caches them and runs commands inside."""
 
-from __future__ import annotations
-
 import fcntl
 import hashlib
 import os

@@ -3,8 +3,6 @@
 python -m tests.machines.distribution [--lowest] {12,13} [PYTEST ARGUMENTS]
 """
 
-from __future__ import annotations
-
 import argparse
 import shlex
 import subprocess

@@ -1,7 +1,5 @@
 """Guests under QEMU's software emulation, on a LAN that has no route out."""
 
-from __future__ import annotations
-
 import os
 import shlex
 import subprocess

@@ -1,7 +1,5 @@
 """Disk images for the guests. All slow installation that is not itself under test happens here, in a chroot."""
 
-from __future__ import annotations
-
 import shutil
 import tempfile
 from collections.abc import Mapping

@@ -1,7 +1,5 @@
 """An unprivileged client on the guests' LAN."""
 
-from __future__ import annotations
-
 import os
 import shlex
 import shutil

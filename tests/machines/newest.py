@@ -3,8 +3,6 @@
 python -m tests.machines.newest [PYTEST ARGUMENTS]
 """
 
-from __future__ import annotations
-
 import shlex
 import shutil
 import subprocess

@@ -1,7 +1,5 @@
 """Builds what the tests install: wheels of the dependencies, and pyswarm as a Debian package or a wheel."""
 
-from __future__ import annotations
-
 import shutil
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """A real image registry on the guests' LAN, with one base image."""
 
-from __future__ import annotations
-
 import gzip
 import io
 import json

@@ -2,8 +2,6 @@
 
 The tests share the cluster and run in this order."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

@@ -3,8 +3,6 @@ HAProxy. apt's upgrade runs in a chroot on the guest's disk between two boots, b
 
 The tests share their guest and run in this order."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import pytest

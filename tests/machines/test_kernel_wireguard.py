@@ -1,7 +1,5 @@
 """Direct and relayed paths with the kernel's WireGuard: one guest runs the lab of `wireguard_lab.py`."""
 
-from __future__ import annotations
-
 import base64
 import io
 import shutil

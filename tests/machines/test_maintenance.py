@@ -1,7 +1,5 @@
 """The monthly patch on a Debian 13 guest that has a dead apt source, a running apt and a disk that is mounted late."""
 
-from __future__ import annotations
-
 from concurrent.futures import ThreadPoolExecutor
 
 from tests.machines import images, registry

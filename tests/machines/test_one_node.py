@@ -1,7 +1,5 @@
 """The short round: one Debian 13 guest from `init` to purge. The tests run in this order."""
 
-from __future__ import annotations
-
 import platform
 
 import pytest

@@ -3,8 +3,6 @@
 ufw is active on both. The tests share the guests and run in this order. The client's clock is not slowed like the
 guests', so its timeouts are short for them: run this on an idle machine."""
 
-from __future__ import annotations
-
 import sys
 
 import pytest

@@ -3,8 +3,6 @@
 The tests share the guests and run in this order. After each of them, Docker's container must be undisturbed.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial

@@ -3,8 +3,6 @@
 The tests share the guest and run in this order. The client's clock is not slowed like the guest's, so its timeouts are
 short for the guest: run this on an idle machine."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 

@@ -1,7 +1,5 @@
 """Upgrades from the previous release, installed with pip on each distribution's own Python."""
 
-from __future__ import annotations
-
 import pytest
 
 from pyswarm import __version__

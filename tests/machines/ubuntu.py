@@ -1,7 +1,5 @@
 """A Debian 13 image that is set up as Ubuntu 24.04's cloud images are. Its kernel and packages remain Debian's."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """Checks a public manager and two workers behind home routers. Runs inside a guest, which has no pytest."""
 
-from __future__ import annotations
-
 from tests.e2e.echo_stack import PORT_URL, SECRET, echo_cluster
 from tests.e2e.internet import Uplink
 

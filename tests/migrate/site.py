@@ -1,7 +1,5 @@
 """Three lab machines that run a real Docker Swarm, with a pyswarm cluster next to it."""
 
-from __future__ import annotations
-
 import json
 import os
 import shutil

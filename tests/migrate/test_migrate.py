@@ -3,8 +3,6 @@
 Swarm's virtual IPs need IPVS, which not every kernel has. So Docker is reached only through host ports and `dnsrr`; the
 ingress ports that it holds are checked once pyswarm serves them. `PYSWARM_RECORD=1` rewrites `FIXTURE`."""
 
-from __future__ import annotations
-
 import asyncio
 import hashlib
 import itertools

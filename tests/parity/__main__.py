@@ -4,8 +4,6 @@ Exits with 1 if a difference has no known reason. `--record` saves dockerd's res
 dockerd.
 """
 
-from __future__ import annotations
-
 import json
 import sys
 import tempfile

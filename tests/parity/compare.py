@@ -1,7 +1,5 @@
 """What differs between two containers, each difference with its reason. Does no I/O."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass

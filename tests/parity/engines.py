@@ -1,7 +1,5 @@
 """Two engines that serve Docker's API: a real dockerd in its own directories, and a pyswarm node."""
 
-from __future__ import annotations
-
 import contextlib
 import ctypes
 import json

@@ -1,7 +1,5 @@
 """Strategies for the values of the Engine API's specs."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from hypothesis import strategies as st

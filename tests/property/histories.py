@@ -1,7 +1,5 @@
 """Random histories of a small cluster, for properties of the allocator, scheduler and assignments."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from dataclasses import replace
 

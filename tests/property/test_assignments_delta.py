@@ -1,7 +1,5 @@
 """Applying every delta to a node's assignments gives the same result as sending the complete set."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import replace
 from typing import Any, TypeVar

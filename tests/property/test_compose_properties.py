@@ -1,8 +1,6 @@
 """Properties of the loader: any input gives a project or an error with a position, the canonical form is a fixed point,
 interpolation agrees with a reference model, and merging is associative."""
 
-from __future__ import annotations
-
 import json
 import tempfile
 from collections.abc import Mapping

@@ -1,8 +1,6 @@
 """Most fields of a container's Config, HostConfig and endpoints in `POST /containers/create` are either returned by
 `inspect`, or refused with an error that names them."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

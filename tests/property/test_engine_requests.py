@@ -1,8 +1,6 @@
 """Every field that Docker's Engine API has for specs is either returned when the spec is read, or refused with an error
 that names it."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Iterator
 from typing import Any

@@ -1,7 +1,5 @@
 """A spec survives the Engine API: written as JSON and read again, it is the same spec."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 from typing import Any

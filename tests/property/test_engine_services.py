@@ -1,7 +1,5 @@
 """The documentation's table of service fields in the Engine API matches what the code does with each field."""
 
-from __future__ import annotations
-
 import dataclasses
 from collections.abc import Iterator
 from pathlib import Path

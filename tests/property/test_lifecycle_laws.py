@@ -1,7 +1,5 @@
 """A task's state only moves forward, it terminates, and it becomes unhealthy only after enough failed checks."""
 
-from __future__ import annotations
-
 from hypothesis import given, settings
 from hypothesis import strategies as st
 

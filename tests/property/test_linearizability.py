@@ -1,7 +1,5 @@
 """Checks the linearizability checker against the definition, and on histories from a broken store."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Iterator, Sequence
 from itertools import combinations, permutations

@@ -1,7 +1,5 @@
 """Tailing and parsing arbitrary logs agrees with a simple reference implementation."""
 
-from __future__ import annotations
-
 import os
 import tempfile
 from collections.abc import Sequence

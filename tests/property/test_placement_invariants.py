@@ -1,7 +1,5 @@
 """Nothing is allocated twice, no task is placed where it does not fit, and planning again changes nothing."""
 
-from __future__ import annotations
-
 from collections import Counter
 
 from hypothesis import HealthCheck, given, settings

@@ -2,8 +2,6 @@
 
 A task listens on exactly the ports of the routes that it was started with."""
 
-from __future__ import annotations
-
 import random
 from dataclasses import replace
 from itertools import product

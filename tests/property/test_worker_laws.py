@@ -1,8 +1,6 @@
 """In any order of assignments, container exits and crashes, a task runs once, its state never goes back, and the
 machine ends up with exactly its assigned tasks."""
 
-from __future__ import annotations
-
 import asyncio
 import shutil
 import tempfile

@@ -1,7 +1,5 @@
 """Compares the alarms of a routine with the outages that visitors saw. Does no I/O."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence

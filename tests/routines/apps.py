@@ -1,7 +1,5 @@
 """The three applications: how the team changes each project, and how visitors use it."""
 
-from __future__ import annotations
-
 import asyncio
 import copy
 import itertools

@@ -1,7 +1,5 @@
 """All routines, in the order in which they are played. docs/reference/routines.md has a row for each."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 
 from tests.routines import daily_work, data, recovery, releases, servers

@@ -1,7 +1,5 @@
 """What a routine has cost an app, what it may cost, and the faults that follow from the two. Does no I/O."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence

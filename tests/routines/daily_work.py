@@ -1,7 +1,5 @@
 """Routines that start, examine and remove an app."""
 
-from __future__ import annotations
-
 import json
 import re
 from functools import partial

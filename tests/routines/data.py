@@ -1,7 +1,5 @@
 """Routines that protect the apps' data, and that need that protection."""
 
-from __future__ import annotations
-
 import time
 
 from pyswarm.objects import Task

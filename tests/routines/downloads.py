@@ -2,8 +2,6 @@
 
 They come from the package registries once, and stay under build/routines until their sources change."""
 
-from __future__ import annotations
-
 import hashlib
 import shutil
 import subprocess

@@ -1,7 +1,5 @@
 """The lab in which the routines are played: a laptop, servers with systemd, a registry, and the apps' visitors."""
 
-from __future__ import annotations
-
 import asyncio
 import shutil
 from collections.abc import Iterator, Sequence

@@ -1,7 +1,5 @@
 """The team's laptop: its shell, its terminal, and the git repositories that it pushes to."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import signal

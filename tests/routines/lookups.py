@@ -2,8 +2,6 @@
 
 A resolver repeats a lost query, so visitors notice one only if the gap is long. This notices each."""
 
-from __future__ import annotations
-
 import socket
 import threading
 from collections.abc import Iterator

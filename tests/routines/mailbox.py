@@ -1,7 +1,5 @@
 """The team's mailboxes, on a real SMTP server at the laptop's address."""
 
-from __future__ import annotations
-
 import email
 import email.policy
 import time

@@ -1,7 +1,5 @@
 """Takes commands and settings from the manual's own text."""
 
-from __future__ import annotations
-
 import re
 import shlex
 from collections.abc import Iterator, Mapping

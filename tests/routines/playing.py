@@ -1,7 +1,5 @@
 """Plays a routine, and measures what it has cost each app."""
 
-from __future__ import annotations
-
 import time
 import traceback
 from collections import Counter

@@ -1,7 +1,5 @@
 """Routines that return the shop's code, rows and files to an earlier time, each with one command."""
 
-from __future__ import annotations
-
 import math
 import time
 from functools import partial

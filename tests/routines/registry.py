@@ -1,7 +1,5 @@
 """A real image registry on the laptop's address, which the servers use as their mirror."""
 
-from __future__ import annotations
-
 import gzip
 import json
 import subprocess

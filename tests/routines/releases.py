@@ -1,7 +1,5 @@
 """Routines that change an app: by a deploy, a commit or a new image."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 

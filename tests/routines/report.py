@@ -1,7 +1,5 @@
 """Prints the results of a run."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from tests.routines.playing import SERVERS, Result

@@ -1,7 +1,5 @@
 """Routines that set up, reboot, replace and upgrade the servers."""
 
-from __future__ import annotations
-
 import time
 from collections import Counter
 from concurrent.futures import ThreadPoolExecutor, wait

@@ -1,7 +1,5 @@
 """What a routine works with: a shell that follows the manual, and the cost that the routine allows."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Coroutine, Iterator, Mapping
 from contextlib import contextmanager
 from typing import Any

@@ -1,7 +1,5 @@
 """Visitors who use the apps all the time, and note what they get."""
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 import socket

@@ -3,8 +3,6 @@
 tests/e2e/test_scenarios.py compares stacks with these answers, and needs no dockerd.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import tempfile

@@ -1,7 +1,5 @@
 """The two ways to run a scenario's project: with Docker Compose on a real dockerd, and as a Compose-style stack."""
 
-from __future__ import annotations
-
 import contextlib
 import subprocess
 from collections.abc import Generator, Sequence

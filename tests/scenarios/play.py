@@ -12,8 +12,6 @@ some of these keys, which run in this order:
 Docker Compose" to observations, and those to the answer that a stack gives.
 """
 
-from __future__ import annotations
-
 import contextlib
 import json
 import shutil

@@ -8,8 +8,6 @@ the `steps` is a bash script that can call `compose` and `docker`:
 - `until` is repeated until it succeeds.
 """
 
-from __future__ import annotations
-
 import os
 import shlex
 import subprocess

@@ -1,7 +1,5 @@
 """`--seeds N` runs N simulations; `--seed S` replays one and prints its log."""
 
-from __future__ import annotations
-
 import argparse
 import sys
 import time

@@ -5,8 +5,6 @@ A container's image name decides its behavior: `ok` runs forever, `slow` takes t
 cannot be pulled, and the pull of `stuck` never ends.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import random

@@ -4,8 +4,6 @@ Everything that waits through asyncio (leases, backoffs, heartbeats, the control
 and in a deterministic order, so a history can be replayed from its seed.
 """
 
-from __future__ import annotations
-
 import asyncio
 import selectors
 from collections.abc import Coroutine, Mapping

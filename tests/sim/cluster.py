@@ -4,8 +4,6 @@ Three managers campaign for leadership. The leader runs the real controller, rec
 dispatcher. Every commit is checked against the invariants when the store accepts it.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import random

@@ -1,7 +1,5 @@
 """Models the volume data on each node's disk from the containers that start, independently of the managers' records."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field
 

@@ -1,7 +1,5 @@
 """The steps of histories that drain nodes with several replicas of a slow service, as others rarely do."""
 
-from __future__ import annotations
-
 import asyncio
 
 from manager.services.desired import create_service

@@ -1,7 +1,5 @@
 """The random user actions and faults of a simulation. Each is a named step, so that the log is readable."""
 
-from __future__ import annotations
-
 import asyncio
 import random
 from collections.abc import Awaitable, Callable

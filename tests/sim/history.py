@@ -1,8 +1,6 @@
 """One simulation: a seed generates user actions and faults. Then some faults persist, and everything that is still
 possible must happen. Finally all faults end, and the cluster must converge."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Awaitable, Callable, Sequence

@@ -4,8 +4,6 @@ The checks are written from the documented guarantees, not from the code. They s
 and `pyswarm.specs` with the reconcilers.
 """
 
-from __future__ import annotations
-
 import hashlib
 from collections import Counter, defaultdict
 from collections.abc import Container, Iterable, Mapping

@@ -7,8 +7,6 @@ node can run them, and their dependents must have started. Every waiting command
 healthy, and otherwise with a reason.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Sequence
 from dataclasses import dataclass, field

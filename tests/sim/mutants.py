@@ -4,8 +4,6 @@ A bug is patched into the running code, never into the files. It counts as found
 fails. A bug that survives means that an invariant or a kind of fault is missing.
 """
 
-from __future__ import annotations
-
 import argparse
 import sys
 from collections.abc import Callable, Sequence

@@ -1,7 +1,5 @@
 """Runs simulations on all cores. Each depends only on its seed, so they need no coordination."""
 
-from __future__ import annotations
-
 import gc
 import multiprocessing
 import os

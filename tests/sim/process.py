@@ -1,7 +1,5 @@
 """Lets the leader and its clients, which are separate processes with threads, run in one event loop."""
 
-from __future__ import annotations
-
 import asyncio
 import io
 import logging

@@ -1,7 +1,5 @@
 """Deliberate faults, each of which a simulation must find with a known seed."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
 from unittest.mock import patch

@@ -3,8 +3,6 @@
 To run more: `python -m tests.sim --seeds 100000`, `python -m tests.sim.mutants`.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator
 

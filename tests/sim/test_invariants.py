@@ -1,7 +1,5 @@
 """The invariants' own decisions, on small clusters with a known answer."""
 
-from __future__ import annotations
-
 import inspect
 from dataclasses import replace
 

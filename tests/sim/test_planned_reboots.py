@@ -1,7 +1,5 @@
 """Random histories in which an administrator also reboots nodes. `REBOOT_SEEDS=N` runs more of them."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 

@@ -1,7 +1,5 @@
 """The steps of histories that update services with volumes and an explicit `start-first`, as others never do."""
 
-from __future__ import annotations
-
 import asyncio
 from dataclasses import replace
 

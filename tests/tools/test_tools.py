@@ -3,8 +3,6 @@
 The tools run inside the lab, which has no route to the internet.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import shutil

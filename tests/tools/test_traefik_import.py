@@ -4,8 +4,6 @@ PYSWARM_TRAEFIK_PROJECTS names a directory of other projects, each a folder with
 `pytest -s` prints the differences. Requests sign in as ann with the password `secret`.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import re

@@ -1,7 +1,5 @@
 """A leader in memory with the certificate reconciler and worker, and a stand-in for its one node's proxy."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncGenerator, Callable, Sequence
 from contextlib import asynccontextmanager

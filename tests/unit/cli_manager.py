@@ -1,8 +1,6 @@
 """A manager for command line tests: the real Control service over an in-memory store, on a Unix socket, in its own
 thread. The test scripts the agents' replies."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import threading

@@ -1,7 +1,5 @@
 """The marker `virtual_time`."""
 
-from __future__ import annotations
-
 import inspect
 
 import pytest

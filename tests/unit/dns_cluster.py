@@ -1,7 +1,5 @@
 """A manager with its DNS worker, a provider in memory, and simulated proxies on two nodes with public addresses."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterator
 from contextlib import asynccontextmanager, contextmanager

@@ -6,8 +6,6 @@ tests/golden/docker_cli.json; review the diff afterwards. The tests compare pysw
 not need Docker.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import re

@@ -5,8 +5,6 @@ tests/golden/docker_flags.json; review the diff afterwards. The tests compare py
 do not need Docker.
 """
 
-from __future__ import annotations
-
 import json
 import re
 import subprocess

@@ -5,8 +5,6 @@ empty. The forms are `s` (string), `i` (integer), `b` (boolean), `any`, `[form]`
 arbitrary keys), and the names of other objects.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping
 from pathlib import Path

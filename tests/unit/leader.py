@@ -1,7 +1,5 @@
 """An in-memory leader for tests: the production wiring over a MemoryStore, without its workers."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncGenerator, Sequence
 from contextlib import asynccontextmanager

@@ -1,8 +1,6 @@
 """Runs one of the leader's background tasks on a test manager. Stopping it and starting another simulates a leader
 change."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterator
 from contextlib import contextmanager

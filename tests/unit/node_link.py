@@ -1,7 +1,5 @@
 """A client that is connected straight to a node's real image commands, and counts the bytes between them."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncGenerator, AsyncIterator
 from contextlib import aclosing, nullcontext
 from typing import Any

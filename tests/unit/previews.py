@@ -1,7 +1,5 @@
 """A project with previews, and commands for them that do not wait for proxies."""
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import contextmanager, suppress
 from unittest import mock

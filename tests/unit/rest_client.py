@@ -1,7 +1,5 @@
 """Test fixture: the Engine API over an in-memory store, and a client for it."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import AsyncGenerator, Sequence
 from contextlib import asynccontextmanager

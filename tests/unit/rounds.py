@@ -1,7 +1,5 @@
 """An in-memory cluster for reconciler tests: its state, the control loop's rounds, and object builders."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterable, Sequence
 from dataclasses import replace
 from typing import TypeVar

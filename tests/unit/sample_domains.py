@@ -1,7 +1,5 @@
 """A cluster with three domains: one is ready, one is about to expire, and one has failed to get a certificate."""
 
-from __future__ import annotations
-
 import time
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Lets simulated agents report what their tasks' mounts hold."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from types import SimpleNamespace
 

@@ -3,8 +3,6 @@
 test_spec_effects sets each field of `SAMPLES` and observes that the container which the node plans changes. Fields that
 need a clock, a scheduler or a kernel are in `TESTED_IN`, under the test that observes their effect."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

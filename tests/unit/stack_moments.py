@@ -1,7 +1,5 @@
 """A stack with a database, whose nodes play their part in checkpoints and restores."""
 
-from __future__ import annotations
-
 from concurrent.futures import ThreadPoolExecutor, wait
 from contextlib import contextmanager
 from dataclasses import replace

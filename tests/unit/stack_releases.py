@@ -1,8 +1,6 @@
 """A manager for tests of releases. It runs all reconcilers, and its simulated agents run, crash or hang each task
 according to the task's environment variables."""
 
-from __future__ import annotations
-
 import json
 import threading
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """The benchmarks are not run by the tests, so check that their imports still match the product's code."""
 
-from __future__ import annotations
-
 import ast
 import pkgutil
 from pathlib import Path

@@ -1,7 +1,5 @@
 """A seed's fault plan is deterministic, fits within the run, and soon covers every kind of fault."""
 
-from __future__ import annotations
-
 from typing import get_args
 
 from tests.chaos.plan import LEADER, Kind, plan

@@ -1,7 +1,5 @@
 """A container that is derived from a service inherits every setting, except those listed here."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

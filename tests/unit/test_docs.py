@@ -1,7 +1,5 @@
 """Links in the documentation lead to existing files and headings. test_named_commands checks the commands."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Files are replaced and synced only through `pyswarm.host.durable`."""
 
-from __future__ import annotations
-
 import ast
 import re
 from pathlib import Path

@@ -2,8 +2,6 @@
 
 `lint-imports` checks the layers between packages; this checks the modules within them."""
 
-from __future__ import annotations
-
 import tomllib
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Every command and flag that a message or document recommends exists."""
 
-from __future__ import annotations
-
 import ast
 import re
 import shlex

@@ -1,7 +1,5 @@
 """Peers that are more than one release apart refuse each other, and name the release to go through."""
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import asynccontextmanager
 

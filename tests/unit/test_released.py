@@ -1,7 +1,5 @@
 """What the previous release offered to programs and scripts still works. tests/surface.py records it."""
 
-from __future__ import annotations
-
 import gzip
 import json
 import re

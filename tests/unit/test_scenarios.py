@@ -1,7 +1,5 @@
 """The differences from Docker Compose that the scenarios accept are real, and the manual lists them."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """Tests share code through support modules, and fixtures through `conftest.py`."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

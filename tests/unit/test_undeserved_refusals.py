@@ -1,7 +1,5 @@
 """A first deploy and an unchanged redeploy of an ordinary project need no acceptance, unless they do harm."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import replace
 from pathlib import Path

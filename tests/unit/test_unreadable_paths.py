@@ -1,7 +1,5 @@
 """A path on a failing disk does not count as missing."""
 
-from __future__ import annotations
-
 import errno
 import os
 from types import SimpleNamespace

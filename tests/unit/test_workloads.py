@@ -1,7 +1,5 @@
 """The kind of workload that each way of creating one gives."""
 
-from __future__ import annotations
-
 import pytest
 
 from deployer import defaults

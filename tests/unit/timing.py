@@ -1,7 +1,5 @@
 """Keeps the result of a test independent of the machine's speed."""
 
-from __future__ import annotations
-
 import asyncio
 import math
 import time

@@ -1,7 +1,5 @@
 """Test fixture: the web UI's server over an in-memory manager, with a signed-in user."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import AsyncGenerator
 from contextlib import asynccontextmanager

@@ -1,7 +1,5 @@
 """Authentication. Every request and stream of the web UI goes through an `Authenticator`."""
 
-from __future__ import annotations
-
 import secrets
 from collections.abc import Hashable, Mapping, Sequence
 from dataclasses import dataclass

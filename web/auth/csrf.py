@@ -1,7 +1,5 @@
 """Protect against CSRF and DNS rebinding, and stop the web UI from loading content from other origins."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from urllib.parse import urlsplit
 

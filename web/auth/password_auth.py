@@ -4,8 +4,6 @@ The managers store the sessions and authorize every request. A session therefore
 every manager, and ends on all of them at the same time.
 """
 
-from __future__ import annotations
-
 from collections.abc import Hashable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass

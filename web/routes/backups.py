@@ -1,7 +1,5 @@
 """Set up backups, list a volume's, and back up or restore with progress."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Iterable
 
 from aiohttp import web

@@ -1,7 +1,5 @@
 """Serve the dump of a service's database as a download."""
 
-from __future__ import annotations
-
 from contextlib import aclosing
 from datetime import UTC, datetime
 

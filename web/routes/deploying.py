@@ -4,8 +4,6 @@ Only the uploaded files are used. No file or environment variable of this machin
 manager's web UI works on a different machine.
 """
 
-from __future__ import annotations
-
 import asyncio
 import base64
 import binascii

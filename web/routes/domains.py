@@ -1,7 +1,5 @@
 """List domains with their certificates and traffic, add, edit and remove them, and renew a certificate."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Connect a stack to a git repository, change the connection's settings, and disconnect it."""
 
-from __future__ import annotations
-
 import posixpath
 import secrets
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Receives the webhooks of git servers. These requests need no sign-in: the leader verifies their signature instead."""
 
-from __future__ import annotations
-
 from aiohttp import web
 
 from pyswarm.api import GitWebhookRequest

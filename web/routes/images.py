@@ -1,7 +1,5 @@
 """List, pull, remove and prune the images of a node, and list the running builds."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from aiohttp import web

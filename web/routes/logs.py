@@ -4,8 +4,6 @@ The browser acknowledges each batch of live lines, so a slow, hidden or paused b
 to the nodes that read the log files.
 """
 
-from __future__ import annotations
-
 import asyncio
 import math
 from collections.abc import AsyncGenerator

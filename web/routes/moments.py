@@ -1,7 +1,5 @@
 """List the times to which a stack can return, and restore it from the plan of `pyswarm stack restore`."""
 
-from __future__ import annotations
-
 import logging
 from collections.abc import AsyncIterator, Sequence
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Change and remove nodes, and show the commands to join the cluster."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any, cast
 

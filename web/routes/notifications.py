@@ -1,7 +1,5 @@
 """List, add, test and remove notification channels (administrators only)."""
 
-from __future__ import annotations
-
 from typing import get_args
 
 from aiohttp import web

@@ -1,7 +1,5 @@
 """The web UI's route `GET /api/objects/{kind}/{id}`, which returns one cluster object with all its fields."""
 
-from __future__ import annotations
-
 from typing import cast
 
 from aiohttp import web

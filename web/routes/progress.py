@@ -1,7 +1,5 @@
 """Stream the progress and outcome of a deploy."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Sequence
 from typing import Any

@@ -1,7 +1,5 @@
 """A stack's history: its revisions, what each one changed, their files and logs, rollbacks and cancelling."""
 
-from __future__ import annotations
-
 import asyncio
 import base64
 import json

@@ -1,7 +1,5 @@
 """The git repositories that stacks are deployed from: show their state, pause and resume them, and deploy now."""
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Mapping, Sequence
 

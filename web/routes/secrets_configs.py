@@ -1,7 +1,5 @@
 """Create and remove networks, secrets and configs. A secret's content is never returned."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from aiohttp import web

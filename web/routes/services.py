@@ -1,7 +1,5 @@
 """Scale, update, restart, roll back, stop, start and remove services."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from aiohttp import web

@@ -1,7 +1,5 @@
 """Connect a browser terminal to a shell in a container: input, output and window size."""
 
-from __future__ import annotations
-
 import asyncio
 import shlex
 

@@ -1,7 +1,5 @@
 """Remove stacks."""
 
-from __future__ import annotations
-
 from aiohttp import web
 
 from web.request import Call, Route, json_response

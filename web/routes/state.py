@@ -1,7 +1,5 @@
 """Stream the cluster's current state and its changes to open browsers."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncGenerator, AsyncIterator, Callable, Hashable
 from contextlib import aclosing

@@ -5,8 +5,6 @@ forbids. The iframe's policy allows them. The iframe also keeps typed keys from 
 shortcuts.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from importlib.util import find_spec
 from pathlib import Path

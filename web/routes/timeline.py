@@ -1,7 +1,5 @@
 """Stream the cluster's events: first those that the managers have kept, then new ones."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncGenerator
 from contextlib import aclosing
 from typing import TYPE_CHECKING, Any

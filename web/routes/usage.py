@@ -1,7 +1,5 @@
 """Stream resource usage to the browser."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncGenerator, Collection, Iterable
 from contextlib import aclosing
 from typing import cast

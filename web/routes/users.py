@@ -1,7 +1,5 @@
 """Manage users (administrators only), and let users change their own password."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

@@ -1,7 +1,5 @@
 """List, read, set and remove the variables that are stored with a stack."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Mapping
 

@@ -1,7 +1,5 @@
 """Create, locate, move, fail over, back up, restore and remove volumes."""
 
-from __future__ import annotations
-
 from dataclasses import asdict
 
 from aiohttp import web

@@ -1,7 +1,5 @@
 """Describe a service's database for the browser."""
 
-from __future__ import annotations
-
 from pyswarm.objects import Service
 from pyswarm.rules.data import engines
 from pyswarm.rules.data.contents import contents_of_service

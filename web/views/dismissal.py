@@ -4,8 +4,6 @@ dismissed problem has become worse or has recurred. `static/dismissed.js` stores
 Outages cannot be dismissed, and neither can changes in progress, which clear by themselves.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass

@@ -4,8 +4,6 @@ A task is updated often, so only changes of its state are shown. For any other o
 changed by comparing the object with the last version that it saw.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 from typing import Any, Literal

@@ -1,7 +1,5 @@
 """Choose the buttons that the web UI offers for a problem. `static/fixes.js` draws them and carries them out."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 
 from pyswarm.diagnosis.explanations import can_roll_back

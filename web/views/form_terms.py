@@ -1,7 +1,5 @@
 """Words the leader's advice about a deploy for the browser, whose forms have fields where the CLI has flags."""
 
-from __future__ import annotations
-
 import re
 
 _FIELDS = {

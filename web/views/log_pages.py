@@ -1,7 +1,5 @@
 """Reads pages of log history, going back in time."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import AsyncGenerator
 from contextlib import aclosing

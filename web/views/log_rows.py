@@ -1,7 +1,5 @@
 """Log lines as the browser gets them. Does no I/O."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from itertools import islice

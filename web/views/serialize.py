@@ -3,8 +3,6 @@
 `spec` is always present, even if it is `{}`, as for a node that was never configured.
 """
 
-from __future__ import annotations
-
 import dataclasses
 import hashlib
 import json

@@ -1,7 +1,5 @@
 """Keep the summaries of the stacks that browsers are shown, recomputing only those whose input has changed."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Any

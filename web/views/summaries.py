@@ -1,7 +1,5 @@
 """Convert the summaries of `pyswarm status` to JSON for the browser, which shows them without judging them again."""
 
-from __future__ import annotations
-
 from dataclasses import asdict, replace
 from typing import Any
 

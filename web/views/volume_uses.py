@@ -1,7 +1,5 @@
 """What the web UI calls a volume, and which services use it."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 
 from pyswarm.objects import Service, Task, Volume

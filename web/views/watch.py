@@ -5,8 +5,6 @@ browser therefore needs no queue and does not delay the others. The problems and
 come from the same functions as the output of `pyswarm status` and `pyswarm why`.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import AsyncGenerator, Collection, Mapping, Sequence

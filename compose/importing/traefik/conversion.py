@@ -1,7 +1,5 @@
 """Replaces a document's Traefik labels with domains, and reports the routers that are left out."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Mapping
 from copy import deepcopy

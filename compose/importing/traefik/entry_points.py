@@ -1,7 +1,5 @@
 """Reads Traefik's static configuration, and decides which of its entry points are public."""
 
-from __future__ import annotations
-
 import re
 import tomllib
 from collections.abc import Callable

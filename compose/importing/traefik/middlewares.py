@@ -1,7 +1,5 @@
 """Translates Traefik's middlewares into the options of a domain. An unknown middleware counts as a restriction."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field

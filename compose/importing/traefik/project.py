@@ -1,7 +1,5 @@
 """Reads the project's other files, as far as they decide whether a router may be published."""
 
-from __future__ import annotations
-
 import re
 from pathlib import PurePath
 

@@ -1,7 +1,5 @@
 """Removes Traefik's service, labels and network, and lists all that domains are not known to replace."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Mapping
 from itertools import product

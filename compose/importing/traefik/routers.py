@@ -1,7 +1,5 @@
 """Expands the routers in a file's labels into candidates for domains."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass

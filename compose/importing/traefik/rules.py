@@ -1,7 +1,5 @@
 """Parses a router's rule into the hosts and paths that it can match."""
 
-from __future__ import annotations
-
 import re
 from collections import deque
 from dataclasses import dataclass

@@ -4,8 +4,6 @@ Traefik picks the matching router with the highest priority, and compares prefix
 longest prefix of whole segments, so restricted prefixes get a final `*`.
 Where variables leave the outcome open, the worse one counts."""
 
-from __future__ import annotations
-
 import math
 import re
 from collections import Counter

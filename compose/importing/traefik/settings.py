@@ -1,7 +1,5 @@
 """Reads Traefik's dotted settings from text that may hold Compose variables."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping
 from typing import cast

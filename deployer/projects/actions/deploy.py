@@ -1,7 +1,5 @@
 """Submits a project's specs, and reports what the managers make of them."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping, Sequence
 
 from deployer.projects import steps

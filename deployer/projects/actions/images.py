@@ -1,7 +1,5 @@
 """Pulls, builds, pushes and removes images on the project's node."""
 
-from __future__ import annotations
-
 from contextlib import nullcontext
 
 from deployer import credentials

@@ -1,7 +1,5 @@
 """Removes networks, secrets, configs and volumes."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from deployer.projects import steps

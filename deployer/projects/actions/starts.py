@@ -1,7 +1,5 @@
 """Starts and restarts containers, each service once its dependencies allow it."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncGenerator, Collection, Sequence
 from contextlib import asynccontextmanager, suppress

@@ -1,7 +1,5 @@
 """Pauses, signals, stops and removes containers."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import suppress
 

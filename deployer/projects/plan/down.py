@@ -1,7 +1,5 @@
 """The plan of `down`, in two parts: the services, and then what is left once they are gone."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 

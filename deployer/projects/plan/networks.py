@@ -1,7 +1,5 @@
 """Finds the networks whose settings have changed. They are replaced, since the managers change only labels."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING

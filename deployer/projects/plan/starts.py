@@ -1,7 +1,5 @@
 """The plans of `start`, `restart` and `scale`."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """The plans of `stop`, `kill`, `pause` and `rm`, and the parts of other plans that stop or remove services."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from deployer.projects import specs as local

@@ -1,7 +1,5 @@
 """Keeps a renamed service from starting beside its successor, even for commands that have no Compose file."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from functools import partial

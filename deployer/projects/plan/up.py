@@ -1,7 +1,5 @@
 """The plan of `up`, in two parts: the deploy that creates containers, and then their starts."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator
 from dataclasses import replace
 from functools import partial

@@ -4,8 +4,6 @@ Every method blocks, and importing the library takes a quarter of a second, so i
 in a thread. The library's own polling loops are not used: they cannot be cancelled, and after a leader change the new
 leader could not resume them."""
 
-from __future__ import annotations
-
 import base64
 import ssl
 import tempfile

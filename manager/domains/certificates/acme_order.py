@@ -4,8 +4,6 @@ Each step is chosen from the order's status at the CA. The order's URL and the c
 the cluster state before they are used. After a leader change, the new leader can therefore continue the same order
 instead of placing another."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import AbstractAsyncContextManager, AsyncExitStack

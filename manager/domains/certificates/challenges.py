@@ -2,8 +2,6 @@
 DNS challenge (DNS-01), which needs the DNS provider or the user's command.
 A wildcard certificate needs the DNS challenge."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import socket

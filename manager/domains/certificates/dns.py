@@ -1,8 +1,6 @@
 """Interprets the DNS answer for a name whose HTTP challenge failed: whether it explains the failure, and whether it
 justifies an early retry. Does no I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 from ipaddress import ip_address, ip_network

@@ -1,7 +1,5 @@
 """The Control service's methods for domains and their certificates."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 

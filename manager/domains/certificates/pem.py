@@ -5,8 +5,6 @@ The *cluster CA* signs only domains' certificates. It is separate from the root 
 browser that trusts the cluster CA therefore does not trust the nodes' certificates, and a domain's key gives no access
 to the cluster."""
 
-from __future__ import annotations
-
 import re
 import ssl
 from collections.abc import Callable

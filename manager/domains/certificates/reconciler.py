@@ -1,8 +1,6 @@
 """Keeps one `Certificate` record per HTTPS host. When the host needs a new certificate, this reconciler adds an order
 to the record, which `manager.domains.certificates.worker` then carries out. Does no I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import replace
 

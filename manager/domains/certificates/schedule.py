@@ -1,7 +1,5 @@
 """Decides when a domain's certificate renewal is due, and when a failed attempt is repeated. Does no I/O."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 
 from pyswarm.objects import Certificate, Reason

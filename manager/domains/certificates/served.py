@@ -1,7 +1,5 @@
 """The certificates and challenges that the nodes' proxies serve. Does no I/O."""
 
-from __future__ import annotations
-
 from manager.core.state import View
 from manager.domains.certificates.pem import is_valid_for
 from pyswarm.objects import Certificate, ProxyCertificate, ProxyChallenge

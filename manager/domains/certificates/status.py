@@ -1,8 +1,6 @@
 """Computes the status of each reverse proxy route (an entry of `x-pyswarm.domains`) from its certificate, its service's
 tasks, and the reports of the nodes' proxies. Does no I/O."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace

@@ -4,8 +4,6 @@ The certificate reconciler decides when a certificate is needed, and adds an ord
 module carries out those orders.
 """
 
-from __future__ import annotations
-
 import asyncio
 import hashlib
 import logging

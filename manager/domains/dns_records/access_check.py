@@ -1,7 +1,5 @@
 """Tries a DNS provider before the cluster relies on it."""
 
-from __future__ import annotations
-
 import asyncio
 import secrets
 from collections.abc import Callable, Sequence

@@ -1,7 +1,5 @@
 """Publishes the TXT records of DNS-01 challenges through the DNS provider, and waits for the zone's name servers."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import AsyncGenerator, Awaitable, Callable, Collection, Sequence

@@ -3,8 +3,6 @@
 An address leaves at once when its node or proxy fails, and returns once it has been stable. That time doubles with each
 failure, so a flapping node changes the records ever more rarely."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from pyswarm.objects import DnsAddress, Node, NodeState, ProxyReport, Reason

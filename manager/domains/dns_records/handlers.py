@@ -1,7 +1,5 @@
 """The Control methods for the DNS provider and its records."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 
 from manager.auth import reserved_secrets

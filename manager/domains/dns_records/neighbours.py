@@ -1,7 +1,5 @@
 """Checks that a write has left the zone's other records alone, and stops the cluster's writes if it has not."""
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Collection, Iterator, Sequence
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Decides when the DNS provider is called for a zone, so that the number of calls is bounded. Does no I/O."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass

@@ -1,8 +1,6 @@
 """Tests from the leader whether the proxies answer at the addresses that visitors would use. This finds what no agent
 reports: a firewall, a proxy that hangs, and a dead machine before its heartbeats are overdue."""
 
-from __future__ import annotations
-
 import asyncio
 import ssl
 from collections.abc import Awaitable, Callable, Mapping

@@ -1,7 +1,5 @@
 """Calls the DNS provider through a short-lived process, so that the manager never loads its libraries."""
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 import json

@@ -1,7 +1,5 @@
 """What each provider allows. It is apart from the adapters, because the manager does not load their libraries."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 

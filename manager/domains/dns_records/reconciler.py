@@ -1,7 +1,5 @@
 """Plans the A and AAAA records of the hosts in the DNS provider's zones, which `worker` then writes. Does no I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import replace
 from functools import cache

@@ -1,7 +1,5 @@
 """Computes what users see of the DNS records: a domain's findings, and the records in a deploy's plan. Does no I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 
 from manager.core.state import View

@@ -3,8 +3,6 @@
 The caller makes one group of changes, lists the zone again and repeats. So every decision rests on what the provider
 has, and not on what it was told."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass, replace
 

@@ -1,7 +1,5 @@
 """Brings the names of one zone into line at the provider."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Awaitable, Callable, Mapping, Sequence

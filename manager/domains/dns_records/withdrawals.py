@@ -1,7 +1,5 @@
 """Takes a node's addresses out of DNS before it leaves the cluster. Does no I/O."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from manager.core.planner import Transaction

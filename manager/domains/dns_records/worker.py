@@ -1,7 +1,5 @@
 """Writes the planned DNS records to the provider while this manager is the leader, and stores what it finds there."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import math

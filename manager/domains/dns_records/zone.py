@@ -1,7 +1,5 @@
 """A zone's records as the provider lists them, and the TXT records that say which cluster owns a name. Does no I/O."""
 
-from __future__ import annotations
-
 import hashlib
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence

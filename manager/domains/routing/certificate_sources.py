@@ -1,7 +1,5 @@
 """Decides which hosts need a certificate, and where each comes from. Does no I/O."""
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Iterable, Iterator
 from dataclasses import replace

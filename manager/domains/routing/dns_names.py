@@ -1,8 +1,6 @@
 """Finds the hosts that belong to the DNS provider's zones, and the addresses at which visitors reach each node. Does no
 I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from contextlib import suppress
 from ipaddress import ip_address, ip_network

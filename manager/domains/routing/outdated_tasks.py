@@ -3,8 +3,6 @@
 The task still listens as its *old* routes say. It should keep serving, but a visitor must not reach a server in it that
 was meant for another route, such as an admin page whose port now belongs to the public site."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace
 from itertools import islice

@@ -1,8 +1,6 @@
 """Applies a preview's current settings to its routes, and a successor's guards to an outgoing route. No spec holds
 the result, so no branch can change it. Does no I/O."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from manager.core.state import View

@@ -1,7 +1,5 @@
 """Tells from the proxies' probes which nodes reach the tasks of a route. Does no I/O."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field

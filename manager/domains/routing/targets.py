@@ -1,7 +1,5 @@
 """Computes a service's reverse proxy routes, and the nodes, tasks and ports that serve them. Does no I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 

@@ -1,8 +1,6 @@
 """Describes the web UI's domain (`swarm update --ui-domain`) as a service whose targets are the managers, so that it
 gets its certificate, route and status like any other domain. Does no I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import replace
 

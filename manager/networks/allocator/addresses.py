@@ -1,7 +1,5 @@
 """IP addresses as integers, and the address range of a network's pool."""
 
-from __future__ import annotations
-
 import ipaddress
 from dataclasses import dataclass
 from functools import lru_cache

@@ -7,8 +7,6 @@ allocated stays NEW, with the reason in `status.err`. The reconciler has three k
 - `("service", id)`: allocate a service's virtual IPs and ports, and then its NEW tasks, which become PENDING.
 - `("ports", "")`: retry the services that wait for a port."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace

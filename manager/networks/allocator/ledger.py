@@ -4,8 +4,6 @@ Allocations have no records of their own: an address is in use because a task or
 marks an object as changed, and `sync` reads the marked objects from the cluster state. The cache therefore stays
 correct even if a transaction was rolled back, or changes were reported twice or out of order."""
 
-from __future__ import annotations
-
 from collections.abc import Container, Iterable, Mapping
 from dataclasses import dataclass
 

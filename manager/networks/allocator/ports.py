@@ -1,8 +1,6 @@
 """Detects conflicts between the ports that services publish, and matches allocated ports to the ports that a spec
 requests."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Mapping
 from dataclasses import replace

@@ -1,8 +1,6 @@
 """Allocates subnets and VXLAN network identifiers, and checks the subnets that users request. A network that requests
 no subnet gets one from the cluster's default address pool (`--default-addr-pool`)."""
 
-from __future__ import annotations
-
 import hashlib
 import ipaddress
 from collections.abc import Iterable, Sequence

@@ -1,7 +1,5 @@
 """Decides whether a registering node is behind NAT, and gives it a number and a `node_addr`. Does no I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 from ipaddress import ip_address

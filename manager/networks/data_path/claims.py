@@ -3,8 +3,6 @@
 The address is `Node.node_addr`, so nodes behind NAT, which get tunnel addresses, may share any other address. Of two
 nodes with one claim, one has a conflict finding: it was refused, or has lost its address to a node that proved it."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from dataclasses import replace
 from ipaddress import ip_address

@@ -1,7 +1,5 @@
 """Runs a switch of the encryption mode on the leader, and serves the list of paths."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Mapping
 from contextlib import suppress

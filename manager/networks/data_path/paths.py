@@ -1,7 +1,5 @@
 """Lists the paths between nodes, from the agents' reports and the nodes' records. Does no I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Keeps the peer table and the agents' path reports in the leader's memory. Does no I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 

@@ -3,8 +3,6 @@
 Each step changes one mode of the `EncryptionPolicy`, once all nodes follow the previous step. A node therefore never
 sends in a way that its peer does not receive."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from itertools import chain, islice

@@ -1,7 +1,5 @@
 """What to tell the channels about one problem, and when."""
 
-from __future__ import annotations
-
 import hashlib
 from dataclasses import dataclass
 

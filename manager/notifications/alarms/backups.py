@@ -1,7 +1,5 @@
 """The alarms of volumes' backups and replicas, and of the backups of the state and the images."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 
 from manager.core.state import View

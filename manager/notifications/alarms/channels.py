@@ -1,7 +1,5 @@
 """The alarms of notification channels, which go to the other channels."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 

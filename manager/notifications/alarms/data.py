@@ -1,7 +1,5 @@
 """The alarms for data that a service has left behind, which `why` tells about a volume even if it is healthy."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 

@@ -3,8 +3,6 @@ an expiring context.
 
 A stack's other problems are outcomes of deploys, which `manager.notifications.deploys` reports."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from manager.core.state import View

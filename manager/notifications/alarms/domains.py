@@ -1,7 +1,5 @@
 """The alarms of domains, their certificates and their DNS records."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """The alarms of nodes, and of the paths between them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """The alarms of services and jobs. All causes of an outage share a key, because one often leads to the next."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
 

@@ -2,8 +2,6 @@
 
 A branch's preview has a `GitSource` of its own, which is not polled: the list of branches requests its deploys."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from dataclasses import replace
 from fnmatch import fnmatchcase

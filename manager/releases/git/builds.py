@@ -1,8 +1,6 @@
 """Confines the image builds of git repositories and previews, so that their Dockerfiles cannot read the node's files.
 Does no I/O."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 

@@ -4,8 +4,6 @@ leader.
 Only the time of the next check is kept in memory. A new leader checks every repository immediately, and so restarts
 a deploy that was interrupted."""
 
-from __future__ import annotations
-
 import asyncio
 import hashlib
 import itertools

@@ -1,7 +1,5 @@
 """The Control service's methods for stacks that are deployed from git."""
 
-from __future__ import annotations
-
 import binascii
 import hmac
 import secrets

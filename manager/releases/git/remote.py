@@ -1,7 +1,5 @@
 """Reads a remote repository with the git program, isolated from the manager's own git configuration and credentials."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import re

@@ -3,8 +3,6 @@
 The job runs with the rights of whoever connected the repository, but all the stack's viewers read its log and its
 errors. So it gets its replies as they would. A plan's job has its caller's rights, and only she reads it."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from pyswarm.status.phrases import join

@@ -1,8 +1,6 @@
 """The rules for a stack's connection to a git repository (the `GitSource` record): when the repository is polled, with
 which permissions its commits are deployed, and how deploys and rollbacks update the record."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 

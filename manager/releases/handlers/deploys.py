@@ -1,7 +1,5 @@
 """The Control methods that deploy and remove a stack."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, replace

@@ -1,7 +1,5 @@
 """Pins the images in a caller's request to digests."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import partial

@@ -1,7 +1,5 @@
 """The Control service's methods for previews, and a deploy's part in them."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from itertools import product

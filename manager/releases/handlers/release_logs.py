@@ -1,7 +1,5 @@
 """The Control service's method that reads the log of a revision or git commit."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from manager.auth.rbac import access_of

@@ -1,7 +1,5 @@
 """The Control methods that read a stack's revisions, roll it back and cancel its release."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection
 from dataclasses import dataclass, replace
 from functools import partial

@@ -2,8 +2,6 @@
 
 Every build takes its image's name, even if it is only planned, or its deploy fails or is rolled back."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from functools import partial
 

@@ -8,8 +8,6 @@ too, but only for `LOST_RUN_WAIT`.
 
 In a rehearsal, every schedule is paused, because the original cluster may still run the same jobs."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable
 from dataclasses import replace
 

@@ -1,8 +1,6 @@
 """Global services (global mode, like a DaemonSet): one task on every node that is ready, active and meets the
 constraints."""
 
-from __future__ import annotations
-
 from collections.abc import Container
 
 from manager.services.rollouts import shutdowns, update

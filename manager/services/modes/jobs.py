@@ -5,8 +5,6 @@ A job runs in iterations. A new iteration starts when the task spec changes, whe
 job's schedule (see `cron`). Slots are numbered from 1 to `total_completions`. A failed task is retried in its slot
 according to the restart policy; if it fails permanently, the job stays incomplete."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from dataclasses import replace

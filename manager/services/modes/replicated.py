@@ -1,8 +1,6 @@
 """Reconciles replicated services, so that each service has the requested number of replicas and each replica has a live
 task."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 

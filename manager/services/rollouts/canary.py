@@ -8,8 +8,6 @@ The phase is timed from when the first new task reached RUNNING, and the proxies
 errors are also stored with the service, because a proxy's counters are lost with its node or agent.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace

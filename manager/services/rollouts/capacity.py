@@ -3,8 +3,6 @@
 An update checks this before it stops a running task, and never stops one whose successor would fit nowhere. Tasks that
 have been told to stop are ignored, because their resources will be free soon."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Collection
 from dataclasses import replace

@@ -11,8 +11,6 @@ three ways:
 
 Replicas with volumes follow their data instead: see `volumes.moves`."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 from dataclasses import replace
 

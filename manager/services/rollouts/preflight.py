@@ -8,8 +8,6 @@ replacement's images, checks its bind mounts, and reports the result in the old 
 only if the check passes.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from manager.tasks.slots import ServiceContext, Slot

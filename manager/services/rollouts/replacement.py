@@ -4,8 +4,6 @@
 it then starts, and `slots.settle` stops the old task once the new one runs. With stop-first it waits until
 `stop_for`."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 

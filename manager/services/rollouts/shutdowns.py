@@ -3,8 +3,6 @@
 The agent stops the containers in that order by itself. But a task that the managers have told to stop loses its DNS
 name and its place in the load balancers, so an app could no longer reach its database."""
 
-from __future__ import annotations
-
 from manager.core.state import Changed, View
 from pyswarm.objects import NodeState, Task
 from pyswarm.rules.tasks.states import holds_resources, live

@@ -30,8 +30,6 @@ To start an update, a caller changes the service's spec, sets `previous_spec`, a
 previous update's new tasks are still starting or being monitored, and match the new spec too, they become part of the
 new update. To start a rollback, a caller restores the previous spec and sets the status to `rollback_started`."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterator, Sequence
 from dataclasses import replace

@@ -8,8 +8,6 @@ with suspicious requests gets a route check, and its answer decides:
                        or many, on several pages that have worked
 """
 
-from __future__ import annotations
-
 from manager.tasks.serving.traffic import RecentRequests, Requests
 from pyswarm.objects import Reason, RouteAnswer, Task
 from pyswarm.rules.tasks import route_checks

@@ -1,7 +1,5 @@
 """Looks at the services that a service with a domain may need, since their troubles show as its failed requests."""
 
-from __future__ import annotations
-
 import math
 
 from manager.core.state import View

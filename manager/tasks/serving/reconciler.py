@@ -1,7 +1,5 @@
 """Decides which tasks get route checks, and stores each task's `trial` and `request_failure`."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 

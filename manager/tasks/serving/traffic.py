@@ -1,7 +1,5 @@
 """Adds up what all proxies report about a task's last requests, and says what these show."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable
 from dataclasses import dataclass
 

@@ -6,8 +6,6 @@ release's fault, and ends the trial. A rejected task fails as a crashed one does
 
 A task that joins others of its own version has only the first part, and cannot lose it."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 

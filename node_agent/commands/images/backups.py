@@ -3,8 +3,6 @@
 A snapshot has the files of `node_agent.images.transfer.wire_format`. Each layer is one file, so restic stores a layer
 that several images share once, and a restored image is verified like one from another node."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from contextlib import aclosing

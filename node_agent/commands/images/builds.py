@@ -1,7 +1,5 @@
 """Node commands that create images: from a Dockerfile, or from an archive of files."""
 
-from __future__ import annotations
-
 import asyncio
 import hashlib
 from collections.abc import Awaitable, Callable

@@ -1,7 +1,5 @@
 """Gives each group of image commands the components that it needs."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 
 from node_agent.command_exchange import Handlers

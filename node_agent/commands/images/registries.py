@@ -1,7 +1,5 @@
 """Node commands that resolve image references, pull and push images, and query registries."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from node_agent.command_exchange import Exchange, Handlers, on

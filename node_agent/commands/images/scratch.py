@@ -1,7 +1,5 @@
 """Temporary directories for the archives that image commands receive and send."""
 
-from __future__ import annotations
-
 import asyncio
 import shutil
 import tempfile

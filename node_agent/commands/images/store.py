@@ -1,7 +1,5 @@
 """Node commands that list, inspect, tag and remove the images in the node's store."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from typing import Any

@@ -1,7 +1,5 @@
 """Node commands that send images to other nodes, and save and load image archives."""
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import aclosing
 from dataclasses import dataclass

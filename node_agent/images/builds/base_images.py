@@ -1,7 +1,5 @@
 """Finds or pulls the images that a build starts from, copies from or mounts."""
 
-from __future__ import annotations
-
 import asyncio
 from weakref import WeakValueDictionary
 

@@ -1,7 +1,5 @@
 """Provides a build's Dockerfile, and its contexts as private directories without ignored files."""
 
-from __future__ import annotations
-
 import tempfile
 from dataclasses import dataclass, replace
 from pathlib import Path

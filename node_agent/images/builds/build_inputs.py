@@ -1,7 +1,5 @@
 """Plans a build, and gathers the images and contexts that the plan needs."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 
 from node_agent.images.builds.base_images import BaseImages

@@ -1,7 +1,5 @@
 """Reports what the steps of a build do, as `BuildEvent`s."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Generator
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """Explains a build that failed for lack of memory."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncGenerator
 from contextlib import asynccontextmanager
 

@@ -1,7 +1,5 @@
 """Describes the node that runs a build's steps."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 

@@ -1,7 +1,5 @@
 """Builds images from Dockerfiles: plans the steps, executes them, and exports the result to the image store."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 from dataclasses import replace
 

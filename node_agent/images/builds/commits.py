@@ -1,7 +1,5 @@
 """Creates images from a container's changes (commit), or from an archive of files (import)."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import tarfile

@@ -1,7 +1,5 @@
 """The files of a mirror, with their listing. They must not change while a build runs."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Runs the stages of a plan together. A step waits only for the stages that it reads."""
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 from collections.abc import Generator, Mapping

@@ -7,8 +7,6 @@ directory. This ensures that nothing is ever written through a symbolic link.
 # pathlib would take most of the time for a context of many small files.
 # ruff: noqa: PTH101, PTH102, PTH211
 
-from __future__ import annotations
-
 import hashlib
 import json
 import os

@@ -4,8 +4,6 @@ This is the node's side of the protocol in `pyswarm.images.context_listing`. A m
 memory. After a restart or an interrupted transfer it is read from the files again, so it always matches the disk, and
 files that have already arrived are not sent twice."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os

@@ -1,7 +1,5 @@
 """Connects the operations of a plan to real files: hashes what they read, and applies them to snapshots."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncGenerator, Callable, Mapping, Sequence
 from contextlib import AsyncExitStack, asynccontextmanager

@@ -1,7 +1,5 @@
 """Fetch a build context that is given as a URL: a git repository, an archive or a single Dockerfile."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import shutil

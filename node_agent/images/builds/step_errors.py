@@ -1,7 +1,5 @@
 """The failures of a step that Docker's clients expect in Docker's own words."""
 
-from __future__ import annotations
-
 from pyswarm.errors import Invalid
 
 

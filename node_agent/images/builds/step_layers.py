@@ -1,7 +1,5 @@
 """Gets the layer of a step: from the node's cache, from a registry's, or by executing the step."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Sequence
 from contextlib import AsyncExitStack

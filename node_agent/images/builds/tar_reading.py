@@ -1,7 +1,5 @@
 """Opens a tar archive that may be compressed, and notices damage that `tarfile` would take for the archive's end."""
 
-from __future__ import annotations
-
 import bz2
 import gzip
 import lzma

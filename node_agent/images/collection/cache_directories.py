@@ -1,7 +1,5 @@
 """The parts of the build cache that builds change: cache mounts, copies of build contexts, and sandboxes."""
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import suppress
 from pathlib import Path

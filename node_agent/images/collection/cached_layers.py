@@ -1,7 +1,5 @@
 """Decides which cached layers of build steps are removed together, and removes them while no build runs."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Remove images on request: by name, or when they are dangling or unused (`image prune`)."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Collection, Sequence
 

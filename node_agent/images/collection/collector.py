@@ -2,8 +2,6 @@
 
 It never removes an image that belongs to a user or that a task uses, and pauses while images are being added."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import logging

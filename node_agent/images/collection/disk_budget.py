@@ -1,7 +1,5 @@
 """Makes room for builds, pulls and transfers, and keeps them from filling the disk."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import AsyncGenerator, Awaitable, Callable

@@ -1,7 +1,5 @@
 """Removes the temporary files, working containers and layers of interrupted builds, pulls and transfers."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from contextlib import suppress

@@ -3,8 +3,6 @@
 This edits containers-storage's files directly, because buildah fails on a damaged store. No buildah may be running.
 Caches need no repair: they ignore images that are not in the store."""
 
-from __future__ import annotations
-
 import json
 import logging
 import shutil

@@ -1,7 +1,5 @@
 """Measures a disk's free space, and stops work that would use it up."""
 
-from __future__ import annotations
-
 import asyncio
 import errno
 import os

@@ -2,8 +2,6 @@
 
 A layer that fails is deleted, so unusual archives pass, and errors that say nothing about the layer are raised."""
 
-from __future__ import annotations
-
 import gzip
 import hashlib
 import json

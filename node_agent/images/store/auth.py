@@ -1,7 +1,5 @@
 """Credentials for a private registry: X-Registry-Auth headers, and the short-lived auth files that buildah reads."""
 
-from __future__ import annotations
-
 import base64
 import json
 import tempfile

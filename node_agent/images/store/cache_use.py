@@ -1,7 +1,5 @@
 """Records which images or layers recent builds used, to tell useful build cache from superseded build cache."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections.abc import Awaitable, Callable, Collection, Iterable

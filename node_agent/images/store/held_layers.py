@@ -2,8 +2,6 @@
 
 buildah imports only whole images. So such layers are held by a hidden image, which counts as build cache."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Sequence
 from contextlib import suppress

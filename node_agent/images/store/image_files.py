@@ -1,7 +1,5 @@
 """Recreates the files that a stored image was imported from: its metadata and the archives of its layers."""
 
-from __future__ import annotations
-
 import base64
 import gzip
 import hashlib

@@ -3,8 +3,6 @@
 The files are those of containers-storage: `overlay-images/images.json`, `overlay-layers/layers.json`, and one file per
 manifest and configuration. They are replaced atomically, so reading needs no lock."""
 
-from __future__ import annotations
-
 import asyncio
 import base64
 import copy

@@ -1,7 +1,5 @@
 """Adds an image to the store from its configuration and its layers."""
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Sequence
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The node's images: the store, their names, and their digests in registries."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections.abc import Collection, Sequence

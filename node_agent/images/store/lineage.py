@@ -4,8 +4,6 @@ Since 1.37, buildah no longer writes `parent` into an image's configuration. It 
 with the same history except for the last entry, and with the same lower layers. `buildah rmi` deletes unnamed parents
 by that rule, so pyswarm must apply it too."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from typing import Any

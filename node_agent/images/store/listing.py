@@ -1,7 +1,5 @@
 """List and inspect the node's images, with the Engine API's field names."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Collection, Mapping, Sequence

@@ -1,7 +1,5 @@
 """Parses image manifests and image indexes (manifest lists), tolerating malformed ones. Does no I/O."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping, Sequence
 from typing import Any, NamedTuple, cast

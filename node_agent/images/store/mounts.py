@@ -1,7 +1,5 @@
 """Mount images for the node's tasks. Each mount is held by a buildah working container, which outlives the agent."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections.abc import Collection, Mapping, Sequence

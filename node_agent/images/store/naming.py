@@ -5,8 +5,6 @@ The stored form of a name shows where the image came from: `localhost/app:1` if 
 forms at a time.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections.abc import Mapping, Sequence

@@ -1,7 +1,5 @@
 """Lists the layers that builds have packed, so that other nodes can fetch them while this node imports them."""
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Generator, Sequence
 from contextlib import contextmanager

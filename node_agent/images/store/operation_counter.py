@@ -1,7 +1,5 @@
 """Counts running operations, so that a clean-up can wait until there are none."""
 
-from __future__ import annotations
-
 import asyncio
 
 

@@ -5,8 +5,6 @@ compressed again on every push. The registry's digest is recorded because tools 
 with the digest that the tag has in that registry now.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections.abc import Mapping

@@ -2,8 +2,6 @@
 
 An image that a user has built, tagged or loaded belongs to that user for good. So does any image without a record."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections.abc import AsyncGenerator, Awaitable, Callable, Collection, Iterable, Mapping

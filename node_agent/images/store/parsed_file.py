@@ -3,8 +3,6 @@
 Writers must replace the file atomically.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from pathlib import Path
 from typing import Generic, TypeVar

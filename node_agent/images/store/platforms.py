@@ -1,8 +1,6 @@
 """Normalizes image platforms such as `linux/amd64` or `linux/arm/v7`, and determines which node platforms can run a
 single-platform or multi-arch image."""
 
-from __future__ import annotations
-
 import platform
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any

@@ -1,8 +1,6 @@
 """Runs buildah with pyswarm's own configuration instead of the machine's. Streams buildah's output line by line, and
 raises its errors as exceptions."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import pty

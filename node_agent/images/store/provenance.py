@@ -2,8 +2,6 @@
 
 The record travels with the image, as one more document after its manifests in transfers, backups and archives."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections.abc import Callable, Iterable, Mapping, Sequence

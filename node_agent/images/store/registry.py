@@ -4,8 +4,6 @@ It looks up a tag's digest, lists tags and platforms, searches for images, and c
 callers run them in a thread.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 import re

@@ -4,8 +4,6 @@
 shares its image's layers, and is pruned like build cache.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 from collections.abc import Sequence

@@ -4,8 +4,6 @@ Files are synced one by one, because syncing the file system would also wait for
 Only for a layer of many files is that wait the shorter one.
 """
 
-from __future__ import annotations
-
 import asyncio
 import threading
 from collections.abc import AsyncGenerator

@@ -4,8 +4,6 @@ Loading an image from an archive gives it a new manifest, and so a new digest. S
 digest, so pyswarm also stores the image's original manifests in the archive, in a file that Docker ignores.
 """
 
-from __future__ import annotations
-
 import asyncio
 import bz2
 import gzip

@@ -1,7 +1,5 @@
 """Export an image for another node, straight from the store's files and without the layers that the other node has."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncGenerator, Collection, Generator, Iterator
 from contextlib import closing

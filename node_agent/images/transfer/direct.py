@@ -5,8 +5,6 @@ image, and passes the token to it. The sending node connects to the receiving no
 connect, it sends the image through the manager instead.
 """
 
-from __future__ import annotations
-
 import asyncio
 import secrets
 import socket

@@ -1,7 +1,5 @@
 """Imports the layers of a transfer that have arrived, while the others are on their way."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Sequence
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Keeps concurrent transfers from bringing the same layers to a node, as the images of one project usually would."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Container, Generator, Mapping
 from contextlib import contextmanager

@@ -1,8 +1,6 @@
 """Looks up an image's digest and platforms, in a registry or in this node's image store. Also lists a repository's tags
 and searches registries."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Mapping, Sequence
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Merges Docker archives into one that is also an OCI image layout, as `docker save` writes since Docker 25."""
 
-from __future__ import annotations
-
 import hashlib
 import io
 import json

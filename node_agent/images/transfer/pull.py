@@ -4,8 +4,6 @@ registry or another node.
 Pulls from a private registry use the credentials that `--with-registry-auth` stored with the service.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Mapping, Sequence
 from contextlib import AsyncExitStack, aclosing, asynccontextmanager, suppress

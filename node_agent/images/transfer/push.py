@@ -1,7 +1,5 @@
 """Push an image to the registry that its name points to."""
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import suppress
 

@@ -1,8 +1,6 @@
 """Keeps concurrent pulls from downloading the same layer: a pull waits until earlier ones have stored what it shares
 with them."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncGenerator, Callable
 from contextlib import asynccontextmanager, suppress

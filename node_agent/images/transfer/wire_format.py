@@ -17,8 +17,6 @@ layer's first chunk `HEX@SIZE`, where HEX is the digest without `sha256:`. Witho
 from the beginning.
 """
 
-from __future__ import annotations
-
 import asyncio
 import hashlib
 import re

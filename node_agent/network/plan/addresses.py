@@ -4,8 +4,6 @@ These are MAC addresses, bridge and veth names, and the addresses of the veth pa
 namespace. That is the network namespace with the overlay networks' bridges.
 """
 
-from __future__ import annotations
-
 import hashlib
 import ipaddress
 from collections.abc import Collection, Iterable

@@ -1,7 +1,5 @@
 """Chooses the tasks that get this node's new connections while its tunnel does not reach some nodes."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass, replace
 from typing import TypeVar

@@ -4,8 +4,6 @@ The overlay namespace filters what tasks send to the host, so that raw sockets g
 address, so an exception depends on the bridge port that a packet came from. Only the bridge family sees that port,
 and it marks such packets."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 
 from node_agent.network.plan.addresses import is_v4, outbound6, veth_prefix

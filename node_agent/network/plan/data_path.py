@@ -1,7 +1,5 @@
 """Decides, from the leader's peer table, how this node exchanges overlay traffic with each other node."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 

@@ -1,8 +1,6 @@
 """Builds a container's hostname and /etc/hosts, including `extra_hosts` entries such as
 `host.docker.internal:host-gateway`."""
 
-from __future__ import annotations
-
 from node_agent.network.plan.interfaces import TaskPlan
 from pyswarm.objects import Task
 from pyswarm.specs import ContainerSpec

@@ -1,7 +1,5 @@
 """Plans a task's interfaces: their names, addresses and default routes."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 

@@ -1,7 +1,5 @@
 """Blocks containers from reaching the managers' ports."""
 
-from __future__ import annotations
-
 import ipaddress
 from collections.abc import Iterable
 from contextlib import suppress

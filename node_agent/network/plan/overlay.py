@@ -1,8 +1,6 @@
 """Plans one network, usually an overlay network, on this node: its bridge, remote MAC addresses, and the
 load balancer rules for each service's virtual IP (VIP)."""
 
-from __future__ import annotations
-
 import ipaddress
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace

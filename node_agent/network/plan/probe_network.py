@@ -3,8 +3,6 @@
 It is an overlay network without tasks, on which each node's bridge has an address. So a probe takes the same port and
 filters as the tasks' traffic, and the peer's kernel answers it whether or not its agent runs."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from ipaddress import IPv4Network

@@ -6,8 +6,6 @@ namespace. The proxy connects to the private port, and DNAT rules forward the co
 published port.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import replace
 from functools import lru_cache

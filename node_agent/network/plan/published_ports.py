@@ -4,8 +4,6 @@ Some rules go on the host. The others go in the overlay namespace, the network n
 overlay networks.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from itertools import product

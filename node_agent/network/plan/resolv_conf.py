@@ -1,8 +1,6 @@
 """Builds a container's /etc/resolv.conf from the custom DNS settings in its spec (`dns`, `dns_search`, `dns_opt`) and
 the host's resolv.conf."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """nftables rules as values: chains, and the elements of named sets and maps."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 

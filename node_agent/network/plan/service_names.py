@@ -6,8 +6,6 @@ healthy task, its fallback members take their place. A service's own tasks may g
 In a Compose project, a service's name resolves to its containers, as under Docker.
 """
 
-from __future__ import annotations
-
 import ipaddress
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace

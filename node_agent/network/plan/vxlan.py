@@ -4,8 +4,6 @@ A bridge can have a plain device, whose packets use the host's namespace, and a 
 Both receive, so each node can move its own forwarding entries from one to the other without losing a packet.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 

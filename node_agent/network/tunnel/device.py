@@ -4,8 +4,6 @@ The kernel's WireGuard is used if available. Otherwise `wireguard-go` provides t
 outlives the agent, and exits when its device is removed. All calls block.
 """
 
-from __future__ import annotations
-
 import contextlib
 import ctypes
 import errno

@@ -4,8 +4,6 @@ WireGuard alone tries only one endpoint, and uses a session that the peer has fo
 peer and adding it again starts a handshake at once.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 

@@ -1,7 +1,5 @@
 """Sends probes as ICMP echo requests, which the peer's kernel answers whether or not its agent runs."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import socket

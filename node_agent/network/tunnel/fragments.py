@@ -4,8 +4,6 @@ A VXLAN device that sees a small route MTU drops the packet and forges an ICMP e
 through the ingress network going. So these routes have their own table, which applies only after encapsulation.
 """
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Collection
 

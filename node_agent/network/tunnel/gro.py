@@ -5,8 +5,6 @@ would then cross the bridge and the firewall alone. With `gro_flush_timeout`, a 
 Acknowledgements and the last segment of a write (PSH) do not wait.
 """
 
-from __future__ import annotations
-
 import logging
 from pathlib import Path
 

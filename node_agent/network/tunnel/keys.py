@@ -1,7 +1,5 @@
 """Generates and renews this node's WireGuard keys."""
 
-from __future__ import annotations
-
 import base64
 import contextlib
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Measures the largest packet that a path carries, without relying on ICMP errors or fragments outside the tunnel."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from dataclasses import dataclass, replace
 

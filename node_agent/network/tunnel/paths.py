@@ -4,8 +4,6 @@ Time is counted in rounds of probes, and a reply counts however late it is. So a
 mistake that for a failure. A path is left only for one that answers, so a stalled peer moves no traffic either.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 

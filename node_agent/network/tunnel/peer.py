@@ -1,7 +1,5 @@
 """Combines the decisions about one peer, and reports its path with the cause of a failure."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 

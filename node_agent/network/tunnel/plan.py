@@ -4,8 +4,6 @@ A node has one address for direct paths and one for each relay. So all paths are
 one by the destination address alone, without telling the receiver or the relay.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from functools import cached_property
 

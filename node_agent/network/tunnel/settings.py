@@ -4,8 +4,6 @@ Only differences are written. `wg syncconf` would overwrite the endpoints that W
 packets, which are the only way to reach a node behind NAT.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 

@@ -1,7 +1,5 @@
 """Applies the tunnel's plan to the kernel, and runs the rounds of probes."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 import socket

@@ -4,8 +4,6 @@ Other modules of this package build most of the sections. This module builds the
 file system read-only for `read_only: true`, and the `linux` section except for its devices and resources.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass

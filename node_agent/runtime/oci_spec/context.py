@@ -1,7 +1,5 @@
 """The inputs for building a container's OCI configuration: the task, the host and the security options."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any

@@ -1,7 +1,5 @@
 """Builds a container's device nodes and device cgroup rules."""
 
-from __future__ import annotations
-
 from node_agent.runtime.oci_spec.context import Context, DeviceNode, Json
 from pyswarm.errors import Invalid
 from pyswarm.rules.containers.devices import is_name

@@ -1,8 +1,6 @@
 """Builds the `mounts` section of a container's OCI configuration. It also handles mount propagation, and mounts the
 binary of the init process for `init: true`."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from node_agent.interfaces import BindMount

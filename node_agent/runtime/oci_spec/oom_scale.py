@@ -3,8 +3,6 @@
 The kernel kills the process with the highest sum of that value and its memory, in thousandths of the node's. With the
 reservation subtracted, a process within its reservation ranks below every process that has none."""
 
-from __future__ import annotations
-
 import math
 from dataclasses import dataclass
 

@@ -2,8 +2,6 @@
 additional groups (`group_add`), capabilities and ulimits.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from node_agent.interfaces import Launch

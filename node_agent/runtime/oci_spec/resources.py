@@ -1,8 +1,6 @@
 """Builds the `resources` section of a container's OCI configuration: CPU limits, CPU shares, CPU pinning (`cpuset`),
 memory limits, the PIDs limit and disk I/O limits."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 

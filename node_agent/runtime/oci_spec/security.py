@@ -1,7 +1,5 @@
 """Parses `security_opt`."""
 
-from __future__ import annotations
-
 from node_agent.runtime.oci_spec.context import Context, Security
 from pyswarm.errors import Invalid
 from pyswarm.rules.containers.system_paths import listed

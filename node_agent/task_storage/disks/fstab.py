@@ -1,7 +1,5 @@
 """Reads the file systems that a machine is meant to mount from fstab(5)."""
 
-from __future__ import annotations
-
 import os
 import re
 from dataclasses import dataclass

@@ -2,8 +2,6 @@
 
 A call lasts for as long as one of its mounts hangs, but can be cancelled, and holds up no other path."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Finds the file system that holds a path, and whether the path has content. Blocks for as long as a mount hangs."""
 
-from __future__ import annotations
-
 import fcntl
 import os
 import stat

@@ -2,8 +2,6 @@
 
 Nothing is written to the paths themselves. All calls block, for as long as a mount hangs."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 import logging

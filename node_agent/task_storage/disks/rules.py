@@ -1,7 +1,5 @@
 """Decides whether a path lacks its disk, and what the node remembers about the path. Does no I/O."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 from pathlib import PurePath
 

@@ -3,8 +3,6 @@
 Only names whose shipped version differs from the delivered one are looked at. The record lists both versions before the
 first change, so any bundle can follow an interrupted delivery. All calls block."""
 
-from __future__ import annotations
-
 import errno
 import os
 import posixpath

@@ -3,8 +3,6 @@
 Other mounts are made when a task is prepared. These wait for its start, because until then the previous task may be
 using the volume's old files, the volume may be moving, and the update may still be cancelled."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 from collections.abc import Callable, Iterator, Mapping

@@ -3,8 +3,6 @@
 It lies in the volume, beside `content`, so moves, replicas and backups carry it. A container that mounts the whole
 volume can change it, so it is not trusted. A damaged record counts as empty: all files then count as a container's."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Generator
 from contextlib import contextmanager, suppress

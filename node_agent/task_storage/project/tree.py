@@ -1,7 +1,5 @@
 """Names, compares and creates the entries of a project volume, which containers may be changing at the same time."""
 
-from __future__ import annotations
-
 import hashlib
 import os
 import posixpath

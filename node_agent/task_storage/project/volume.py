@@ -1,7 +1,5 @@
 """Makes a project volume ready for a task: its owners, its bundle and its subpaths. All calls block."""
 
-from __future__ import annotations
-
 import logging
 import os
 from collections.abc import Sequence

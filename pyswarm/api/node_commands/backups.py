@@ -1,7 +1,5 @@
 """Node commands that create, list, verify and restore backups of volumes and images."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import field
 from typing import Literal, NotRequired, TypedDict

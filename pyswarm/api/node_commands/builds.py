@@ -1,7 +1,5 @@
 """Node commands that build images."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import field
 from typing import TypedDict

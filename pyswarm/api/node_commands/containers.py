@@ -1,7 +1,5 @@
 """Node commands for containers and their files."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any, TypedDict
 

@@ -2,8 +2,6 @@
 
 A *position* is a log sequence number: the count of the log's bytes since the database was created."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import TypedDict
 

@@ -1,7 +1,5 @@
 """Node commands for the database server that a task runs."""
 
-from __future__ import annotations
-
 from typing import TypedDict
 
 from pyswarm.api.node_commands.request import NodeRequest

@@ -1,7 +1,5 @@
 """Node commands for images and registries."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import NotRequired, TypedDict
 

@@ -1,7 +1,5 @@
 """Node commands for migrating from Docker."""
 
-from __future__ import annotations
-
 from typing import Literal, TypedDict
 
 from pyswarm.api.node_commands.request import Answer, NodeRequest, Nothing

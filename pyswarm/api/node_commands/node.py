@@ -1,7 +1,5 @@
 """Node commands for the node itself: diagnostics, settings, reboots and the reverse proxy's access log."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import field
 from typing import Any, NotRequired, TypedDict

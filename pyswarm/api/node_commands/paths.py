@@ -1,7 +1,5 @@
 """Node commands for the paths that bind mounts name, and for copying such a path into a volume."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import field
 from typing import TypedDict

@@ -1,7 +1,5 @@
 """The base class of node commands, their JSON encoding, and the result types that they share."""
 
-from __future__ import annotations
-
 import json
 import types
 import typing

@@ -1,7 +1,5 @@
 """Node commands that upgrade pyswarm on the node."""
 
-from __future__ import annotations
-
 from typing import NotRequired, TypedDict
 
 from pyswarm.api.node_commands.request import NodeRequest, Nothing

@@ -1,7 +1,5 @@
 """Node commands for volumes, their transfer between nodes, and the trash."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import field
 from typing import TypedDict

@@ -1,7 +1,5 @@
 """Parses `ssh://[user@]host[:port][/path]`. Does no I/O."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass
 

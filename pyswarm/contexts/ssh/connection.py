@@ -1,7 +1,5 @@
 """Runs commands on a server with the system's `ssh`, over one connection that later commands reuse."""
 
-from __future__ import annotations
-
 import functools
 import hashlib
 import os

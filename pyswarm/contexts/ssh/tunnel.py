@@ -1,7 +1,5 @@
 """Carries the control API through an SSH tunnel, to the first of several managers that answers."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import socket

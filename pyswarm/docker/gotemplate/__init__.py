@@ -9,8 +9,6 @@ Data consists of plain Python values. A `dict` is a Go map (a missing key prints
 struct (an unknown field is an error), and a callable in either is a method. `Time` and `Duration` print as in Go, and
 remain a string and a number in JSON."""
 
-from __future__ import annotations
-
 from importlib import import_module
 from typing import TYPE_CHECKING, Any
 

@@ -1,7 +1,5 @@
 """Executes a parsed template against data."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import NoReturn
 

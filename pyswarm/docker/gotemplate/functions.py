@@ -1,7 +1,5 @@
 """The functions available to templates: Go's built-in ones and Docker's."""
 
-from __future__ import annotations
-
 import json as jsonlib
 import re
 from collections.abc import Callable, Mapping

@@ -1,7 +1,5 @@
 """Splits a template into tokens."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass
 from typing import NoReturn

@@ -1,7 +1,5 @@
 """Parses tokens into a tree, with Go's error messages."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Mapping
 from typing import NoReturn, TypeVar

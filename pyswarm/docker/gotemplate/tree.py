@@ -1,7 +1,5 @@
 """The node types of a parsed template."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 
 from pyswarm.docker.gotemplate.values import Value

@@ -1,7 +1,5 @@
 """The values that templates operate on, and how Go prints them."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from typing import Any

@@ -1,7 +1,5 @@
 """The events with which backups and restores report their progress."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from typing import Literal

@@ -1,7 +1,5 @@
 """Fetches the status of the cluster's backups from the managers."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 

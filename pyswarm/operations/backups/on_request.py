@@ -1,7 +1,5 @@
 """Backs up a volume or the whole cluster now, and waits for the outcome."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress

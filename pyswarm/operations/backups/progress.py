@@ -1,7 +1,5 @@
 """Asks for the progress of volume backups and restores. It is kept in memory, and never in the store."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Sequence
 from contextlib import suppress

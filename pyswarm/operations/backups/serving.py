@@ -1,7 +1,5 @@
 """Waits until the services that a move, copy or restore of their volumes has stopped serve again."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Collection, Sequence
 from contextlib import suppress

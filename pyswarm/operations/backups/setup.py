@@ -1,7 +1,5 @@
 """Turns the cluster's backups on and off."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING

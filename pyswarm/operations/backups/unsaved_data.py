@@ -1,7 +1,5 @@
 """Names the data that services use and that no backup holds, because it is in none of the cluster's volumes."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 
 from pyswarm.objects import Volume

@@ -1,7 +1,5 @@
 """Lists a volume's backups, and restores one."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Sequence
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Puts the events of backups and restores into words."""
 
-from __future__ import annotations
-
 from pyswarm.docker import human
 from pyswarm.operations.backups import events
 from pyswarm.rules.domains.descriptions import utc

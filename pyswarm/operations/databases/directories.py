@@ -3,8 +3,6 @@
 They are made in a volume. After the commit, the managers run a job that copies them: see
 `manager.databases.deliveries`."""
 
-from __future__ import annotations
-
 import posixpath
 from contextlib import AbstractAsyncContextManager
 from dataclasses import dataclass, replace

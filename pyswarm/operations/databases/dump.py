@@ -1,7 +1,5 @@
 """Streams a dump of a service's database: a new one, or one from a backup."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncGenerator, Callable
 from typing import TYPE_CHECKING
 

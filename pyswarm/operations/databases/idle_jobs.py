@@ -1,7 +1,5 @@
 """Runs the idle containers in which an operation executes its scripts."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncGenerator, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, replace

@@ -1,7 +1,5 @@
 """Runs temporary containers with a database's image and settings. They have no network, so no app can reach them."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncGenerator
 from contextlib import asynccontextmanager, suppress
 from dataclasses import replace

@@ -3,8 +3,6 @@
 A server that makes new files is its container's main process (`describe_container`). One that has to start and stop
 between other steps runs in an idle job (`TemporaryServer`)."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from dataclasses import dataclass, replace

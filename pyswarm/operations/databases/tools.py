@@ -1,7 +1,5 @@
 """Finds the database that a service runs, and runs its engine's tools in a task."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Callable, Sequence
 from contextlib import aclosing

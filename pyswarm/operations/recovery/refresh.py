@@ -2,8 +2,6 @@
 
 A database server's files have its accounts, so it is dumped and loaded. All other volumes are copied as they are."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncGenerator, Mapping, Sequence
 from contextlib import aclosing, asynccontextmanager
 from dataclasses import dataclass, replace

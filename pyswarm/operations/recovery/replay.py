@@ -3,8 +3,6 @@
 That server reads none of the service's configuration files, and nobody logs in to it, because the service's secrets
 and configs may be gone. All its settings are on its command line, so none stays behind."""
 
-from __future__ import annotations
-
 import posixpath
 from collections.abc import Mapping
 from dataclasses import replace

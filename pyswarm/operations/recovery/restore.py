@@ -1,7 +1,5 @@
 """Returns a stack's code and data to an earlier time: `plan_restore` says how, and `restore_stack` does that."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Coroutine, Sequence
 from contextlib import aclosing

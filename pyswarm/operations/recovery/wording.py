@@ -1,7 +1,5 @@
 """Words moments and restore plans for the command line and the web UI. A `zone` of None is this machine's."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass

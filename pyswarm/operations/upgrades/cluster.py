@@ -1,7 +1,5 @@
 """Upgrades a cluster: gets the packages, checks every node, and then installs on one node at a time."""
 
-from __future__ import annotations
-
 import asyncio
 import tempfile
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """Gets another version of pyswarm from the source of the installed one, and the dependencies that a node lacks."""
 
-from __future__ import annotations
-
 import shlex
 import subprocess
 import sys

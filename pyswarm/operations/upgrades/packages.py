@@ -1,7 +1,5 @@
 """Resolves the arguments of `pyswarm upgrade` to package files and their version."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 from collections.abc import AsyncIterator, Sequence

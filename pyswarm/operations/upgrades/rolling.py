@@ -1,7 +1,5 @@
 """Upgrades a cluster node by node (a rolling upgrade), and checks each node before it continues with the next."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import dataclasses

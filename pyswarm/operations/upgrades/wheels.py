@@ -6,8 +6,6 @@ upgrade. After each pip error, the set of wheels is revised and the dry run is r
 with nodes of every released pyswarm version.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Queries the nodes' agents for their copies of named volumes."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass

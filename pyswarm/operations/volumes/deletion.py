@@ -8,8 +8,6 @@ these safeguards are in `pyswarm.rules.volumes.data_loss`.
 Removals that no user asked for do not use this module. They move the data to the node's trash
 (`node_agent.volumes.uses.VolumeUses.discard`)."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterable, Sequence
 from contextlib import AbstractContextManager, suppress
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Lets the tasks of a service start without a disk that they wait for."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections.abc import Sequence

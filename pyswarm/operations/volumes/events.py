@@ -1,7 +1,5 @@
 """The events with which a load, an upgrade or a stack's restore reports how it replaces data."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass
 from enum import Enum

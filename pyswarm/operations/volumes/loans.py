@@ -2,8 +2,6 @@
 
 It is the scratch volume of a refill that is never committed, for a volume that exists only as long."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncGenerator
 from contextlib import asynccontextmanager, suppress

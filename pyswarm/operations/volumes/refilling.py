@@ -2,8 +2,6 @@
 
 The leader holds the services stopped only while this client renews its lease. See `manager.databases.refills`."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Brings services into service on new data: runs the `pre_deploy` commands that it has made due, and waits."""
 
-from __future__ import annotations
-
 from collections.abc import Container, Iterable, Sequence
 from contextlib import suppress
 from dataclasses import replace

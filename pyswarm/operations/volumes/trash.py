@@ -1,7 +1,5 @@
 """Lists, restores and deletes the removed volumes that nodes keep in their trash."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Sequence
 from dataclasses import dataclass

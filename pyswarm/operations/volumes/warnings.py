@@ -1,7 +1,5 @@
 """Finds the warnings about volumes that a client shows after a rollout."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncGenerator, Callable, Sequence
 from contextlib import asynccontextmanager, suppress
 from typing import TYPE_CHECKING

@@ -1,7 +1,5 @@
 """Decides which images a backup must account for, and which of their snapshots to restore or delete. Does no I/O."""
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace

@@ -4,8 +4,6 @@
 [VOLUME:]latest[@UNIX_TIME]
 """
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass
 

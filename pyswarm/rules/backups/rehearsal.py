@@ -3,8 +3,6 @@
 A rehearsal was restored on a new machine and has not taken over. It has the original's channels, repositories and
 accounts, and the original may still run. So it uses none of them, except when a user's command asks for it."""
 
-from __future__ import annotations
-
 from pyswarm.objects import Cluster, Finding
 from pyswarm.rules.backups.series import is_copy
 from pyswarm.status.wording import CONTINUE_RESTORE, TAKE_OVER

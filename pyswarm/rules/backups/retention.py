@@ -3,8 +3,6 @@
 The periods are those of `restic forget`. restic cannot decide this itself, because it counts every snapshot, also
 those that `--keep-tag` or `--keep-within` protect."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime

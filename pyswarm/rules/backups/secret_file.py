@@ -3,8 +3,6 @@
 A value is the rest of its line, even where a shell would drop quotes or a comment. Any other reading would change the
 passwords of existing repositories, so a new repository gets no password that can be read in two ways."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 

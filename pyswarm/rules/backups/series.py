@@ -9,8 +9,6 @@ records where the data came from:
 
 The id is an ordinary restic tag."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterable, Mapping, Sequence
 

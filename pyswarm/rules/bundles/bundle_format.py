@@ -5,8 +5,6 @@ A bundle is a sequence of *parts*, sorted by name: directories, symbolic links, 
 digest of that line, so a client with cached digests knows the id without reading the files. A bundle's *manifest* is
 the list of its chunks' ids."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 import re

@@ -1,7 +1,5 @@
 """Linux capabilities: their names, Docker's default set, and the effect of cap_add and cap_drop. Does no I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from pyswarm.errors import Invalid, invalid_field

@@ -1,8 +1,6 @@
 """Parses Container Device Interface (CDI) names, such as `nvidia.com/gpu=0`, and matches device kinds against Compose's
 device requests."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection
 

@@ -5,8 +5,6 @@ The socket leads to a manager's Engine API, and so gives full control of the clu
 gets the socket if it mounts that path. A container on a worker gets it only if a user has enabled this with a node
 label."""
 
-from __future__ import annotations
-
 from pyswarm.objects import Node
 from pyswarm.specs import ContainerSpec, Mount
 

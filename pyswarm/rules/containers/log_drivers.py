@@ -3,8 +3,6 @@
 Every driver except `none` keeps the log on the node, so that it can be read and followed. The `FORWARDING` drivers also
 forward each line."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from urllib.parse import urlsplit
 

@@ -1,7 +1,5 @@
 """The `tag` log option: a Go template over the fields that Docker offers its log drivers. Does no I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from pyswarm.docker import labels

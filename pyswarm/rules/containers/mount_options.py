@@ -1,7 +1,5 @@
 """Parses tmpfs options as users write them (`docker run --tmpfs`, Compose's `tmpfs`). Does no I/O."""
 
-from __future__ import annotations
-
 import posixpath
 import re
 from dataclasses import replace

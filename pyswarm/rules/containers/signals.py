@@ -1,7 +1,5 @@
 """Signal names and numbers as the Engine API accepts them. Does no I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from pyswarm.errors import invalid_field

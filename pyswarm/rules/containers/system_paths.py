@@ -1,7 +1,5 @@
 """The paths that are masked or read-only in a container by default. Does no I/O."""
 
-from __future__ import annotations
-
 MASKED: tuple[str, ...] = (
     "/proc/acpi",
     "/proc/asound",

@@ -1,8 +1,6 @@
 """Swarm's Go templates, such as `{{.Service.Name}}` or `{{.Task.Slot}}`, in hostnames, environments, mounts, secrets
 and configs."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace

@@ -3,8 +3,6 @@
 musl compares bytes in every locale, and glibc follows the language. glibc 2.28 reordered common text; the changes of
 later versions are too small to refuse each new Debian release for. See "Locale data changes" in PostgreSQL's wiki."""
 
-from __future__ import annotations
-
 import re
 
 from pyswarm.images import references

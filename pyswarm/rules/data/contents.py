@@ -1,7 +1,5 @@
 """Reads what the nodes have reported about the mounts of a task, a service or a volume."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from pyswarm.objects import DatabaseFiles, MountContent, Service, Volume

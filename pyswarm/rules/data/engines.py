@@ -1,7 +1,5 @@
 """The table of database engines, and of other servers whose files need the same care."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass
 from typing import NamedTuple

@@ -2,8 +2,6 @@
 
 A spec shows where data may be. `pyswarm.rules.data.contents` adds what the nodes have found there."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from enum import Enum, auto
 

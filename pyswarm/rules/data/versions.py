@@ -1,7 +1,5 @@
 """Tells which database server an image runs, and whether that server can open a database's files."""
 
-from __future__ import annotations
-
 import posixpath
 import re
 from collections.abc import Iterable, Mapping, Sequence

@@ -1,7 +1,5 @@
 """Warns about services that begin to publish a database's port, or keep it open to the internet."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator
 from ipaddress import ip_network
 

@@ -2,8 +2,6 @@
 
 `database upgrade` refuses by the same rules, so no advice leads to a refusal."""
 
-from __future__ import annotations
-
 from pyswarm.docker.labels import ANONYMOUS, is_compose_run
 from pyswarm.identity.stack_names import stack_of
 from pyswarm.identity.workloads import HAS_REVISIONS, is_project_service

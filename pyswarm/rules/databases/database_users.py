@@ -1,7 +1,5 @@
 """Tells from their specs which services use a database, or any other service with data."""
 
-from __future__ import annotations
-
 import re
 
 from pyswarm.identity.stack_names import member_key, stack_of

@@ -1,7 +1,5 @@
 """Finds the database files that a service's image cannot open. Does no I/O."""
 
-from __future__ import annotations
-
 import posixpath
 from collections.abc import Iterable, Sequence
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Keeps a service's `dump` setting where a change only leaves it out. Does no I/O."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from pyswarm.objects import Reason

@@ -1,7 +1,5 @@
 """Reads a database container's command line and health check. Does no I/O."""
 
-from __future__ import annotations
-
 import posixpath
 import re
 import shlex

@@ -1,7 +1,5 @@
 """Compares the C library of a PostgreSQL server with the one that has sorted its files. Does no I/O."""
 
-from __future__ import annotations
-
 import posixpath
 from collections.abc import Iterable
 from dataclasses import dataclass, field, replace

@@ -1,7 +1,5 @@
 """Validates the cluster's ACME settings."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 

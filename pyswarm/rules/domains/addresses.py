@@ -1,7 +1,5 @@
 """Lists the addresses at which users reach a service: its domains and its published ports. Does no I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from itertools import groupby

@@ -1,7 +1,5 @@
 """Describes a domain and its certificate, for `domain ls`, `why`, `doctor` and the web UI."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterable
 

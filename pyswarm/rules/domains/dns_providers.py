@@ -1,7 +1,5 @@
 """Decides what pyswarm may write to each of dns-lexicon's providers (ADR 0122). Does no I/O."""
 
-from __future__ import annotations
-
 from pyswarm.objects import Cluster, Reason
 from pyswarm.specs import DnsSettings
 from pyswarm.status.codes import Code

@@ -1,7 +1,5 @@
 """Validates the DNS provider's settings and its secret, and the node label that chooses a node's addresses."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping
 from ipaddress import ip_address

@@ -1,7 +1,5 @@
 """Describes the DNS records that the cluster keeps, and how far a node has left them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 
 from pyswarm.api import DnsResponse, Domain, PlannedRecords, Withdrawal

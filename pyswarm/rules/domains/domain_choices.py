@@ -1,7 +1,5 @@
 """Words the lasting notes about what the cluster has chosen for a domain."""
 
-from __future__ import annotations
-
 from pyswarm.objects import Reason
 from pyswarm.status.note_codes import NoteCode
 from pyswarm.status.notes import lasting_note

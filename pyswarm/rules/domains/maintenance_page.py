@@ -2,8 +2,6 @@
 
 At these limits, a page in base64 fits into the 16 KiB that HAProxy reads as one line of a map file."""
 
-from __future__ import annotations
-
 import hashlib
 import html
 

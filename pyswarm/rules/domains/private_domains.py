@@ -1,7 +1,5 @@
 """Describes what lets visitors past a domain's guards, and which guards stay. See `pyswarm.rules.domains.exposure`."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator, Sequence
 
 from pyswarm.identity.mentions import mention_stack

@@ -3,8 +3,6 @@
 A proxy sends a browser without a cookie to the web UI. The leader gives it a ticket for that host, which the proxy
 exchanges for a cookie. Both are JSON Web Tokens that name the host and a session, signed with HS256."""
 
-from __future__ import annotations
-
 import hmac
 from typing import Literal
 

@@ -3,8 +3,6 @@
 These values end up in the configuration of each node's HTTP proxy, so each is limited to a known grammar. Does no I/O.
 """
 
-from __future__ import annotations
-
 import ipaddress
 import re
 from collections.abc import Iterator, Mapping

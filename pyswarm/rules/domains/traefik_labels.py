@@ -1,7 +1,5 @@
 """Warns about Traefik labels that have no effect in the cluster. Does no I/O."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator
 

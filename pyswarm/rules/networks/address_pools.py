@@ -1,8 +1,6 @@
 """Validates a network's address settings (its IPAM address pools), with the same rules for files, commands and
 managers. Does no I/O."""
 
-from __future__ import annotations
-
 import ipaddress
 from collections.abc import Sequence
 from contextlib import suppress

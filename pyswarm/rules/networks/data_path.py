@@ -1,7 +1,5 @@
 """Decides which pairs of nodes encrypt their overlay traffic, and computes their tunnel addresses (ADR 0011)."""
 
-from __future__ import annotations
-
 import base64
 from functools import lru_cache
 from ipaddress import IPv4Network

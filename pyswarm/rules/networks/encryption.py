@@ -1,7 +1,5 @@
 """Tells why a node cannot encrypt its overlay traffic, and when a cluster should."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """The options of macvlan and ipvlan networks, which attach containers to the machines' existing LAN."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """Chooses the address at which one node connects to another outside the overlay. Does no I/O."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Iterator
 from dataclasses import replace

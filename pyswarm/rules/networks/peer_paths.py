@@ -1,7 +1,5 @@
 """Describes the paths between nodes, for the command line, the web UI and notifications."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace

@@ -1,7 +1,5 @@
 """Describes the data disks that are short of space or inodes, and finds those of a service. Does no I/O."""
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Iterable, Iterator
 

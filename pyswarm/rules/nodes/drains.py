@@ -1,7 +1,5 @@
 """Reads and describes the outcome that the leader has stored for a drain. Does no I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 
 from pyswarm.objects import DrainedState, DrainPhase, NodeDrain

@@ -1,7 +1,5 @@
 """Words the warning about images that would be lost with a node."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from pyswarm.docker import human

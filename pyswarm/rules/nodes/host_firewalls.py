@@ -1,7 +1,5 @@
 """Tells that a stack's published ports bypass its nodes' ufw or firewalld. Does no I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from pyswarm.objects import Node, Reason

@@ -1,7 +1,5 @@
 """Decides in which order nodes reboot and when one must not, and describes their progress. Does no I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Mapping
 
 from pyswarm.docker import human

@@ -1,7 +1,5 @@
 """Decides whether a node has completed its part of a root CA rotation."""
 
-from __future__ import annotations
-
 from pyswarm.objects import Node
 from pyswarm.transport import pki
 

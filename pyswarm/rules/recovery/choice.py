@@ -2,8 +2,6 @@
 
 Times are compared in whole seconds where a user may have copied one from a listing."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace

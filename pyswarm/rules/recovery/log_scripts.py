@@ -4,8 +4,6 @@ gets the data directory as `$1`.
 `pg_receivewal` does not use the slot. So it reports no flush position, and no server takes it for a synchronous
 standby, even with `synchronous_standby_names = '*'`. The slot advances only over log that is at the destination."""
 
-from __future__ import annotations
-
 SLOT = "pyswarm_log"
 SPOOL = "pgsql_tmp.pyswarm"
 """The receiver's directory. PostgreSQL's own tools skip names with this prefix."""

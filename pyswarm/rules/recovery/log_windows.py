@@ -3,8 +3,6 @@
 A *history* is the log of one server's data on one node, without a gap. It is stored in *windows*: restic snapshots with
 up to an hour of it. Each upload replaces the newest window's snapshot with a longer one."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """Words what a moment lacks. Does no I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from pyswarm.objects import Omission, OmissionCause

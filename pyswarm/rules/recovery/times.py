@@ -1,7 +1,5 @@
 """Parses and formats the times that users restore to. A `zone` of None is this machine's. Does no I/O."""
 
-from __future__ import annotations
-
 import re
 import time
 from contextlib import suppress

@@ -3,8 +3,6 @@
 A *value* is text in which users put passwords, such as a variable's or a command's argument. No name decides that.
 Each text field of a spec is in `SHOWN` or in `VALUES`; one that is in neither is hidden whole."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Container, Iterable, Iterator, Mapping
 from dataclasses import replace

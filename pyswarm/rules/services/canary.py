@@ -1,7 +1,5 @@
 """The canary phase of an update: which tasks run which version, and how requests are split between them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from pyswarm.objects import Service, Task

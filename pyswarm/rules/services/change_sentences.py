@@ -1,7 +1,5 @@
 """Puts the differences between two specs into words, for plans, warnings and the history. Does no I/O."""
 
-from __future__ import annotations
-
 import json
 import re
 import shlex

@@ -1,8 +1,6 @@
 """Finds the resource settings that a node ignores because its kernel lacks their cgroup controller. The agent leaves
 them out, as Docker does, and a deploy and `pyswarm why` warn about them."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Mapping
 
 from pyswarm.docker import human

@@ -1,7 +1,5 @@
 """Decides how a job's runs have ended, and whether it can run at all. Managers and clients share these rules."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterable, Sequence
 from dataclasses import replace
 

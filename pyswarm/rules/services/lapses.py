@@ -2,8 +2,6 @@
 
 A deploy does not wait for such a lapse to end. `status`, `why` and notifications warn about it."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Literal

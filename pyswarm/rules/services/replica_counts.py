@@ -1,7 +1,5 @@
 """Pure functions that count a service's running and desired tasks, as shown in every list of services."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 

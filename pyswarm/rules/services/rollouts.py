@@ -1,7 +1,5 @@
 """Chooses the settings that apply to a service's rolling update or rollback. Does no I/O."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from pyswarm.identity.workloads import recorded_stack

@@ -1,7 +1,5 @@
 """Says when a new number of replicas does not do what a user expects. Does no I/O."""
 
-from __future__ import annotations
-
 from pyswarm.specs import ServiceSpec
 
 

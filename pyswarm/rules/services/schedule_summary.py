@@ -1,7 +1,5 @@
 """Summarizes a job's schedule, last run and next run for `status`, `why`, `service inspect` and the web UI."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from dataclasses import dataclass
 from typing import Literal

@@ -7,8 +7,6 @@ Neither rule applies to a schedule that matches every hour.
 
 The library cronsim (2.9) is not used, because within a repeated hour it returns a next time that has already passed."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta, tzinfo

@@ -4,8 +4,6 @@ socket, or are of another platform than the image.
 The warnings are shown by a deploy and by `pyswarm why`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable
 
 from pyswarm.docker import human

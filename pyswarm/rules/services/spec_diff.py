@@ -1,7 +1,5 @@
 """Compares two specs field by field. Does no I/O."""
 
-from __future__ import annotations
-
 import dataclasses
 import hashlib
 from collections.abc import Iterator, Mapping

@@ -1,7 +1,5 @@
 """Recognizes steps: the services that others await with `service_completed_successfully`. Does no I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Sequence
 
 from pyswarm.objects import Task, TaskState, alive

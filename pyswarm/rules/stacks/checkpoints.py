@@ -1,7 +1,5 @@
 """What commands and notifications say about a deploy's checkpoint. Does no I/O."""
 
-from __future__ import annotations
-
 from pyswarm.objects import Checkpoint, StackRevision
 
 STEP = "(checkpoint)"

@@ -1,7 +1,5 @@
 """What commands and notifications say about a failed revision. Does no I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from pyswarm.identity.stack_names import member_key

@@ -1,7 +1,5 @@
 """Makes the values of `x-pyswarm.generate`, and the placeholders that stand for them in plans and other output."""
 
-from __future__ import annotations
-
 import re
 import string
 from base64 import b64encode

@@ -1,7 +1,5 @@
 """Checks the settings of a deploy from git. Does no I/O."""
 
-from __future__ import annotations
-
 import math
 import re
 import shlex

@@ -1,7 +1,5 @@
 """Validates stack names and formats the actions of a deploy."""
 
-from __future__ import annotations
-
 from pyswarm.api import DeployAction
 from pyswarm.errors import Invalid
 

@@ -2,8 +2,6 @@
 
 They are the differences between a service as its files *declared* it and as it is *running*."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import is_dataclass, replace
 from typing import Any  # the value of any field of a spec

@@ -1,7 +1,5 @@
 """Lists the fields and labels that a preview keeps. All others are dropped, also those of a newer release."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Checks the settings for a stack's previews. Does no I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from pyswarm.errors import FieldProblem

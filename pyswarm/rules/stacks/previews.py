@@ -2,8 +2,6 @@
 
 The deploy library applies `keep_listed` and the `restricted_*` functions. The leader refuses what they would change."""
 
-from __future__ import annotations
-
 import hashlib
 import re
 from collections.abc import Callable, Sequence

@@ -1,7 +1,5 @@
 """The state of a stack's git repository, as the command line and the web UI show it. Does no I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from typing import Literal

@@ -1,7 +1,5 @@
 """Interprets a stack's deploy history: a list of its revisions, oldest first. Does no I/O."""
 
-from __future__ import annotations
-
 import heapq
 from collections.abc import Iterable, Mapping, Sequence
 

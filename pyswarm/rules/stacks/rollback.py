@@ -5,8 +5,6 @@ worked. So a later change of the version, such as a new variable, is undone too:
 Any other later change stays, such as scaling, a label or a domain's `sign_in`. A rollback also passes
 through `pyswarm.rules.domains.exposure.keep_in_rollback`."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from contextlib import suppress
 from dataclasses import replace

@@ -3,8 +3,6 @@
 A rule gets valid settings. It returns what the value does and what to write instead, or None for a sensible value.
 The tables at the end list the rules by their keys below `x-pyswarm`."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Iterator, Mapping
 from typing import TypeVar

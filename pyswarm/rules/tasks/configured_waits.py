@@ -1,7 +1,5 @@
 """Finds the waits that a user has configured. No deadline counts them, except the user's own `--timeout`."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from pyswarm.objects import Task, TaskState

@@ -5,8 +5,6 @@ The grammar and semantics are Swarm's: a key, `==` or `!=`, and a value. The key
 compared in full and case-insensitively, and a missing label counts as empty. `node.ip` takes an address or a subnet in
 CIDR form."""
 
-from __future__ import annotations
-
 import difflib
 import ipaddress
 import re

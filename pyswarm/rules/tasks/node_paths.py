@@ -1,7 +1,5 @@
 """The node paths that a service depends on, and the label with which a deploy records the nodes that have them."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 

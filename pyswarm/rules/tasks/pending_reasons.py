@@ -1,7 +1,5 @@
 """Find out what keeps a task from running. `ps`, `why`, the web UI and commands that wait all use this module."""
 
-from __future__ import annotations
-
 from pyswarm.objects import Reason, Task, TaskState
 from pyswarm.rules.tasks.states import in_preflight
 from pyswarm.status.codes import Code

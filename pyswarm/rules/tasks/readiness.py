@@ -2,8 +2,6 @@
 
 The managers choose `Task.awaited_ports` (`manager.tasks.awaited_ports`), and the task's node waits for them."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Set
 from typing import NamedTuple
 

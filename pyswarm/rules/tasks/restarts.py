@@ -11,8 +11,6 @@ A Compose file without `restart` does not say whether a service is a server or a
 repeated. Such a service is restarted after its own error only once it has worked. A service whose completion
 another service awaits is known to be a step, and is never restarted after its own error."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """Defines a route check: the GET with which a node asks one of its tasks whether it serves a domain. Does no I/O."""
 
-from __future__ import annotations
-
 from pyswarm.objects import Reason, RouteAnswer, Task
 from pyswarm.specs import NO_CHECK, Route
 from pyswarm.status.codes import Code

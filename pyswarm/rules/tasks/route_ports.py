@@ -1,7 +1,5 @@
 """Decides which container ports a service's routes lead to. Does no I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import replace
 

@@ -2,8 +2,6 @@
 
 The evidence is in the tasks: nodes report ports, answers and memory kills, and the leader adds what visitors get."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from itertools import pairwise

@@ -3,8 +3,6 @@
 A start may import or migrate data for any length of time, and many images do not resume such work: the next task finds
 a data directory, skips the import and serves what is there."""
 
-from __future__ import annotations
-
 from enum import StrEnum
 
 from pyswarm.docker import human

@@ -1,7 +1,5 @@
 """Helpers that classify tasks: whether they are wanted or live, when they ran, and which slot they belong to."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from pyswarm.objects import Node, NodeState, Reason, Service, Task, TaskState, alive

@@ -1,7 +1,5 @@
 """The time limits and the order for stopping tasks, on which agents, managers and clients must agree."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 
 from pyswarm.docker.time_parsing import seconds_text

@@ -11,8 +11,6 @@ These changes to a service do not replace its tasks:
 Adding a service's first ingress port or domain does replace its tasks, because only a new task can join the ingress
 network."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field, replace
 from typing import Protocol
 

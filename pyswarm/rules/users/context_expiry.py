@@ -1,7 +1,5 @@
 """Decides when users are told that a context's certificate expires, and words the message."""
 
-from __future__ import annotations
-
 import shlex
 
 from pyswarm.errors import Invalid, PermissionDenied

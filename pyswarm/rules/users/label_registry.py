@@ -2,8 +2,6 @@
 
 `manager.auth.claims` enforces these tables, and the manual's are generated from them."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
 from enum import Enum

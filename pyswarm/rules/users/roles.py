@@ -1,7 +1,5 @@
 """Parses and formats user roles: `viewer`, `operator=shop,blog`."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Sequence
 from typing import get_args

@@ -1,7 +1,5 @@
 """Checks the settings for single sign-on. Does no I/O."""
 
-from __future__ import annotations
-
 import re
 from urllib.parse import urlsplit
 

@@ -1,7 +1,5 @@
 """Decides where a volume is backed up, and which of its backups to restore. Does no I/O."""
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace

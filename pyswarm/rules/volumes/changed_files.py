@@ -4,8 +4,6 @@ A script or configuration file that is bound without `:ro` gets a volume on each
 The agent reports when a task has changed such a file (`TaskStatus.changed_files`). The managers then make that node the
 volume's home node, and from then on it moves like any other volume."""
 
-from __future__ import annotations
-
 from pyswarm.identity.workloads import KEEPS_CHANGED_FILES
 from pyswarm.objects import Task, Volume
 from pyswarm.rules.bundles.names import CONTENT

@@ -4,8 +4,6 @@ They find the data that a command would delete or leave behind on a node, and th
 delete.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterable, Iterator, Sequence
 

@@ -2,8 +2,6 @@
 
 Managers and agents apply the same rules. `manager.mounts.volume_generations` decides when a generation begins."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from dataclasses import dataclass

@@ -2,8 +2,6 @@
 
 Each list begins with the member by which a message names the group."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Collection, Iterable
 

@@ -6,8 +6,6 @@ of its own, a *follower*, takes `copies`, `every` and `failover` from a member t
 The values are stored in the follower's spec, where the nodes of every release read them. A comparison with what a user
 has declared needs `own_spec`."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
 

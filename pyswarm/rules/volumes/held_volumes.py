@@ -2,8 +2,6 @@
 
 `leave`, `node rm` and `node update --wait` all decide from this list."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 
 from pyswarm.api.dispatcher import HeldVolume, HeldVolumesResponse

@@ -3,8 +3,6 @@
 Kept data is a checkpoint, or data that other data has replaced. Only what a user's request has superseded gets an
 `expires_at`, and even that stays while it may be the only copy of anything."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Iterable, Sequence
 

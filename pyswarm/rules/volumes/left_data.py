@@ -1,7 +1,5 @@
 """Describes the data that services have left behind: on a lost node, or after a change to their mounts."""
 
-from __future__ import annotations
-
 import posixpath
 import time
 from collections.abc import Iterable, Iterator, Mapping, Sequence

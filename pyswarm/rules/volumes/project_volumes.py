@@ -4,8 +4,6 @@
 volume is recorded as an inherited volume, it is listed and backed up, and the stack that succeeds the project mounts
 it. See `pyswarm.objects.anonymous_volumes`."""
 
-from __future__ import annotations
-
 from pyswarm.docker.labels import ANONYMOUS
 from pyswarm.identity.stack_names import stack_of
 from pyswarm.identity.workloads import is_project_service

@@ -5,8 +5,6 @@ A database may keep its data in one volume and its log in another. It can start 
 taken at the same moment. So all volumes of a service form one group, together with the volumes of any other service
 that shares one of them."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 

@@ -2,8 +2,6 @@
 
 Decisions use `Volume.owner`. The labels are for filters."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from pyswarm.identity.stack_names import stack_labels

@@ -1,7 +1,5 @@
 """Read a volume's state from its record, for `why`, events, metrics and the web UI."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Names volumes in messages as their Compose file does. An advised command needs the real name instead."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from pyswarm.docker.labels import KEPT_OF

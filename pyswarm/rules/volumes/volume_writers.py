@@ -1,7 +1,5 @@
 """Finds the changes that give a volume several writers, and the databases that have several servers. Does no I/O."""
 
-from __future__ import annotations
-
 import posixpath
 from collections import Counter, defaultdict
 from collections.abc import Collection, Iterable, Iterator, Sequence

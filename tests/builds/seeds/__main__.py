@@ -1,7 +1,5 @@
 """Build random Dockerfiles with pyswarm and with BuildKit, edit and rebuild them, and print what differs."""
 
-from __future__ import annotations
-
 import argparse
 import sys
 from pathlib import Path

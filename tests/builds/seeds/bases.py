@@ -1,7 +1,5 @@
 """The images that generated Dockerfiles refer to. Each builder builds its own."""
 
-from __future__ import annotations
-
 import re
 import shutil
 import subprocess

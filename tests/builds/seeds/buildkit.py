@@ -1,7 +1,5 @@
 """Builds cases with a real dockerd's BuildKit, and remembers the outcomes."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 import os

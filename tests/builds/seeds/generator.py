@@ -1,7 +1,5 @@
 """Turns a seed into a case in the format of corpus.yml: a Dockerfile, its context, and one edit."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 import random

@@ -1,7 +1,5 @@
 """Builds seeds with pyswarm, and reports how the outcomes differ from BuildKit's."""
 
-from __future__ import annotations
-
 import asyncio
 import tempfile
 from collections.abc import Iterator, Mapping, Sequence

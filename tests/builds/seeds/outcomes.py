@@ -1,7 +1,5 @@
 """Describes what a build did, in a form that is the same for every builder."""
 
-from __future__ import annotations
-
 import difflib
 import gzip
 import hashlib

@@ -1,7 +1,5 @@
 """Makes a generated case untidy, as real projects are: in its modes, archives, arguments, text, patterns and names."""
 
-from __future__ import annotations
-
 import random
 import re
 from typing import Any

@@ -1,7 +1,5 @@
 """Decides from a series of samples whether disk use and the daemons' memory have leveled off."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from statistics import mean

@@ -1,7 +1,5 @@
 """The soak's project: PostgreSQL, two scheduled jobs, and a site whose every release has a new, large layer."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 import random

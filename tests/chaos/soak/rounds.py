@@ -1,7 +1,5 @@
 """The soak's faults, and the invariants that hold after each. No command but `stack deploy` changes the server."""
 
-from __future__ import annotations
-
 import contextlib
 import functools
 import os

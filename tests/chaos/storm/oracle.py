@@ -1,7 +1,5 @@
 """Checks the storm's results independently of pyswarm, from the services' responses and the machines' processes."""
 
-from __future__ import annotations
-
 import hashlib
 import itertools
 import socket

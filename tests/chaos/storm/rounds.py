@@ -4,8 +4,6 @@ A client has to read every acknowledged record afterwards. If a restore or copy 
 `pyswarm why` gives has to bring it back. Only a failover may lose records: those newer than the replica's stated time.
 """
 
-from __future__ import annotations
-
 import os
 import random
 import re

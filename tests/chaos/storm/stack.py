@@ -3,8 +3,6 @@
 The programs come from this machine's /usr, mounted read-only, which keeps the image small.
 """
 
-from __future__ import annotations
-
 import json
 import shutil
 from pathlib import Path

@@ -2,8 +2,6 @@
 
 Each client keeps its own rules for repeating a request."""
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 import json

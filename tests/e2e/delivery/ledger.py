@@ -1,7 +1,5 @@
 """Counts the events that the applications report, and decides when and how each application continues."""
 
-from __future__ import annotations
-
 import socketserver
 import threading
 from collections import Counter

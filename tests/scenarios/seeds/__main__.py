@@ -1,7 +1,5 @@
 """Play random projects and commands with Docker Compose and with `pyswarm compose`, and print what differs."""
 
-from __future__ import annotations
-
 import argparse
 import sys
 import threading

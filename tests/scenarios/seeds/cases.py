@@ -1,7 +1,5 @@
 """Describes a case: its projects, and the steps that are played on them."""
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Iterator
 from dataclasses import dataclass, field, fields

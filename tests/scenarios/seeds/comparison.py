@@ -1,7 +1,5 @@
 """Compares pyswarm's facts with Docker's, and knows the differences that the manual lists."""
 
-from __future__ import annotations
-
 import itertools
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Describes what a script can observe of commands and containers, in a form that is the same for both engines."""
 
-from __future__ import annotations
-
 import itertools
 import re
 import subprocess

@@ -4,8 +4,6 @@ It avoids what Docker Compose itself decides by a race. For example, a failed st
 project with an obstacle is a chain of dependencies.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from random import Random

@@ -4,8 +4,6 @@ Nothing announces that Docker has finished reacting to a step, so a recording wa
 replay knows the facts to wait for, and so a slow machine only delays it.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterator
 

@@ -1,7 +1,5 @@
 """Writes a project's files, and changes those that steer its containers (see `actor.sh`)."""
 
-from __future__ import annotations
-
 import shutil
 from collections.abc import Sequence
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Stores Docker's outcomes. A file contains its case, so it outlives changes of the generator."""
 
-from __future__ import annotations
-
 import hashlib
 from dataclasses import dataclass
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Makes a differing case smaller."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterator
 from dataclasses import replace

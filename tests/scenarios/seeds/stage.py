@@ -1,7 +1,5 @@
 """Takes a case's steps on one engine, and reads the facts."""
 
-from __future__ import annotations
-
 import contextlib
 import itertools
 import os

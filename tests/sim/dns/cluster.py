@@ -1,7 +1,5 @@
 """A cluster: simulated machines, and leaders that run the real control loop, reconciler, worker and prober."""
 
-from __future__ import annotations
-
 import asyncio
 import math
 import random

@@ -1,7 +1,5 @@
 """One history: a seed chooses faults and users' actions. Then the records must converge, and pass one final trial."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import random

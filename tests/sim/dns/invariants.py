@@ -1,7 +1,5 @@
 """The rules for DNS records. They judge by who wrote each record, which the clusters cannot see."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from dataclasses import dataclass
 from typing import Literal

@@ -3,8 +3,6 @@
 `python -m tests.sim.dns.mutants` searches for new seeds, after a change has altered the histories.
 """
 
-from __future__ import annotations
-
 import math
 import sys
 from dataclasses import replace

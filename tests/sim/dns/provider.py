@@ -1,7 +1,5 @@
 """A DNS provider in memory, which remembers who may change each record and fails in the ways that real ones do."""
 
-from __future__ import annotations
-
 import asyncio
 import random
 from collections import Counter

@@ -1,7 +1,5 @@
 """Random histories of DNS records, and a check that each invariant finds faults. `make sim` runs more."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.sim.dns.history import play

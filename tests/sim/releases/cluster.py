@@ -1,7 +1,5 @@
 """The real leader on an in-memory store, and real clients that call it without a network."""
 
-from __future__ import annotations
-
 import asyncio
 import random
 from collections.abc import AsyncIterator, Callable, Coroutine, Sequence

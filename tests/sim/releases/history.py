@@ -1,7 +1,5 @@
 """One history of releases: a seed chooses the team's actions. Then every release must end by itself."""
 
-from __future__ import annotations
-
 import asyncio
 import tempfile
 from collections.abc import Sequence

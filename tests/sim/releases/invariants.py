@@ -7,8 +7,6 @@
 - Truth: exit codes, the history, the git status and notifications agree with what ran, and every phase ends.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Literal
 

@@ -1,7 +1,5 @@
 """What users asked for, and what really happened to a stack. None of it uses the product's decisions."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field

@@ -3,8 +3,6 @@
 `python -m tests.sim.releases.mutants` searches for new seeds, after a change has altered the histories.
 """
 
-from __future__ import annotations
-
 import sys
 from dataclasses import replace
 

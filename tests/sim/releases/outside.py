@@ -1,7 +1,5 @@
 """Fakes of the programs around the managers: the git server, the registry and builder, and containers."""
 
-from __future__ import annotations
-
 import asyncio
 import hashlib
 import json

@@ -3,8 +3,6 @@
 An image's digest encodes a readable name, such as `good7-staging`. Its first word decides how its containers behave.
 """
 
-from __future__ import annotations
-
 import json
 from dataclasses import dataclass
 from pathlib import Path

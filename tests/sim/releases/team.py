@@ -1,7 +1,5 @@
 """The users of one history, and the things that they do at random. Their commands run concurrently."""
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 import random

@@ -1,7 +1,5 @@
 """What the team does to its application, and what happens to it. An action that cannot apply returns False."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import replace
 from random import Random

@@ -1,7 +1,5 @@
 """Brings back the rows that the database no longer serves, with the commands that pyswarm's messages gave."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from dataclasses import replace

@@ -3,8 +3,6 @@
 The agent's real code runs the checks and looks for written volumes. The images of `IMAGES` have a check; all others
 behave as in `tests.sim.agent`."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace

@@ -1,7 +1,5 @@
 """The simulated cluster with the whole leader: its control API, its authorization and its workers."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace

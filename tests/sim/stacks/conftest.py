@@ -1,7 +1,5 @@
 """A fixture with one deployed project in a simulated cluster."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterator
 from pathlib import Path

@@ -1,7 +1,5 @@
 """What the histories cover, and the reason for each Compose key and command that they leave out."""
 
-from __future__ import annotations
-
 import fnmatch
 import re
 from collections.abc import Collection, Iterator

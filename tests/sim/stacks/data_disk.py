@@ -2,8 +2,6 @@
 
 Node commands still reach the volumes while it is missing."""
 
-from __future__ import annotations
-
 from node_agent.task_storage.disks import rules
 from node_agent.task_storage.disks.rules import FileSystem, PathRecord, PathState
 from pyswarm.objects import Reason

@@ -3,8 +3,6 @@
 Every acknowledged write is served, or comes back when the user runs the command that a message gave. Each call of
 `Ledger.give_up` is an exception that the manual states."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterator, Mapping
 from itertools import combinations

@@ -1,7 +1,5 @@
 """Steps that change the paths and guards of the stack's domain. `reach_model.py` judges them."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 from random import Random

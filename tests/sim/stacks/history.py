@@ -1,7 +1,5 @@
 """One history with all features: a seed chooses which are on and what happens. A failing history can be shrunk."""
 
-from __future__ import annotations
-
 import asyncio
 import tempfile
 from collections.abc import Callable, Iterator

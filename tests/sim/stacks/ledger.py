@@ -1,7 +1,5 @@
 """Every write that the database has acknowledged."""
 
-from __future__ import annotations
-
 import itertools
 from collections.abc import Iterable
 from dataclasses import dataclass

@@ -3,8 +3,6 @@
 The rules come from the manual. This module sees only the output of commands, the notifications and the simulated
 machines, and imports nothing from the product."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass

@@ -2,8 +2,6 @@
 
 `python -m tests.sim.stacks.mutants [NAME]` searches the random histories for each."""
 
-from __future__ import annotations
-
 import math
 import sys
 from collections.abc import Mapping

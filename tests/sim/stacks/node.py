@@ -4,8 +4,6 @@ A `good` version works, a `crash` version exits with 1, an `errors` version fail
 `broken` one also its route checks, and a job's `hang` version never ends. A `stateful` version writes to a volume of
 its image."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections import Counter

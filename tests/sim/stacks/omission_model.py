@@ -2,8 +2,6 @@
 
 No history writes such a value for a volume."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from tests.sim.stacks.model import require

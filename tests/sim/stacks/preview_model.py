@@ -2,8 +2,6 @@
 
 A preview's database writes the name of its stack as its row, so that row shows wherever its data has gone."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 
 from pyswarm.objects import Notice, Preview, kind_of

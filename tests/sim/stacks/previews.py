@@ -1,7 +1,5 @@
 """What the team does with previews. `preview_model.py` has the rules. Without the feature, these actions do nothing."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Generator
 from contextlib import contextmanager
 from dataclasses import replace

@@ -2,8 +2,6 @@
 
 An image's tag, such as `good7`, is its version. Its first word decides how its containers behave (see `node.py`)."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import dataclass, field
 from pathlib import Path

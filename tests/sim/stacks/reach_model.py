@@ -2,8 +2,6 @@
 
 The routing table of each node follows: it opens only what a commit has opened, and soon refuses what one has closed."""
 
-from __future__ import annotations
-
 import re
 from collections import defaultdict
 from collections.abc import Iterable

@@ -1,7 +1,5 @@
 """How the team returns its whole stack to an earlier time. An action that cannot apply returns False."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 from random import Random

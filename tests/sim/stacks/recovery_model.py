@@ -1,7 +1,5 @@
 """The rules of a stack's restores and kept data, from the manual."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass

@@ -4,8 +4,6 @@ The control loop passes every transaction to `Judge`, which asks the table of ri
 comes from her command line. What the leader stores of that must agree, and then counts for the writes that it makes
 later on her behalf."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Generator, Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar

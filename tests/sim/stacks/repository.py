@@ -1,7 +1,5 @@
 """The team's git repository, with its other branches."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Generator
 from contextlib import contextmanager

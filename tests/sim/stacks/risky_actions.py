@@ -1,7 +1,5 @@
 """Steps that lead each kind of writer to a refusing risk. `refusals.py` judges them."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from random import Random
 

@@ -3,8 +3,6 @@
 Like `tests.sim.invariants`, they are written from the manual. The rules of health checks that need no manager are
 checked where the containers run, in `tests.sim.stacks.agent`."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Callable, Iterator
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Steps with a private domain. After each, every node in touch with the leader admits exactly the open sessions."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from random import Random
 from unittest.mock import patch

@@ -1,7 +1,5 @@
 """The nodes' disks and the backup repositories, and the node commands that the leader's real workers send to them."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 from collections import defaultdict

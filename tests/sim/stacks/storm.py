@@ -2,8 +2,6 @@
 
 Each commit is checked against that stack's lifecycle rules, in `rules.py`."""
 
-from __future__ import annotations
-
 import asyncio
 import random
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """The users of one history: they run commands, note what those promise, and look at every view afterwards."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 from enum import Enum, auto

@@ -1,7 +1,5 @@
 """Runs the real command line against the simulated cluster. The cluster's time passes while a command waits."""
 
-from __future__ import annotations
-
 import asyncio
 import io
 import re

@@ -1,7 +1,5 @@
 """The cluster does not store a secret that only builds use, and a deploy names one that it has stored before."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

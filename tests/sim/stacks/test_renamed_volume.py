@@ -1,7 +1,5 @@
 """The advice about a renamed volume works when it is followed as printed."""
 
-from __future__ import annotations
-
 import json
 import re
 from pathlib import Path

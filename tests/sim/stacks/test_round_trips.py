@@ -1,7 +1,5 @@
 """Counts the calls that a command waits for one after another. On a long link, each costs a round trip."""
 
-from __future__ import annotations
-
 import asyncio
 from pathlib import Path
 from unittest.mock import patch

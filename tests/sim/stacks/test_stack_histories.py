@@ -1,7 +1,5 @@
 """Random histories with all features, and checks that they find known faults. `make sim` runs more."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import replace
 from random import Random

@@ -1,7 +1,5 @@
 """Reads what each of pyswarm's views says about the application's services."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections import Counter, defaultdict

@@ -1,7 +1,5 @@
 """What the team does with its database and that database's volumes. An action that cannot apply returns False."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import replace
 from random import Random

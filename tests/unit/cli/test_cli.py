@@ -1,7 +1,5 @@
 """The command line against a real manager with an in-memory store and scripted agents."""
 
-from __future__ import annotations
-
 import base64
 import json
 import os

@@ -1,7 +1,5 @@
 """Compares pyswarm's output and requests with those recorded from Docker's CLI (tests/golden)."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterator, Sequence

@@ -1,7 +1,5 @@
 """`login` against registries with basic authentication and with bearer tokens."""
 
-from __future__ import annotations
-
 import base64
 import json
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Typical command line mistakes: each error names the cause and a fix."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 

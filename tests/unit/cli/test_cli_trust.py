@@ -1,7 +1,5 @@
 """`ca`, `unlock` and `unlock-key` on the command line, against a manager with a real CA."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterator
 from dataclasses import replace

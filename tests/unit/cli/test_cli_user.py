@@ -1,7 +1,5 @@
 """`pyswarm user`, and contexts that are exported for a user."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 

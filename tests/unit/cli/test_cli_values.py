@@ -1,7 +1,5 @@
 """Parsing command line values, formatting values for display, and table layout."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from pathlib import Path
 from typing import Any

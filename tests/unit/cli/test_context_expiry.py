@@ -1,7 +1,5 @@
 """Contexts show their expiry, warn before it, and name it afterwards."""
 
-from __future__ import annotations
-
 import time
 
 import pytest

@@ -1,7 +1,5 @@
 """What users see of the DNS records: plans, deploys, `domain ls`, `why`, `doctor` and notifications."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """pyswarm has every command, alias, flag and default of Docker's client, except those listed here with a reason."""
 
-from __future__ import annotations
-
 import json
 from typing import Any
 

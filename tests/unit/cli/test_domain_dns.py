@@ -1,7 +1,5 @@
 """`pyswarm domain dns` and its Control methods: the setting, its secret, and who may see and change them."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """What users see of domains and certificates: `domain`, `why`, `doctor`, metrics, and who may see and renew them."""
 
-from __future__ import annotations
-
 import pytest
 
 from engine_api.metrics import Scrape, exposition

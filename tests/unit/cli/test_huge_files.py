@@ -1,7 +1,5 @@
 """A command that gets a disk image in place of a small file names its limit, and does not run out of memory."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

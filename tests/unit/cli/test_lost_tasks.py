@@ -1,7 +1,5 @@
 """A task whose node is down keeps its state, but is not presented as running."""
 
-from __future__ import annotations
-
 from cli.output import rows
 from engine_api.metrics import Scrape, exposition
 from pyswarm.api import InfoResponse

@@ -1,7 +1,5 @@
 """`pyswarm node reboot` asks the leader, and reports how the reboots end."""
 
-from __future__ import annotations
-
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest

@@ -1,7 +1,5 @@
 """Trusted proxies from `swarm update` to the stored settings."""
 
-from __future__ import annotations
-
 import json
 
 from engine_api.structs.swarm import cluster_spec, cluster_spec_json

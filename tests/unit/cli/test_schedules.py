@@ -1,7 +1,5 @@
 """The commands that show, pause and resume a scheduled job."""
 
-from __future__ import annotations
-
 import json
 
 from cli.commands.top import Watch

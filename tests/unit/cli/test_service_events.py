@@ -1,7 +1,5 @@
 """The attributes of a service's events, as the history keeps them."""
 
-from __future__ import annotations
-
 from cli.commands.events import event_attributes
 from pyswarm.api import EventMessage, ObjectBox
 from pyswarm.objects import AutoscaleStatus, Service

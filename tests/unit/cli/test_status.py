@@ -1,7 +1,5 @@
 """The screens of `pyswarm status` and the stack lists, at 80 columns."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 

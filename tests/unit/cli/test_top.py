@@ -1,7 +1,5 @@
 """The live overview of nodes and services, across refreshes."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from cli.commands.top import Watch

@@ -2,8 +2,6 @@
 
 The inputs are only a little above the limits, so that a missing check fails a test without exhausting memory."""
 
-from __future__ import annotations
-
 import pytest
 
 from compose.errors import ComposeErrors

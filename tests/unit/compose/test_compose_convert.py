@@ -1,7 +1,5 @@
 """Converting projects to specs: the same result as `docker stack deploy`, plus pyswarm's extensions."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from pathlib import Path
 

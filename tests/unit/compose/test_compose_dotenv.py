@@ -1,7 +1,5 @@
 """Environment files and variables in values."""
 
-from __future__ import annotations
-
 import pytest
 
 from compose.dotenv import parse, parse_raw

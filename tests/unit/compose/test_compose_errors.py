@@ -1,7 +1,5 @@
 """Error messages for invalid Compose files: every problem is reported with its position and a fix."""
 
-from __future__ import annotations
-
 import os
 import resource
 import subprocess

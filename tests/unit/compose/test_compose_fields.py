@@ -1,8 +1,6 @@
 """No service field is silently dropped: each changes the specs, is refused or warned about, or is explained in the
 table of attributes. The fields and their forms come from the loader's own model."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """Loading a large file, and the modules that the loader imports. benchmarks/compose.py measures its speed."""
 
-from __future__ import annotations
-
 import cProfile
 import subprocess
 import sys

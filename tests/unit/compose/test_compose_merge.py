@@ -1,7 +1,5 @@
 """How files merge, attribute by attribute; `!reset` and `!override`."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """Plans: what would change, in which order, and how it is shown."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """The Compose attributes, their models, the support table and the documentation agree with each other."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import cast
 

@@ -1,7 +1,5 @@
 """Finding a project's files, directory and variables in the same way as Docker Compose."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from pathlib import Path
 

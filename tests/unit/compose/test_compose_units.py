@@ -1,7 +1,5 @@
 """Parsing and formatting durations, sizes and numbers."""
 
-from __future__ import annotations
-
 import pytest
 
 from compose.short_syntax import (

@@ -1,7 +1,5 @@
 """A plan says each change to a Compose file in words, and nothing else."""
 
-from __future__ import annotations
-
 import pytest
 
 from compose.deployment import specs_of

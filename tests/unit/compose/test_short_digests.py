@@ -1,7 +1,5 @@
 """Plans name images by their commits or short ids."""
 
-from __future__ import annotations
-
 import pytest
 
 from compose.plan import Change, FieldChange, StackPlan

@@ -1,7 +1,5 @@
 """Runs a deploy on a terminal of 80 columns. PYSWARM_UPDATE_SCREENS rewrites the screens in tests/golden/screens."""
 
-from __future__ import annotations
-
 import os
 import pty
 import re

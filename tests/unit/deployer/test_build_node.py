@@ -1,7 +1,5 @@
 """An unchanged project restarts nothing, whichever manager takes the deploy."""
 
-from __future__ import annotations
-
 import hashlib
 from dataclasses import replace
 

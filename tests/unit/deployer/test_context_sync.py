@@ -1,7 +1,5 @@
 """A node's mirror of a build context equals the client's files, and only changes are sent."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os

@@ -1,7 +1,5 @@
 """Compose's container labels and names, in stacks that have Compose's defaults."""
 
-from __future__ import annotations
-
 import pytest
 
 from pyswarm.docker.labels import CONTAINER_NAME_LABEL

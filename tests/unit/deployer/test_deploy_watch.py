@@ -1,7 +1,5 @@
 """`deploy --watch` as a real process, against a manager with simulated agents."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import queue

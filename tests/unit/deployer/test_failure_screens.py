@@ -1,7 +1,5 @@
 """What a failing deploy shows."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 from dataclasses import replace

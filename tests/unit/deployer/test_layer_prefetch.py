@@ -1,7 +1,5 @@
 """Which nodes fetch the layers of a running build."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

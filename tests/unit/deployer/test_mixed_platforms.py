@@ -1,7 +1,5 @@
 """In a cluster of amd64 and arm64 nodes, a service runs only where its image can, and the plan says so."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """A deploy with a new registry login is judged only by the pulls that use that login."""
 
-from __future__ import annotations
-
 import base64
 import json
 

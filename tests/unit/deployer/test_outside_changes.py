@@ -1,7 +1,5 @@
 """Changes that are made outside a stack's files: what keeps them, what undoes them, and the edited files."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

@@ -1,7 +1,5 @@
 """Where services with binds of node paths may run, and where a missing directory is created."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 

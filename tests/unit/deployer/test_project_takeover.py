@@ -1,7 +1,5 @@
 """A Compose project, from `migrate` or `compose up`, keeps its data when it is deployed as a stack."""
 
-from __future__ import annotations
-
 import asyncio
 from dataclasses import replace
 

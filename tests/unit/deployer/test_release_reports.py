@@ -1,7 +1,5 @@
 """What a deploy tells its user: its outcome, its output, and whether it continues."""
 
-from __future__ import annotations
-
 import asyncio
 import random
 

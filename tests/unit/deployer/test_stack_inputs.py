@@ -1,7 +1,5 @@
 """How often a deploy loads its project, and what its provisional passes may report."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from unittest import mock
 

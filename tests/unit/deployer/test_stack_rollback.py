@@ -1,7 +1,5 @@
 """`stack rollback`, `stack deploy --atomic`, `pre_deploy` and `stack run`, against a manager with simulated agents."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

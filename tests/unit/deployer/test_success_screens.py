@@ -1,7 +1,5 @@
 """What a successful deploy, a rollback and a removal show."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

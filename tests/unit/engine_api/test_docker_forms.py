@@ -1,7 +1,5 @@
 """Every field that Docker's clients decode is there, with its type."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

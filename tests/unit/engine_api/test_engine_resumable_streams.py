@@ -1,7 +1,5 @@
 """Streams to Docker clients continue after a leader change."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any, cast

@@ -1,7 +1,5 @@
 """The Engine API's response cache asks the manager once per user and revision, and never returns stale data."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 from collections.abc import AsyncGenerator

@@ -1,7 +1,5 @@
 """The Engine API's common behavior: versions, errors, filters."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

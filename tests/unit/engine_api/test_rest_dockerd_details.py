@@ -1,7 +1,5 @@
 """Details of the Engine API in which tools rely on dockerd's behaviour."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import time

@@ -1,7 +1,5 @@
 """An error's kind is preserved from the node or manager, so the Engine API can respond in Docker's wording."""
 
-from __future__ import annotations
-
 import base64
 from pathlib import Path
 

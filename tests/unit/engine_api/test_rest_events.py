@@ -1,7 +1,5 @@
 """Events in Docker's format."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import time

@@ -1,7 +1,5 @@
 """The Prometheus metrics, parsed with Prometheus's own parser."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import aiohttp

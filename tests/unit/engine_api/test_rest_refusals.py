@@ -4,8 +4,6 @@ The requests are generated from the route table, so new routes are covered autom
 those of dockerd 28.5, except where it returns 500 for a client's mistake.
 """
 
-from __future__ import annotations
-
 import gzip
 import re
 from collections.abc import Iterator, Mapping

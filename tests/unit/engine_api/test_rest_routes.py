@@ -1,7 +1,5 @@
 """docs/reference/docker-compatibility.md lists the Engine API routes that are served."""
 
-from __future__ import annotations
-
 import re
 import textwrap
 from collections.abc import Iterable

@@ -1,7 +1,5 @@
 """The Engine API's Swarm routes: reads, writes and errors."""
 
-from __future__ import annotations
-
 import base64
 import json
 import time

@@ -1,7 +1,5 @@
 """Converting buildah's transfer progress to Docker's format."""
 
-from __future__ import annotations
-
 from engine_api.routes.registry import PULL, PUSH, Layers
 
 

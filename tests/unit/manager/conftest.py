@@ -1,7 +1,5 @@
 """Fixtures that the manager's tests share."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """Finding and filtering objects as docker's commands do."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

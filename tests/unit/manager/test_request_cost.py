@@ -1,7 +1,5 @@
 """The leader's work grows no faster than an operator's request, and the size of a request has limits."""
 
-from __future__ import annotations
-
 import cProfile
 from dataclasses import replace
 

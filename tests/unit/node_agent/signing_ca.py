@@ -1,7 +1,5 @@
 """A certificate authority for tests of a node's identity."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Changes of a node's address, tested on the loopback interface."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """The agent's session against a real server: registration, resends, lost assignments, failed stream requests."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncGenerator, AsyncIterator, Callable, Sequence
 from contextlib import asynccontextmanager

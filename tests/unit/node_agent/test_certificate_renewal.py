@@ -1,8 +1,6 @@
 """A node's certificate and role: timely renewal, reloading without a restart, role changes, and forwarded
 identities."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import ssl

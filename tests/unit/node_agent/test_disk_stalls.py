@@ -1,7 +1,5 @@
 """The parts that keep a node working while its disk is stalled. A pipe without a reader stands in for that disk."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import os

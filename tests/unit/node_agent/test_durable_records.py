@@ -1,7 +1,5 @@
 """What reaches the disk before success is reported, and recovery from records that did not."""
 
-from __future__ import annotations
-
 import asyncio
 import errno
 import json

@@ -1,7 +1,5 @@
 """Fencing: an isolated node stops its failover tasks before another node takes them over."""
 
-from __future__ import annotations
-
 import signal
 import subprocess
 

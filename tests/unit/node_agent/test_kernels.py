@@ -1,7 +1,5 @@
 """A node asks for a reboot when its machine has a newer kernel than the running one."""
 
-from __future__ import annotations
-
 import platform
 import time
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The agent brings its state directory up to date once, and starts even if it cannot."""
 
-from __future__ import annotations
-
 import errno
 import itertools
 import os

@@ -1,7 +1,5 @@
 """The proxy's probes of its tasks."""
 
-from __future__ import annotations
-
 import asyncio
 import socket
 

@@ -1,7 +1,5 @@
 """A node's network tables: complete sets, changes and removals."""
 
-from __future__ import annotations
-
 import pytest
 
 from node_agent.tables import Tables

@@ -1,7 +1,5 @@
 """An update succeeds despite the managers' own changes since it was read, but conflicts with other users' changes."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """A drain is complete when the replicas that have left the node serve elsewhere."""
 
-from __future__ import annotations
-
 from pyswarm.operations import draining
 from tests.golden.stage import Stage
 from tests.unit.cli_manager import CliManager

@@ -1,7 +1,5 @@
 """Errors carry their kind and field path as data, so that no caller has to read their text."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

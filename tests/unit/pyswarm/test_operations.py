@@ -1,7 +1,5 @@
 """Operations report events and return data, and print nothing."""
 
-from __future__ import annotations
-
 import pytest
 
 from pyswarm.client import Client

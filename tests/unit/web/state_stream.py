@@ -1,7 +1,5 @@
 """Follows the cluster state that the web UI receives."""
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import asynccontextmanager
 

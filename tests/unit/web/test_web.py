@@ -1,7 +1,5 @@
 """The cluster state that the web UI receives, and the actions that it offers."""
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import aclosing
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Request bodies are limited after decompression, and env files are parsed off the event loop."""
 
-from __future__ import annotations
-
 import gzip
 import json
 import threading

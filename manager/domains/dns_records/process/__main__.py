@@ -3,8 +3,6 @@ Both lines have the `Gate`'s `opens_at`, which all of an account's processes sha
 The first method is `open`. A request with `threaded` does not delay the next.
 See `manager.domains.dns_records.provider`."""
 
-from __future__ import annotations
-
 import json
 import os
 import sys

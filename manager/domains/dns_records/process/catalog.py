@@ -2,8 +2,6 @@
 
 They are used without lexicon's `Client`, which would download the public suffix list to guess the zone."""
 
-from __future__ import annotations
-
 import argparse
 import difflib
 import pkgutil

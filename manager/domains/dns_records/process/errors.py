@@ -1,7 +1,5 @@
 """Turns a provider's errors into text for the user."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Mapping

@@ -1,7 +1,5 @@
 """Asks a zone's name servers directly, because a resolver would cache that a record is missing."""
 
-from __future__ import annotations
-
 import socket
 from collections.abc import Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor

@@ -1,7 +1,5 @@
 """Keeps the process from sending a request before a provider's `Retry-After` has passed."""
 
-from __future__ import annotations
-
 import threading
 import time
 from collections.abc import Mapping

@@ -1,7 +1,5 @@
 """Unpacks the archives of ADD. As in BuildKit, an archive's names and links resolve as if the destination were /."""
 
-from __future__ import annotations
-
 import os
 import posixpath
 import stat

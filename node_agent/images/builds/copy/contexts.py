@@ -1,7 +1,5 @@
 """Turns a build context into a private directory of root's files, without those that `.dockerignore` excludes."""
 
-from __future__ import annotations
-
 import os
 import stat
 from pathlib import Path

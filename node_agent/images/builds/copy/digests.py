@@ -1,7 +1,5 @@
 """Hashes the files that a step reads, for its cache key. As in BuildKit, their times do not count."""
 
-from __future__ import annotations
-
 import hashlib
 import os
 import stat

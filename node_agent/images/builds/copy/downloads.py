@@ -1,7 +1,5 @@
 """Downloads the URLs of ADD."""
 
-from __future__ import annotations
-
 import hashlib
 import posixpath
 import tempfile

@@ -1,7 +1,5 @@
 """Applies a COPY, ADD or WORKDIR to the mounted file system of a stage."""
 
-from __future__ import annotations
-
 import errno
 import os
 import posixpath

@@ -1,7 +1,5 @@
 """Resolves names in a private directory as if it were /. Paths are strings, because pathlib is slow for many files."""
 
-from __future__ import annotations
-
 import errno
 import os
 import posixpath

@@ -1,7 +1,5 @@
 """Finds the source files of a step in a build context, a stage or an image."""
 
-from __future__ import annotations
-
 import errno
 import hashlib
 import os

@@ -1,7 +1,5 @@
 """Creates the files of one step, with the owner and mode that its flags ask for."""
 
-from __future__ import annotations
-
 import errno
 import os
 import posixpath

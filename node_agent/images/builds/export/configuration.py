@@ -2,8 +2,6 @@
 
 All times come from the base image and the cached layers, so an unchanged build gives the same image id."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Sequence
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Stores and reports the layers that a running build has finished, so that nodes fetch them while later steps run."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncGenerator, Generator, Sequence
 from contextlib import asynccontextmanager, contextmanager, suppress

@@ -1,7 +1,5 @@
 """Imports the results of builds into the image store. Only the layers that the store lacks are packed."""
 
-from __future__ import annotations
-
 import asyncio
 import hashlib
 from collections.abc import AsyncGenerator, Callable, Generator, Mapping, Sequence

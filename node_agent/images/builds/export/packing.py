@@ -3,8 +3,6 @@
 The archive depends only on the directory's contents, so packing it again gives the same digest. overlayfs's markers of
 deleted files become those of the OCI image specification. Nothing may write to the directory meanwhile."""
 
-from __future__ import annotations
-
 import hashlib
 import os
 import posixpath

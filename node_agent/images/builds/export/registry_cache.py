@@ -3,8 +3,6 @@
 Each step is an image with only its own layer. Its tag is like the step's key in the node's cache, but names the layers
 below by their digests, which are the same on every node."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections.abc import Iterator, Sequence

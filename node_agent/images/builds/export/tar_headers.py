@@ -1,7 +1,5 @@
 """Encodes tar headers exactly as `tarfile` does, which would take half of the time to pack a layer of small files."""
 
-from __future__ import annotations
-
 import struct
 import tarfile
 

@@ -12,8 +12,6 @@
 No step waits for the disk. A layer is valid during the boot that made it, and after that only if `sync` has marked it.
 Layers need no leases, because nothing is collected while a build runs (`Ownership.adding`)."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections.abc import Awaitable, Callable, Collection, Iterable, Sequence

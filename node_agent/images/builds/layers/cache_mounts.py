@@ -1,7 +1,5 @@
 """The directories behind `RUN --mount=type=cache`, and their locks."""
 
-from __future__ import annotations
-
 import asyncio
 import hashlib
 import itertools

@@ -1,7 +1,5 @@
 """Mounts snapshots with overlayfs. Blocking."""
 
-from __future__ import annotations
-
 import functools
 import shutil
 import tempfile

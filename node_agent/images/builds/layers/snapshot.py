@@ -1,7 +1,5 @@
 """The immutable file systems that build steps read and make."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Creates or deletes an entry of the build cache completely or not at all."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncGenerator
 from contextlib import asynccontextmanager, suppress
 from pathlib import Path

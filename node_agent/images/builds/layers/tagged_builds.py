@@ -3,8 +3,6 @@
 `CacheUse` counts builds by repository, because a tag may name a commit. But `app:web` and `app:worker` are different
 services, and one whose layers had gone would get a new image, and restart, in every deploy."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections.abc import Iterable, Sequence

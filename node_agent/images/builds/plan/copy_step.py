@@ -1,7 +1,5 @@
 """Plans COPY and ADD."""
 
-from __future__ import annotations
-
 import posixpath
 import re
 from collections.abc import Sequence

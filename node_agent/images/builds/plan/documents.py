@@ -1,7 +1,5 @@
 """Converts an instruction's here-documents to files and text."""
 
-from __future__ import annotations
-
 import posixpath
 
 from node_agent.images.builds.plan.steps import InlineFile

@@ -1,7 +1,5 @@
 """Reads the flags of an instruction, such as `--chown=app`."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from typing import TypeVar
 

@@ -3,8 +3,6 @@
 Each function in `SETTERS` returns the instruction's expanded arguments, for the image's history.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Callable, Mapping, Sequence

@@ -1,7 +1,5 @@
 """Evaluates the symbolic modes of `COPY --chmod`, such as `u=rwX,go=rX`, as BuildKit and BSD's chmod do."""
 
-from __future__ import annotations
-
 import re
 import stat
 

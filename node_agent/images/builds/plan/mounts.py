@@ -1,7 +1,5 @@
 """Plans the mounts of RUN, with BuildKit's defaults."""
 
-from __future__ import annotations
-
 import posixpath
 import re
 from collections.abc import Mapping, Sequence

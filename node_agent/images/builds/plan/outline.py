@@ -1,7 +1,5 @@
 """Divides a Dockerfile into stages, and resolves the names in FROM and `--from`."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 

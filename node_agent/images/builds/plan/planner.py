@@ -1,7 +1,5 @@
 """Finds the stages that a build needs, and plans them."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Plans RUN."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Literal
 

@@ -1,7 +1,5 @@
 """The configuration and variables that are in effect at one instruction of a stage."""
 
-from __future__ import annotations
-
 import posixpath
 from collections.abc import Mapping, Sequence
 from copy import deepcopy

@@ -1,7 +1,5 @@
 """The plan of a build: its stages and their steps, with all variables expanded and all defaults filled in."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 import re

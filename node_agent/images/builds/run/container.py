@@ -1,7 +1,5 @@
 """Runs a step's container in the foreground. Unlike a task's, it has no monitor and must not outlive the agent."""
 
-from __future__ import annotations
-
 import asyncio
 import codecs
 import json

@@ -1,7 +1,5 @@
 """Keeps the mount points that the OCI runtime creates out of a step's layer. Blocking."""
 
-from __future__ import annotations
-
 import os
 import stat
 from collections.abc import Generator, Iterable, Mapping

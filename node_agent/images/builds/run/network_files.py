@@ -1,7 +1,5 @@
 """Makes a step's /etc/hosts and /etc/resolv.conf from the node's, and finds the proxies on its loopback. Blocking."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from contextlib import suppress
 from ipaddress import IPv4Address

@@ -1,7 +1,5 @@
 """Gives build steps network namespaces of their own, which reach what a task without networks reaches."""
 
-from __future__ import annotations
-
 import shutil
 import socket
 from collections.abc import AsyncGenerator, Collection

@@ -1,7 +1,5 @@
 """Writes the OCI configuration of a step, which is confined like a task's container. Blocking."""
 
-from __future__ import annotations
-
 import resource
 from collections.abc import Mapping, Sequence
 from dataclasses import replace

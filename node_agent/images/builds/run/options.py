@@ -1,7 +1,5 @@
 """Reads the options of a build request that apply to its RUN steps, and the files that they name. Blocking."""
 
-from __future__ import annotations
-
 import ipaddress
 import os
 import re

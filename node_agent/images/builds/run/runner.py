@@ -1,7 +1,5 @@
 """Executes one RUN step on a snapshot."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncGenerator, Mapping
 from contextlib import AsyncExitStack, asynccontextmanager
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Serves the socket of `RUN --mount=type=ssh`, through which a step can use keys but not read or change them."""
 
-from __future__ import annotations
-
 import asyncio
 from asyncio.subprocess import PIPE
 from collections.abc import AsyncGenerator, Sequence

@@ -1,7 +1,5 @@
 """Prepares the sources of a step's mounts on the node."""
 
-from __future__ import annotations
-
 import json
 import os
 import shutil

@@ -1,7 +1,5 @@
 """Finds where a database's files are and how they can be replaced. Nothing is changed."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Sequence
 from dataclasses import dataclass, replace

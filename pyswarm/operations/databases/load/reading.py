@@ -1,7 +1,5 @@
 """Reads a dump as a stream: unpacks it, adapts it, and raises at its end unless it is whole."""
 
-from __future__ import annotations
-
 import codecs
 import zlib
 from collections.abc import AsyncGenerator, AsyncIterator

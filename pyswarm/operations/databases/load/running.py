@@ -1,7 +1,5 @@
 """Carries out a load, and the return to the files that one has kept."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """Makes a database's new files: a temporary server initializes them as the service would, and takes the dump."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncGenerator
 from contextlib import aclosing, suppress

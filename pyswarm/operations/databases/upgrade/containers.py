@@ -1,7 +1,5 @@
 """Derives a database's container for another version, and finds where its paths are stored. Does no I/O."""
 
-from __future__ import annotations
-
 import posixpath
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace

@@ -1,7 +1,5 @@
 """What an engine's method of upgrading gets, and what it has to provide."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING

@@ -3,8 +3,6 @@
 A server opens only files whose featureCompatibilityVersion is its own or the one before. So the old server raises that
 to its own version, which an earlier change of the image may have left out, and then the new server does the same."""
 
-from __future__ import annotations
-
 import json
 from typing import TYPE_CHECKING
 

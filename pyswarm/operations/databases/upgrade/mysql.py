@@ -3,8 +3,6 @@
 Both vendors ask for a clean shutdown of the old server. From 8.0.16 on, MySQL then converts the files when it starts.
 MariaDB and older versions of MySQL need their upgrade program too."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Plans a database's upgrade, and refuses what cannot work. Nothing is stopped or changed."""
 
-from __future__ import annotations
-
 import posixpath
 import re
 from collections.abc import AsyncGenerator, Mapping, Sequence

@@ -3,8 +3,6 @@
 pg_upgrade needs both versions' programs in one container, and an official image has only its own. The new image's
 pg_dump reads the old server, as PostgreSQL's manual recommends, through a socket among the old files."""
 
-from __future__ import annotations
-
 import json
 import posixpath
 import re

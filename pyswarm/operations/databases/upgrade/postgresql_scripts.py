@@ -1,7 +1,5 @@
 """The shell scripts and SQL statements of a PostgreSQL upgrade. The first line of a script names its arguments."""
 
-from __future__ import annotations
-
 from pyswarm.operations.databases.servers import NAME_USER
 
 PROBE = r"""old=$1

@@ -1,7 +1,5 @@
 """Carries out a database's upgrade, and the return to the data from before it."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from contextlib import AsyncExitStack
 from dataclasses import dataclass, replace

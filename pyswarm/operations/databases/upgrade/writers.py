@@ -1,7 +1,5 @@
 """Finds the services that pause while their database is upgraded."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from pyswarm.errors import Invalid

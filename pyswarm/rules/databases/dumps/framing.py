@@ -3,8 +3,6 @@
 Both additions are SQL comments, so `psql` and `mysql` read a dump as it is. The header has no time, so that dumps of
 the same data are equal."""
 
-from __future__ import annotations
-
 import json
 import zlib
 from dataclasses import asdict, dataclass, fields

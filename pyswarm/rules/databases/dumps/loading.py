@@ -1,7 +1,5 @@
 """Decides whether a dump fits a server, and how it is adapted to that server's names."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass
 

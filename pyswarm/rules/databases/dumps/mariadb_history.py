@@ -3,8 +3,6 @@
 A row is current if it ends at the last timestamp. MariaDB 11.5 has moved that from 2038 to 2106, and so takes every
 row of an earlier dump for history."""
 
-from __future__ import annotations
-
 import re
 
 from pyswarm.errors import Invalid

@@ -1,7 +1,5 @@
 """The scripts for MongoDB. They need only its database tools, and no shell of MongoDB's."""
 
-from __future__ import annotations
-
 from pyswarm.rules.databases.dumps.scripts import Tools
 
 _LOGIN = r"""

@@ -1,7 +1,5 @@
 """The scripts for MySQL and MariaDB."""
 
-from __future__ import annotations
-
 import re
 from functools import partial
 

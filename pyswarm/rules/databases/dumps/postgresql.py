@@ -1,7 +1,5 @@
 """The scripts for PostgreSQL."""
 
-from __future__ import annotations
-
 import re
 
 from pyswarm.errors import Invalid

@@ -1,7 +1,5 @@
 """Tells what a file is a dump of, from its start, and whether it is whole, from its end."""
 
-from __future__ import annotations
-
 import codecs
 import re
 from dataclasses import dataclass

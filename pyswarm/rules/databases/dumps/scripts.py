@@ -3,8 +3,6 @@
 Scripts are POSIX shell, and run as the container's user with its variables. They read the credentials there, so no
 password leaves the container or appears in an argument list."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass
 from typing import TYPE_CHECKING

@@ -1,7 +1,5 @@
 """The table of the engines that can be dumped and loaded."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 
 from pyswarm.objects import MountContent

@@ -1,7 +1,5 @@
 """Compares and combines the guards of two routes."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Sequence
 from dataclasses import replace
 from ipaddress import ip_network

@@ -3,8 +3,6 @@
 A change asks with a value that differs from the last one in its files, such as a longer list or `sign_in: false`.
 A rollback never asks."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterable, Sequence
 from dataclasses import replace
 

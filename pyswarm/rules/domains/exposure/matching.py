@@ -1,7 +1,5 @@
 """Finds the routes that a proxy chooses for a request."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterable
 

@@ -2,8 +2,6 @@
 
 Routes are chosen by prefix, so one request for each host and path that a route names stands for all requests."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from itertools import product

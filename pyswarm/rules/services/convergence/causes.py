@@ -1,7 +1,5 @@
 """Finds why a service does not converge, as one cause for each kind of failure. Does no I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 

@@ -4,8 +4,6 @@ The managers retry forever, but a command does not. It stops when the remaining 
 start, or when nothing has progressed for the services' `progress_deadline`.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass, field

@@ -12,8 +12,6 @@ The verdict is `failed` if the service's update was rolled back, if a task has s
 the program of its health check is missing, if it listens in the wrong place, or if the registry has refused its
 image to every replica."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
 from enum import StrEnum

@@ -1,7 +1,5 @@
 """Decides whether the replicas that leave a node serve in their new places. Does no I/O."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from enum import Enum, auto
 

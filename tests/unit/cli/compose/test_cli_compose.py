@@ -1,7 +1,5 @@
 """`pyswarm compose`: its decisions, and its commands against a manager with an in-memory store and scripted agents."""
 
-from __future__ import annotations
-
 import asyncio
 import io
 import json

@@ -1,7 +1,5 @@
 """The event names that `compose events` reports for a container's changes."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from cli.compose.ps import event_action

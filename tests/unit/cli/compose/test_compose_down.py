@@ -1,7 +1,5 @@
 """`compose down`, `compose rm` and `volume prune` delete only the volumes that the user asked them to."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """Provider services: their order, the provider's command line, and its protocol messages."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """`pyswarm compose` changes a deployed stack only with --allow-stack."""
 
-from __future__ import annotations
-
 import pytest
 
 from pyswarm.objects import Service

@@ -1,7 +1,5 @@
 """Computing CPU percentages from periodic usage reports."""
 
-from __future__ import annotations
-
 from cli.output.stats import CpuShares
 from pyswarm.objects import ContainerStats
 

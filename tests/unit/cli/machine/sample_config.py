@@ -1,7 +1,5 @@
 """A node's configuration for tests of machine commands."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

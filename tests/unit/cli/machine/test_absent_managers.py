@@ -1,7 +1,5 @@
 """A manager that does not take part says why."""
 
-from __future__ import annotations
-
 from cli.machine import joining
 from pyswarm.diagnosis import explanations
 from pyswarm.host import daemons, manager_findings

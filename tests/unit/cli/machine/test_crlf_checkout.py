@@ -1,7 +1,5 @@
 """A checkout that Git for Windows has converted to CRLF still installs a server."""
 
-from __future__ import annotations
-
 import io
 import subprocess
 import tarfile

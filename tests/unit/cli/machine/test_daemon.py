@@ -1,8 +1,6 @@
 """What `init` decides before it changes the machine (addresses, ports, systemd units, flags), and the node's settings
 file."""
 
-from __future__ import annotations
-
 import configparser
 import json
 import os

@@ -1,7 +1,5 @@
 """A node that drains or leaves waits until DNS no longer leads to it."""
 
-from __future__ import annotations
-
 import io
 from functools import partial
 

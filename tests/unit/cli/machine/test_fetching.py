@@ -1,7 +1,5 @@
 """Downloading another version from the installation's source, with real package managers and local repositories."""
 
-from __future__ import annotations
-
 import platform
 import socket
 import subprocess

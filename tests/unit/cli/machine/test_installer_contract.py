@@ -1,7 +1,5 @@
 """The installer of one release restarts the daemons of another, in both directions."""
 
-from __future__ import annotations
-
 import importlib.util
 import os
 import subprocess

@@ -1,7 +1,5 @@
 """Joining a cluster through a manager, over real TLS."""
 
-from __future__ import annotations
-
 import itertools
 import ssl
 import time

@@ -1,7 +1,5 @@
 """A lab's plan: names, addresses, and the checks made before anything is created."""
 
-from __future__ import annotations
-
 import json
 import os
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Finding a machine's missing packages, and the hint for installing pyswarm on another machine."""
 
-from __future__ import annotations
-
 import subprocess
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Waiting for daemons: slow ones get the time they need, crashing ones are reported with their logs."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """Diagnosing the overlay paths between nodes from each node's probe results."""
 
-from __future__ import annotations
-
 from itertools import permutations
 
 from cli.machine.tunnels import path_findings, plain_peers

@@ -1,7 +1,5 @@
 """Unsupported systems are refused before anything changes."""
 
-from __future__ import annotations
-
 import platform
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """Upgrades that meet an unfinished upgrade, a restarted manager, or what an older release has left."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import shutil

@@ -1,7 +1,5 @@
 """The order of node upgrades, the choice of packages, and the conditions that stop an upgrade."""
 
-from __future__ import annotations
-
 import dataclasses
 import io
 from types import SimpleNamespace

@@ -1,7 +1,5 @@
 """No node leaves, or is removed, with the only copy of a volume that a service needs."""
 
-from __future__ import annotations
-
 import io
 from dataclasses import replace
 

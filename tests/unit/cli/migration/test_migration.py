@@ -1,7 +1,5 @@
 """Plans of `pyswarm migrate` for responses recorded from a real Docker Swarm. `make test-migrate` carries them out."""
 
-from __future__ import annotations
-
 import json
 import stat
 from collections.abc import Callable, Iterator

@@ -1,7 +1,5 @@
 """The progress display of builds and pulls."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import pty

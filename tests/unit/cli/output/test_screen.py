@@ -1,7 +1,5 @@
 """Tables, log prefixes and live views on a terminal."""
 
-from __future__ import annotations
-
 import pytest
 
 from cli.commands.volume import REPLICA_LAYOUT

@@ -1,7 +1,5 @@
 """A deploy that may migrate starts with a checkpoint, which expires, and goes with `stack rm --volumes`."""
 
-from __future__ import annotations
-
 import asyncio
 from dataclasses import replace
 

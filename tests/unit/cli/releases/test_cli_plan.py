@@ -1,7 +1,5 @@
 """`stack plan` and `stack deploy` look at the same inputs."""
 
-from __future__ import annotations
-
 import pytest
 
 from pyswarm.objects import TaskState, TaskStatus

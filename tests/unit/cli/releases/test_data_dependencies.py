@@ -1,7 +1,5 @@
 """A restore and a new password name what a volume's data depends on."""
 
-from __future__ import annotations
-
 import re
 import shlex
 from dataclasses import replace

@@ -1,8 +1,6 @@
 """Every command asks before it discards data, writes to another stack's volume, or starts a database on a version
 that cannot open its files."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 

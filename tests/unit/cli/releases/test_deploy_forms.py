@@ -1,7 +1,5 @@
 """The forms of `stack deploy` and `stack plan`: which files they read, and how they name the stack."""
 
-from __future__ import annotations
-
 import re
 import shutil
 import subprocess

@@ -1,7 +1,5 @@
 """The values of `x-pyswarm.generate`: made once, kept, and hidden."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import re

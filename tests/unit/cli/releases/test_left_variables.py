@@ -1,7 +1,5 @@
 """A new stack gets the variables of a removed stack of its name only if it asks for them."""
 
-from __future__ import annotations
-
 import re
 import shlex
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """`stack maintenance`, and a stack's own page."""
 
-from __future__ import annotations
-
 import pytest
 
 from manager.dispatcher.proxy_table import ProxyTracker

@@ -1,7 +1,5 @@
 """`stack plan` and `doctor` on a machine without a cluster."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """A preview gets none of production's values from the deploying machine, unless they are given to previews."""
 
-from __future__ import annotations
-
 import re
 import shlex
 import shutil

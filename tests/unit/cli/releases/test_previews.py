@@ -1,7 +1,5 @@
 """`deploy --preview`: what a copy of a project gets, and how it goes."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 from unittest.mock import AsyncMock

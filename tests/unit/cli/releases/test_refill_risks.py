@@ -1,7 +1,5 @@
 """Replacing a database's data needs no acceptance, and a loss beside it is refused before anything stops."""
 
-from __future__ import annotations
-
 import asyncio
 from dataclasses import replace
 from unittest.mock import AsyncMock

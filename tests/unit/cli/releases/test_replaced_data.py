@@ -1,7 +1,5 @@
 """Whichever command replaces a stack's data, the old data becomes a moment, and `pre_deploy` becomes due."""
 
-from __future__ import annotations
-
 import asyncio
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Variables that are stored with a stack, and the checks that keep a deploy to its variables and its cluster."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from dataclasses import replace

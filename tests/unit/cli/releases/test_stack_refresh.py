@@ -1,7 +1,5 @@
 """Which volumes a refresh matches, what it refuses, and how it names the stack that loses its data."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

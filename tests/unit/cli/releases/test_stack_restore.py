@@ -1,7 +1,5 @@
 """What a restore does to a stack's code, settings and volumes. Its data comes from a checkpoint."""
 
-from __future__ import annotations
-
 import pytest
 
 from pyswarm.objects import GitSettings, GitSource, Volume

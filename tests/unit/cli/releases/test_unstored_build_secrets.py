@@ -1,7 +1,5 @@
 """A revision keeps no value that only a build secret needs."""
 
-from __future__ import annotations
-
 import pytest
 
 from deployer.loading import load

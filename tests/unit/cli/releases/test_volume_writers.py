@@ -1,7 +1,5 @@
 """A volume's second writer is announced first, and a database's second server is a problem."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

@@ -1,7 +1,5 @@
 """Writes and deploys projects with bind mounts."""
 
-from __future__ import annotations
-
 from tests.unit.stack_releases import service, specs, write
 
 

@@ -1,7 +1,5 @@
 """Simulates the nodes' disks for tests of bind mounts."""
 
-from __future__ import annotations
-
 import pytest
 
 from deployer.binds import nodes

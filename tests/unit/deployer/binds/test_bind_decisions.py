@@ -1,7 +1,5 @@
 """What `stack deploy` makes of relative bind mounts, against a real manager."""
 
-from __future__ import annotations
-
 import json
 import shutil
 import subprocess

@@ -1,7 +1,5 @@
 """Which owners and modes `stack deploy` sends, against a real manager."""
 
-from __future__ import annotations
-
 import os
 import shutil
 

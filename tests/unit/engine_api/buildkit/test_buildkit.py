@@ -1,7 +1,5 @@
 """Converting BuildKit clients' requests to builds, and archiving the files that they send."""
 
-from __future__ import annotations
-
 import asyncio
 import io
 import tarfile

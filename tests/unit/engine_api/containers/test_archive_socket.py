@@ -1,7 +1,5 @@
 """Passing files to the local agent over a socket."""
 
-from __future__ import annotations
-
 import asyncio
 import socket
 import tarfile

@@ -1,7 +1,5 @@
 """An attached client gets all of a container's output, and gets it once."""
 
-from __future__ import annotations
-
 import asyncio
 import threading
 import time

@@ -1,7 +1,5 @@
 """Invalid container settings are refused with Docker's messages."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

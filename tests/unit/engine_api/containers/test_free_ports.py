@@ -1,7 +1,5 @@
 """Choosing a free port from a range, for `docker run -p`."""
 
-from __future__ import annotations
-
 import socket
 
 import pytest

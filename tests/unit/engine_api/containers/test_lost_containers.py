@@ -1,7 +1,5 @@
 """The containers of a node that is down."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Converting a container's configuration to Dockerfile instructions."""
 
-from __future__ import annotations
-
 import pytest
 
 from engine_api.containers.commit import instructions

@@ -1,7 +1,5 @@
 """Converting containers to Docker's JSON, and Docker's create requests to specs."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Containers, images and builds over HTTP, with real manager state and scripted node replies."""
 
-from __future__ import annotations
-
 import asyncio
 import base64
 import json

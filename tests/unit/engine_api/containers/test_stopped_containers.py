@@ -1,7 +1,5 @@
 """What a stopped standalone container refers to: networks, host ports and other containers."""
 
-from __future__ import annotations
-
 import socket
 from collections.abc import AsyncIterator
 from contextlib import aclosing

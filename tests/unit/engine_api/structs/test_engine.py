@@ -1,7 +1,5 @@
 """The Engine API's JSON: errors name the field, status codes follow the class, secrets stay secret."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 from typing import Any

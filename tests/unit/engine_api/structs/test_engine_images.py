@@ -1,7 +1,5 @@
 """Docker's image filters."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

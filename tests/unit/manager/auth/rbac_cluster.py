@@ -1,7 +1,5 @@
 """A cluster with users and grants, whose API is called as one of them."""
 
-from __future__ import annotations
-
 from contextlib import asynccontextmanager
 from dataclasses import dataclass
 

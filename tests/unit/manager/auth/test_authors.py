@@ -1,7 +1,5 @@
 """A deploy has no more rights than the authors of the stored inputs that it uses."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 

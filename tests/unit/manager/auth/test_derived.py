@@ -1,7 +1,5 @@
 """Volumes that a mount creates, and committed images, keep their source's stack."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 

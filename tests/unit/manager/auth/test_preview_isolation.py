@@ -1,7 +1,5 @@
 """What the leader lets a preview do: hostile files, hostile requests without the deploy library, and later edits."""
 
-from __future__ import annotations
-
 import asyncio
 from dataclasses import replace
 

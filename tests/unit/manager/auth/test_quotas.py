@@ -1,7 +1,5 @@
 """What one user can make the leader keep."""
 
-from __future__ import annotations
-
 from contextlib import AsyncExitStack, aclosing
 from dataclasses import replace
 

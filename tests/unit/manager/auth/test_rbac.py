@@ -1,7 +1,5 @@
 """RBAC: other stacks' objects, privileges on nodes, passwords and sessions."""
 
-from __future__ import annotations
-
 import asyncio
 import dataclasses
 import json

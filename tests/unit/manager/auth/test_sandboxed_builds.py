@@ -1,7 +1,5 @@
 """Which builds the operator of a stack may run, and what a node takes from their sandbox."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 import tarfile

@@ -1,7 +1,5 @@
 """The leader withholds values from users who are not operators of an object's stack."""
 
-from __future__ import annotations
-
 import json
 from contextlib import aclosing
 from dataclasses import replace

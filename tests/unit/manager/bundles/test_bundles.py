@@ -1,7 +1,5 @@
 """Bundles on their way from a client, through the leader, into an agent's cache."""
 
-from __future__ import annotations
-
 import json
 import os
 import random

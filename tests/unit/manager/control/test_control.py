@@ -1,7 +1,5 @@
 """The control service over an in-memory leader: versions, events, filters, redaction and repeated creates."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 from dataclasses import replace

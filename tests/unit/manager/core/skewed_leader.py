@@ -1,7 +1,5 @@
 """A leader whose wall clock a test can change. Its tests run in virtual time."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncGenerator, Callable
 from contextlib import asynccontextmanager

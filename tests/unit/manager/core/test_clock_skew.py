@@ -1,7 +1,5 @@
 """No timer waits for a wrong timestamp after the leader's clock is changed, or after a leader whose clock was ahead."""
 
-from __future__ import annotations
-
 import asyncio
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """The leader's control loop over an in-memory store: atomic commits, notifications, and isolation of staged changes."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncGenerator, Callable, Collection, Iterable, Sequence
 from contextlib import asynccontextmanager

@@ -1,7 +1,5 @@
 """The stream broker: matching requests with replies, backpressure, loss and takeover; and merging logs from them."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncGenerator, AsyncIterator, Callable, Sequence
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """What belongs to a stack, and which kind it is."""
 
-from __future__ import annotations
-
 import pytest
 
 from manager.core.state import State

@@ -1,7 +1,5 @@
 """Once new files for a node's directory are committed, the leader has them copied, and nothing starts before that."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """The leader holds services stopped for a client that makes new data, and starts them again whatever becomes of it."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

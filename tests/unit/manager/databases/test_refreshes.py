@@ -1,7 +1,5 @@
 """A stack that gets another's data runs neither its jobs nor its unmigrated app on it."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """A refill of a whole stack leaves either the old state or the new one, whatever happens to it."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """The assignments sent to nodes: tasks, their dependencies, network and ingress tables, and deltas."""
 
-from __future__ import annotations
-
 import ipaddress
 from dataclasses import replace
 

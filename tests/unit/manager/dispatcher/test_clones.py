@@ -1,7 +1,5 @@
 """A reboot is accepted, and a second machine with a node's identity is refused."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

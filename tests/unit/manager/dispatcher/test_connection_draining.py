@@ -1,7 +1,5 @@
 """Connection draining: which nodes must acknowledge a stopping task, and when its node is notified."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Agent sessions on the leader: registration, heartbeats, grace periods, assignments and status reports."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Collection
 from contextlib import aclosing

@@ -1,7 +1,5 @@
 """Validation of the description that a node registers with."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any
 

@@ -1,7 +1,5 @@
 """A cluster state whose changes are tracked as nodes' assignments."""
 
-from __future__ import annotations
-
 from manager.dispatcher.assignments import Tracker, assignments_for
 from manager.networks.allocator import Allocator
 from manager.scheduler.scheduler import Scheduler

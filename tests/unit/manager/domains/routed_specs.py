@@ -1,7 +1,5 @@
 """Service specs with domains."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from pyswarm.specs import Route

@@ -1,7 +1,5 @@
 """A domain moves between services only when the new one is ready, and its status follows the proxies' probes."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """Domains from the file or the flag to the nodes' tables: conversion, validation, ownership and deltas."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 

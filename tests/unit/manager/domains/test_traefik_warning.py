@@ -1,7 +1,5 @@
 """A deploy names `stack import` for Traefik labels that nothing serves."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """The web UI's certificate: its key is encrypted at rest, never shown, and survives changes to other settings."""
 
-from __future__ import annotations
-
 import time
 from dataclasses import replace
 from types import SimpleNamespace

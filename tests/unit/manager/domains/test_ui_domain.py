@@ -1,7 +1,5 @@
 """The web UI's domain: who may have its host, what the nodes are sent, and what users are told."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

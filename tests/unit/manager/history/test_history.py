@@ -1,7 +1,5 @@
 """The history outlives its leader, stays within its budgets, and follows the rules for live data."""
 
-from __future__ import annotations
-
 import asyncio
 import math
 import zlib

@@ -1,7 +1,5 @@
 """The resource usage of services and nodes, computed from the agents' reports."""
 
-from __future__ import annotations
-
 import pytest
 
 from manager.history.usage_history import HISTORY_MINUTES, MINUTE, UsageHistory

@@ -1,7 +1,5 @@
 """Choosing the nodes from which an image is fetched, and which nodes may fetch it."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

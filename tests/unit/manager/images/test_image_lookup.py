@@ -1,7 +1,5 @@
 """Image resolution during a deploy or update: logins, digests, and images that do not exist."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections.abc import AsyncIterator, Mapping

@@ -1,7 +1,5 @@
 """An image reaches many nodes without its builder sending many copies, and before the rolling update reaches them."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections import Counter

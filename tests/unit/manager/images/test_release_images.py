@@ -1,7 +1,5 @@
 """The images of releases stay on two nodes, and a rollback is refused without them."""
 
-from __future__ import annotations
-
 import asyncio
 from dataclasses import replace
 from unittest.mock import AsyncMock, Mock

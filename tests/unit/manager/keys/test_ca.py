@@ -1,7 +1,5 @@
 """The CA's rules for issuing certificates, and the role in each."""
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import nullcontext
 from dataclasses import replace

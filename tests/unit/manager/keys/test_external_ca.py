@@ -1,7 +1,5 @@
 """An external CA over real TLS: the signing requests, and the validation of its responses."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Callable, Iterator

@@ -1,7 +1,5 @@
 """Autolock: a manager's key files with and without it, and turning it off again."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from pathlib import Path
 

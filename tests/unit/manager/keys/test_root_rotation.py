@@ -1,7 +1,5 @@
 """Root CA rotation: signing, the order of renewals, dropping the old root, and TLS working throughout."""
 
-from __future__ import annotations
-
 import socket
 import ssl
 import threading

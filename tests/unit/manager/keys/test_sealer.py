@@ -1,7 +1,5 @@
 """Encryption of secrets at rest."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """Root CAs that would make the cluster unusable are refused before anything changes, whatever their source."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable
 from datetime import UTC, datetime

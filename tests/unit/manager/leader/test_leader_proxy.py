@@ -1,7 +1,5 @@
 """The leader proxy with a local leader, a remote one or none, and calls during a leader change."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncGenerator, AsyncIterator
 from contextlib import aclosing

@@ -1,7 +1,5 @@
 """The start and the end of a leader's term."""
 
-from __future__ import annotations
-
 from unittest.mock import MagicMock
 
 from manager.leader.leadership import LeaderContext, lead

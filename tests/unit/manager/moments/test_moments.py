@@ -1,7 +1,5 @@
 """Which volumes are backed up together, and how long a stack's moments and definitions stay."""
 
-from __future__ import annotations
-
 import time
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """The addresses at which nodes reach each other through NAT and over IPv6."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from pathlib import Path
 

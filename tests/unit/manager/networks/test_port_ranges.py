@@ -1,7 +1,5 @@
 """The work for a service grows in proportion to its published ports, on the manager and on a node."""
 
-from __future__ import annotations
-
 import os
 import resource
 import socket

@@ -1,7 +1,5 @@
 """What a node's drain or removal costs is announced first, and its images are copied."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """The leader records the replicas of a drained node until they serve elsewhere."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

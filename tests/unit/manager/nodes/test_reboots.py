@@ -1,7 +1,5 @@
 """The leader reboots nodes one at a time, keeps services up, and leaves data where it is."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """What the managers do while a node's machine shuts down."""
 
-from __future__ import annotations
-
 import pytest
 
 from manager.dispatcher.assignments import same_for_agent

@@ -1,7 +1,5 @@
 """The messages that a channel gets over time, with the real reconcilers and the real grace periods."""
 
-from __future__ import annotations
-
 import asyncio
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """What each channel gets while one of them is broken, and afterwards, with the real grace periods."""
 
-from __future__ import annotations
-
 import asyncio
 from collections import defaultdict
 from dataclasses import replace

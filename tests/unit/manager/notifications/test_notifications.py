@@ -1,7 +1,5 @@
 """Notifications: what is reported and how often, and its delivery by the real Apprise to servers on loopback."""
 
-from __future__ import annotations
-
 import json
 from contextlib import contextmanager
 from dataclasses import replace

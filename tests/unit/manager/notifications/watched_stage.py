@@ -1,7 +1,5 @@
 """A stage with the real reconcilers, whose problems the real watcher reports."""
 
-from __future__ import annotations
-
 import asyncio
 from dataclasses import replace
 

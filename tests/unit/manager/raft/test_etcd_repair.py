@@ -1,7 +1,5 @@
 """A manager with damaged etcd data asks the others for a new membership."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """The pure parts of running etcd (versions, flags, diagnosing its log), and the layout of the store's keys."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Probing another manager's socket to tell whether it is alive, dead or in an unknown state."""
 
-from __future__ import annotations
-
 import asyncio
 import socket
 

@@ -1,7 +1,5 @@
 """The leader's next Raft membership change and node record updates, given its members and the nodes' roles."""
 
-from __future__ import annotations
-
 import itertools
 import random
 from dataclasses import replace

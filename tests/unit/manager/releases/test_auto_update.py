@@ -1,7 +1,5 @@
 """`x-pyswarm.auto_update`: a tag's new digest becomes a revision, and one that failed is not tried again."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

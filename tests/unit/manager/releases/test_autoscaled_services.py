@@ -1,7 +1,5 @@
 """Scaling by hand, deploys and rollbacks of an autoscaled service."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from dataclasses import replace

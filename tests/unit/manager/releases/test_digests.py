@@ -1,7 +1,5 @@
 """The rule that chooses each service's digest in an automatic deploy."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """Releases keep their order, and answer only for what they changed or broke."""
 
-from __future__ import annotations
-
 import asyncio
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """A deploy changes no service that another stack or project owns, although their full names can be the same."""
 
-from __future__ import annotations
-
 import asyncio
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """What updates, releases and routing do while a task of a Compose-style stack is not healthy yet."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """A stack's revisions: what is recorded, `stack history`, `diff` and `export`, and what the history protects."""
 
-from __future__ import annotations
-
 import json
 import shutil
 import subprocess

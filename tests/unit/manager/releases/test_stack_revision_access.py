@@ -1,7 +1,5 @@
 """Who may see and restore a stack's revisions."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 

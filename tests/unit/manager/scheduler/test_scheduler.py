@@ -1,7 +1,5 @@
 """The scheduler: where tasks are placed, why they stay pending, and which changes make it try again."""
 
-from __future__ import annotations
-
 from collections import Counter
 from dataclasses import replace
 from typing import Any

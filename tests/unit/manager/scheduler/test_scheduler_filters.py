@@ -1,7 +1,5 @@
 """Each filter of the scheduler: what it lets through, and the reason when it does not."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass, field, replace
 

@@ -1,7 +1,5 @@
 """Which tasks are removed first when scaling down: the reverse of the placement ranking."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from manager.scheduler.place import removal_order

@@ -1,7 +1,5 @@
 """Volumes that services connect get one home node, and keep sharing one."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from itertools import permutations
 

@@ -1,7 +1,5 @@
 """How requests change the desired state: atomic stack deploys, secret and config versions, refused removals."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import replace
 from typing import Any

@@ -1,7 +1,5 @@
 """The managers' part in sparing a service's only task when its health check times out."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

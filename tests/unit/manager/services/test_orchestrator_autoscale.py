@@ -1,7 +1,5 @@
 """Autoscaling: recommendations, the cooldown window, and usage metrics."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import replace
 

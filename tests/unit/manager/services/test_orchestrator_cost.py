@@ -1,8 +1,6 @@
 """One change in a large cluster never causes a scan of all objects. The cost is counted in executed lines of Python, so
 the machine's load does not affect it."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Iterator
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """The proxies' table has a maintenance page for exactly as long as pyswarm keeps a site from working."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

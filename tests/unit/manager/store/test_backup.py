@@ -1,7 +1,5 @@
 """Cluster backups without a server: the file format, corruption, and restoring."""
 
-from __future__ import annotations
-
 import zlib
 from dataclasses import replace
 from pathlib import Path

@@ -1,7 +1,5 @@
 """State that each released version has stored can be read by this one, whole."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 from pathlib import Path

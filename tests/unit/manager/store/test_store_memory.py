@@ -1,7 +1,5 @@
 """The in-memory store: the contract of all stores, and its faults."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

@@ -1,7 +1,5 @@
 """Plays commands on a stage, and reads its replicas and their volumes."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from types import SimpleNamespace
 

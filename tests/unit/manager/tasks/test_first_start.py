@@ -1,7 +1,5 @@
 """Which tasks count as a service's very first start."""
 
-from __future__ import annotations
-
 import pytest
 
 from pyswarm.rules.tasks.states import age_order

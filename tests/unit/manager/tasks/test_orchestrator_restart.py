@@ -1,7 +1,5 @@
 """The restart policy as a table: whether and when a task restarts, and which counters its replacement inherits."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Literal
 

@@ -1,7 +1,5 @@
 """Which changes replace a task, and which old config versions are removed."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

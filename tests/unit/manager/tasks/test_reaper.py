@@ -1,7 +1,5 @@
 """The removal of services: the order in which they stop, and `docker run --rm`."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Literal
 

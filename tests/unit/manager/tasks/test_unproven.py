@@ -1,7 +1,5 @@
 """When a Compose service that declares no restart policy is restarted."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

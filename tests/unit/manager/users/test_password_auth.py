@@ -1,7 +1,5 @@
 """Password sign-in to the web UI: users get their role's permissions, and anonymous visitors get none."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from contextlib import asynccontextmanager

@@ -1,7 +1,5 @@
 """Single sign-on and tickets for private domains, from the web UI's routes to the leader."""
 
-from __future__ import annotations
-
 import asyncio
 import base64
 import json

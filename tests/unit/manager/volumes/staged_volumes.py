@@ -1,7 +1,5 @@
 """Stages with services that have volumes."""
 
-from __future__ import annotations
-
 from pyswarm.objects import Volume
 from tests.golden.stage import Stage
 

@@ -1,7 +1,5 @@
 """A consistency group is stored, and its operations start and end for all members."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

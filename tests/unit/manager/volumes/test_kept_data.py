@@ -1,7 +1,5 @@
 """Kept data expires, unless it may be the only copy of anything."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from types import SimpleNamespace
 

@@ -1,7 +1,5 @@
 """What the managers do, show and send while a task waits for a disk of its node."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

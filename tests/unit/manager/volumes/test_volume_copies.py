@@ -1,7 +1,5 @@
 """Which volume replicas are due and on which nodes, and a deploy's warnings about volumes."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """A drain stops a task with volumes only for the last pass of their copy, and only in its turn."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

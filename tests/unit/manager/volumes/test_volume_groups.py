@@ -1,7 +1,5 @@
 """Consistency groups: where their replicas go, how they fail over and are restored, and what is refused."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

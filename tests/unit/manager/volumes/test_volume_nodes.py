@@ -1,7 +1,5 @@
 """Volumes survive what happens to their nodes: drains, forced removal, and leaving and joining again."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

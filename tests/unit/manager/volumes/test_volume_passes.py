@@ -1,7 +1,5 @@
 """How the manager handles both agents' replies during a volume transfer."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Sequence
 from contextlib import nullcontext

@@ -1,7 +1,5 @@
 """The agent's file operations for containers, tested without one: archives, stat, and Go's file mode bits."""
 
-from __future__ import annotations
-
 import io
 import os
 import random

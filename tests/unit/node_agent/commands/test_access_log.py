@@ -1,7 +1,5 @@
 """Reading the proxy's access log on a node."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from contextlib import aclosing

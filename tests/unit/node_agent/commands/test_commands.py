@@ -1,7 +1,5 @@
 """Node commands: validation, streamed data and cleanup."""
 
-from __future__ import annotations
-
 import io
 import json
 import tarfile

@@ -1,7 +1,5 @@
 """A node's own settings, from the command line flags to the values that the node stores."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import socket

@@ -1,7 +1,5 @@
 """Which agents may reboot their machine. `systemctl` and `busctl` on these tests' PATH are scripts."""
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

@@ -1,7 +1,5 @@
 """The Docker socket in containers on workers: authorization, and relaying all data to the managers."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncGenerator, AsyncIterator
 from contextlib import asynccontextmanager

@@ -1,7 +1,5 @@
 """Node health checks, from facts as different systems report them."""
 
-from __future__ import annotations
-
 import socket
 import threading
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """The disk reserve. tests/e2e/test_disaster.py lends it on a real full disk."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from pathlib import Path

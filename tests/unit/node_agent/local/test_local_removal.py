@@ -1,7 +1,5 @@
 """`pyswarm rm` and `volume prune` without a manager, on real volumes."""
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import nullcontext
 from pathlib import Path

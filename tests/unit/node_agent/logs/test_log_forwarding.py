@@ -1,7 +1,5 @@
 """Forwarding container logs to log servers: each protocol's format, and that no line is lost."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import socket

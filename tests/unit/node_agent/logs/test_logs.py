@@ -1,7 +1,5 @@
 """Container logs: lines, tails, limits, and the order of files."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

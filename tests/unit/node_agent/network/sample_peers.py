@@ -1,7 +1,5 @@
 """Sample values for a node's peer table."""
 
-from __future__ import annotations
-
 from pyswarm.objects import EncryptionPolicy, PeerEntry
 from tests.unit.node_agent.network.sample_tables import HERE, THERE
 

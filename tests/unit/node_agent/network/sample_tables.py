@@ -1,7 +1,5 @@
 """Network tables as the managers send them to a node."""
 
-from __future__ import annotations
-
 from node_agent.network.plan import addresses
 from pyswarm.objects import AllocatedPool, Member, Network, NetworkTable, ServiceEntry
 from pyswarm.specs import NetworkSpec

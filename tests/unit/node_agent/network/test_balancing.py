@@ -1,7 +1,5 @@
 """Which tasks get new connections while the tunnel does not reach a node."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """Which changes of a VIP make the agent scan the kernel's connections."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """What a node makes of the peer table."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """Parsing and answering DNS messages, compared with an independent library."""
 
-from __future__ import annotations
-
 import dnslib
 import pytest
 from hypothesis import given, settings

@@ -1,7 +1,5 @@
 """The agent's changes to the host's network settings, for different initial states."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

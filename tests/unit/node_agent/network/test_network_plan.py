@@ -1,7 +1,5 @@
 """The plan of a node's networks, as a function of the managers' tables."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

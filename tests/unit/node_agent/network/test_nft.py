@@ -1,7 +1,5 @@
 """nftables changes contain only the differences, in an order that nftables accepts."""
 
-from __future__ import annotations
-
 import pytest
 
 from node_agent.network import nft

@@ -1,7 +1,5 @@
 """A task finds itself under its service's names, and a single replica connects from their address."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import dnslib

@@ -1,7 +1,5 @@
 """The tunnel's decisions, against a simulated network that answers probes."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Builds a task's OCI configuration for a sample machine."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from pathlib import Path
 from typing import Any

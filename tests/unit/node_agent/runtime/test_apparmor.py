@@ -1,7 +1,5 @@
 """Choosing the containers' AppArmor profile on systems with different AppArmor setups."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any
 

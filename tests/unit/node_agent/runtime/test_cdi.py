@@ -1,7 +1,5 @@
 """Container Device Interface: specs, device requests, and the resulting OCI configuration."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 from typing import Any

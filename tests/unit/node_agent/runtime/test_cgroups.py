@@ -1,7 +1,5 @@
 """Control groups: detecting a machine's layout, the paths for both cgroup drivers, and parsing the usage files."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

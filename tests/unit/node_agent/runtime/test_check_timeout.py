@@ -1,7 +1,5 @@
 """The timeout of a health check, with a shell in place of the OCI runtime."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

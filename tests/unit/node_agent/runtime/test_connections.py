@@ -1,7 +1,5 @@
 """Detecting a container's open client connections, from /proc/net rows (recorded on Linux 6) and from real sockets."""
 
-from __future__ import annotations
-
 import os
 import socket
 import subprocess

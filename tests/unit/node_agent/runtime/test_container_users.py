@@ -1,7 +1,5 @@
 """Resolving users and groups from a container's own files."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

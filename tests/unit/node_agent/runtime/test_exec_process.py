@@ -1,7 +1,5 @@
 """The OCI process object of an exec."""
 
-from __future__ import annotations
-
 import pytest
 
 from node_agent.interfaces import ExecRequest

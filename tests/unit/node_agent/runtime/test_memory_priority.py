@@ -1,7 +1,5 @@
 """Which process is killed when memory runs out, and whose memory it was."""
 
-from __future__ import annotations
-
 import pytest
 
 from node_agent.runtime import kernel_log, memory

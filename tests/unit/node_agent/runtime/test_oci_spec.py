@@ -1,7 +1,5 @@
 """Converting a task to an OCI configuration: the same settings as Docker's, and the refusal of invalid ones."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 from pathlib import Path

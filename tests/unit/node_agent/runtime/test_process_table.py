@@ -1,7 +1,5 @@
 """The rows of `docker top`."""
 
-from __future__ import annotations
-
 import os
 import pwd
 

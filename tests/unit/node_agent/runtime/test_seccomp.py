@@ -1,7 +1,5 @@
 """Seccomp profiles: conditional rules, omitted rules, and Docker's profile as the default."""
 
-from __future__ import annotations
-
 import json
 import socket
 from typing import Any

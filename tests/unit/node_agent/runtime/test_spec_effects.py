@@ -1,7 +1,5 @@
 """A field that has reached the spec also changes the container that the node plans (see spec_effects)."""
 
-from __future__ import annotations
-
 from dataclasses import is_dataclass, replace
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """Reading a container's processes and file changes from the machine."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

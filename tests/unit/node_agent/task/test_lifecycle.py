@@ -1,7 +1,5 @@
 """Tables of a task's next step, its exits and its health check."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """A task on a fake machine waits for its disk. `tests/integration/test_disks.py` decides with real disks."""
 
-from __future__ import annotations
-
 import asyncio
 from dataclasses import replace
 from pathlib import Path

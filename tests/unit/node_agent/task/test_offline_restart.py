@@ -1,7 +1,5 @@
 """A node restarts containers itself while no manager is reachable."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

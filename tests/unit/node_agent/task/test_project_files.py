@@ -1,7 +1,5 @@
 """When a task's project files are fetched, checked and mounted."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from pathlib import Path
 from unittest.mock import AsyncMock

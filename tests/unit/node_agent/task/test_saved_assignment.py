@@ -1,7 +1,5 @@
 """The assignment that an agent saves for its successor."""
 
-from __future__ import annotations
-
 import pytest
 
 from node_agent.interfaces import Paths

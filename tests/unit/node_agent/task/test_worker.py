@@ -1,8 +1,6 @@
 """The agent's worker on a fake machine: tasks from assignment to exit, stops, and adoption after kill -9 or a
 reboot."""
 
-from __future__ import annotations
-
 import asyncio
 import errno
 import socket

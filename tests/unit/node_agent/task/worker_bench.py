@@ -1,7 +1,5 @@
 """The agent's worker on a fake machine, and assignments for it. Its tests run in virtual time."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncGenerator, Callable
 from contextlib import asynccontextmanager

@@ -1,7 +1,5 @@
 """The trash keeps the most valuable data within its limits, and frees space when the disk is nearly full."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

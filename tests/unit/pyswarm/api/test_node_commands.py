@@ -1,7 +1,5 @@
 """Node commands round-trip, each has a handler, and those of release 0.1.0 are understood."""
 
-from __future__ import annotations
-
 import inspect
 import json
 from annotationlib import Format, get_annotations

@@ -1,7 +1,5 @@
 """The decisions behind ssh:// addresses, and the client's independence from Linux."""
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess

@@ -1,7 +1,5 @@
 """Sample nodes, services and tasks, and the assessment of their convergence."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Diagnoses a service after commands on a stage."""
 
-from __future__ import annotations
-
 from pyswarm.diagnosis import explanations
 from pyswarm.diagnosis.explanations import Answer, Snapshot
 from pyswarm.objects import Service

@@ -1,7 +1,5 @@
 """When a service counts as converged, and the progress output until then."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Sequence
 from dataclasses import replace

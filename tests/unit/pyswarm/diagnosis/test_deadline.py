@@ -1,7 +1,5 @@
 """When a command stops waiting for services that do not converge."""
 
-from __future__ import annotations
-
 import pytest
 
 from pyswarm.objects import Service, TaskState

@@ -1,7 +1,5 @@
 """The output of `pyswarm why`: the problem, its start time, the attempts so far, and the fix."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """An application that is simply starting gets no advice. One that stays unready does."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

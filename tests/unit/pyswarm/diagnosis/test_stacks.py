@@ -1,7 +1,5 @@
 """The summary of a stack: its state, its addresses and its problems."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """Container states, and the filters of `ps`."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 from typing import Any

@@ -1,7 +1,5 @@
 """Go templates: output recorded from Docker's client, and the rest of the template language."""
 
-from __future__ import annotations
-
 import json
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Telling resource exhaustion from other errors, and raising resource limits."""
 
-from __future__ import annotations
-
 import errno
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """The git job and the web UI stop at their memory cap, and say so."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 

@@ -1,7 +1,5 @@
 """What a node reports about a path that a bind mount names."""
 
-from __future__ import annotations
-
 import pytest
 
 from pyswarm.host.path_status import path_status

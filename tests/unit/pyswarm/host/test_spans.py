@@ -1,7 +1,5 @@
 """The benchmarks can time the parts of a daemon."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """Large temporary files stay out of /tmp, which is memory on Debian 13."""
 
-from __future__ import annotations
-
 import os
 import tempfile
 from pathlib import Path

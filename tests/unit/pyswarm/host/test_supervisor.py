@@ -1,7 +1,5 @@
 """The supervisor with real processes: restarts, locks, adoption, stopping, and log size limits."""
 
-from __future__ import annotations
-
 import itertools
 import os
 import signal

@@ -1,7 +1,5 @@
 """Safe extraction of untrusted archives, with Python's tar filters and with the fallback for versions without them."""
 
-from __future__ import annotations
-
 import io
 import tarfile
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Registry credentials go only to their intended host: redirects, token services and challenges."""
 
-from __future__ import annotations
-
 import base64
 import hashlib
 import json

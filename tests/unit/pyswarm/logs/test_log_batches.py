@@ -1,7 +1,5 @@
 """Batched log lines decode to the same lines, for any reader and any batch boundaries."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import AsyncGenerator, Sequence
 

@@ -1,7 +1,5 @@
 """What a database's upgrade decides from specs and versions. tests/e2e/test_database_upgrade*.py run the servers."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

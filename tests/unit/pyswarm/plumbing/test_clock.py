@@ -1,7 +1,5 @@
 """The timing of the daemons' periodic work."""
 
-from __future__ import annotations
-
 from unittest.mock import patch
 
 from hypothesis import given

@@ -1,7 +1,5 @@
 """Background tasks never outlive the work that started them."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

@@ -1,7 +1,5 @@
 """Every validation rule for specs: an input that breaks it, and a message that names the field."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Reason codes: decisions do not depend on wording, and reasons survive other versions."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import replace
 from pathlib import Path

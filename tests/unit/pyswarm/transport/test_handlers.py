@@ -1,7 +1,5 @@
 """A service has exactly one handler for each of its methods."""
 
-from __future__ import annotations
-
 import pytest
 
 from pyswarm.api import Empty, RenewRequest, methods

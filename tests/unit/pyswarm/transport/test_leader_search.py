@@ -1,7 +1,5 @@
 """The order in which a node tries managers when they redirect to each other."""
 
-from __future__ import annotations
-
 import pytest
 
 from pyswarm.api import NodeReply

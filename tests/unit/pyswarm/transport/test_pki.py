@@ -1,7 +1,5 @@
 """Certificates, requests, tokens and identities."""
 
-from __future__ import annotations
-
 import base64
 import ipaddress
 import re

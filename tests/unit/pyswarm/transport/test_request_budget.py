@@ -1,7 +1,5 @@
 """Requests that expand on the server are refused before they do."""
 
-from __future__ import annotations
-
 import grpc
 import pytest
 

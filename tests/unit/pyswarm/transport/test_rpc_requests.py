@@ -1,7 +1,5 @@
 """A request stream ends with its call, and its cleanup still runs."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncGenerator, AsyncIterator
 from contextlib import aclosing, asynccontextmanager

@@ -1,7 +1,5 @@
 """Authorization of every API method for every kind of certificate, over real TLS; and error propagation."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import socket

@@ -1,7 +1,5 @@
 """gRPC calls made without the gRPC library give the same results as the library."""
 
-from __future__ import annotations
-
 import asyncio
 import socket
 import threading

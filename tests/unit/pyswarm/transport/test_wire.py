@@ -1,8 +1,6 @@
 """The protobuf codec and the API contract: every message round-trips, the committed .proto matches the dataclasses, and
 data from newer and older versions can be read."""
 
-from __future__ import annotations
-
 import dataclasses
 import enum
 import json

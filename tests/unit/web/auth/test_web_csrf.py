@@ -1,7 +1,5 @@
 """Authentication for the web UI, and protection from other sites."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

@@ -1,7 +1,5 @@
 """Deploying from the web UI: errors by line, the plan, the deploy, and no access to the server's own files."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

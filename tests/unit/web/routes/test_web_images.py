@@ -1,7 +1,5 @@
 """The web UI's list of a node's images."""
 
-from __future__ import annotations
-
 from pyswarm.objects import Node, NodeState, NodeStatus, Service, Task, TaskState, TaskStatus
 from pyswarm.specs import ContainerSpec, NodeSpec, ServiceMode, ServiceSpec, TaskSpec
 from tests.unit.web_client import web_client_over

@@ -1,7 +1,5 @@
 """Logs in the web UI: paged history, live lines, and the download."""
 
-from __future__ import annotations
-
 import asyncio
 import random
 from pathlib import Path

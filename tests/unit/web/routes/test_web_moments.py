@@ -1,7 +1,5 @@
 """What a restore's connection accepts, and what happens when it ends."""
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import asynccontextmanager
 from itertools import count

@@ -1,7 +1,5 @@
 """Names that a form must refuse, and a redirect that names another domain."""
 
-from __future__ import annotations
-
 import asyncio
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """The web UI's server and a stack's revisions. `tests/integration/test_web_ui_history.py` has the browser's side."""
 
-from __future__ import annotations
-
 import asyncio
 
 from pyswarm.objects import GitSource

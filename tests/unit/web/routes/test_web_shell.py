@@ -1,7 +1,5 @@
 """The web UI's shell: input, output, and the terminal's frame."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """The web UI's timeline: which events are shown, their text, and the stream."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from pathlib import Path
 

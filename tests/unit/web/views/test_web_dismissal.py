@@ -1,7 +1,5 @@
 """Which problems of a service can be dismissed in the web UI, and their fingerprints."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """One adapter for each tested provider, and one for all others (ADR 0123)."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from manager.domains.dns_records.process.adapters.base import Adapter

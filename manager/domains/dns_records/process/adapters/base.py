@@ -1,7 +1,5 @@
 """What all adapters share: they list a zone, and change single records."""
 
-from __future__ import annotations
-
 from abc import ABC, abstractmethod
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress

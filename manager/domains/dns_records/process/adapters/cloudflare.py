@@ -1,7 +1,5 @@
 """Cloudflare's API."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 
 from manager.domains.dns_records.process.adapters.base import Adapter, Listed, quoted, require

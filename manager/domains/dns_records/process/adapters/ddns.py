@@ -1,7 +1,5 @@
 """Any server with zone transfers and dynamic updates (RFC 2136)."""
 
-from __future__ import annotations
-
 import re
 import select
 import socket

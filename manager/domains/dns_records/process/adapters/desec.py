@@ -1,7 +1,5 @@
 """deSEC's API, in which each zone has its own minimum TTL."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 
 from manager.domains.dns_records.process.adapters.base import Adapter, Listed, quoted, require

@@ -1,7 +1,5 @@
 """DigitalOcean's API."""
 
-from __future__ import annotations
-
 import itertools
 from collections.abc import Iterator, Mapping
 

@@ -1,7 +1,5 @@
 """Gandi's LiveDNS API."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 

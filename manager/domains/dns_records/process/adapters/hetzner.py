@@ -1,7 +1,5 @@
 """Hetzner Cloud's API, in which each change is an action that takes some seconds."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterator, Mapping
 

@@ -1,7 +1,5 @@
 """Calls a provider's HTTP API."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Generator, Iterator, Mapping
 from contextlib import contextmanager

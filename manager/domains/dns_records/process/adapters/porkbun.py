@@ -1,7 +1,5 @@
 """Porkbun's API, in which each request is a POST with the keys in its body."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 
 from manager.domains.dns_records.process.adapters.base import Adapter, Listed, require

@@ -1,7 +1,5 @@
 """PowerDNS's HTTP API, at a URL or a Unix socket."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from urllib.parse import quote

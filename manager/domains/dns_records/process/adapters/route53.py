@@ -1,7 +1,5 @@
 """Amazon Route 53, through boto3. dns-lexicon creates the client and finds the hosted zone."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from typing import Any
 

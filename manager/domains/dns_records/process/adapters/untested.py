@@ -1,7 +1,5 @@
 """Any provider without an adapter of its own, through dns-lexicon's public methods."""
 
-from __future__ import annotations
-
 from collections.abc import Generator, Iterator
 from contextlib import contextmanager
 

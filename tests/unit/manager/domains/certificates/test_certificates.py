@@ -1,7 +1,5 @@
 """Certificates without an ACME CA: the reconciler's decisions, the cluster CA, secrets, and a domain's status."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 import time

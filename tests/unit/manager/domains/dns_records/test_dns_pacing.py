@@ -1,7 +1,5 @@
 """When a zone is visited."""
 
-from __future__ import annotations
-
 import math
 from contextlib import nullcontext
 from dataclasses import replace

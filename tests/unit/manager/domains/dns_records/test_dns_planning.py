@@ -1,7 +1,5 @@
 """Which addresses the leader plans for each name, and when."""
 
-from __future__ import annotations
-
 import asyncio
 import sys
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """A DNS provider's secret, from the user's file to lexicon's provider. Nothing here makes a request."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

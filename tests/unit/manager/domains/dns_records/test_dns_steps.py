@@ -1,7 +1,5 @@
 """The changes that a name needs, given its zone's records."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """The leader's probes of the nodes' addresses, against servers on loopback."""
 
-from __future__ import annotations
-
 import asyncio
 import errno
 import gc

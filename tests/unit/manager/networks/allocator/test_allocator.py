@@ -1,7 +1,5 @@
 """The allocator: subnets, virtual IPs, ports and addresses, and tasks that wait for them."""
 
-from __future__ import annotations
-
 import ipaddress
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Invalid network requests are refused with a hint."""
 
-from __future__ import annotations
-
 import pytest
 
 from manager.networks.allocator import Allocator, check_network

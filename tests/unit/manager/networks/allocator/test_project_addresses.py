@@ -1,7 +1,5 @@
 """A project's names stand for its containers, which keep their addresses when they start again or are recreated."""
 
-from __future__ import annotations
-
 import asyncio
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Agents that register with a leader and learn their peers."""
 
-from __future__ import annotations
-
 import base64
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """No node takes another's address or tunnel key, while machines still move, swap addresses and join again."""
 
-from __future__ import annotations
-
 import asyncio
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Registration decides which nodes encrypt, agents learn their peers, and a cluster switches in safe steps."""
 
-from __future__ import annotations
-
 import asyncio
 from dataclasses import replace
 from functools import partial

@@ -1,7 +1,5 @@
 """Fixtures for deploys from git."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

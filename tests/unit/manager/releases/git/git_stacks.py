@@ -1,7 +1,5 @@
 """Connects a stack to a repository, and reads its source back."""
 
-from __future__ import annotations
-
 import json
 
 from pyswarm.objects import GitSource

@@ -1,7 +1,5 @@
 """Previews of a followed repository's branches, with real git and the real child process."""
 
-from __future__ import annotations
-
 import json
 from uuid import uuid4
 

@@ -1,7 +1,5 @@
 """A commit has only its stack's rights, also if an administrator has connected the repository."""
 
-from __future__ import annotations
-
 import json
 import re
 import shlex

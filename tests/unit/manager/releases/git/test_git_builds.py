@@ -1,7 +1,5 @@
 """The leader sends a repository's builds to a sandbox, and tracks the steps of every build."""
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import aclosing, asynccontextmanager
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """A commit that nobody has asked for never harms data. A user who asks for it is asked in turn."""
 
-from __future__ import annotations
-
 import json
 import re
 from types import SimpleNamespace

@@ -1,7 +1,5 @@
 """Deploys from git, with the real git program, a git server on loopback, and the real child process."""
 
-from __future__ import annotations
-
 import hmac
 import json
 import os

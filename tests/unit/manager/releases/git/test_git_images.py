@@ -1,7 +1,5 @@
 """Commits whose images cannot be looked up."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """What a deploy from git tells people who are not attached to it."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

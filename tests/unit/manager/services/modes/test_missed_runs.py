@@ -1,7 +1,5 @@
 """Scheduled jobs report the runs that they miss, and stop those that hang."""
 
-from __future__ import annotations
-
 from contextlib import asynccontextmanager
 from dataclasses import replace
 

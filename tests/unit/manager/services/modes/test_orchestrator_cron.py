@@ -1,7 +1,5 @@
 """Cron schedules: the grammar, the calendar, clock jumps, and catching up on missed runs."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 
 import pytest

@@ -1,7 +1,5 @@
 """Canary releases: the Compose key, the proxy's weights, and `service promote`. tests/golden has the update itself."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """No deadline counts a wait that the user has configured, and a stop that needed SIGKILL is reported."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """The planning of Dockerfiles. tests/integration/test_builds.py compares whole builds with BuildKit's."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

@@ -1,7 +1,5 @@
 """The downloads of ADD."""
 
-from __future__ import annotations
-
 import hashlib
 import stat
 from collections.abc import Iterator

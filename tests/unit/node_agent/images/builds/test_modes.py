@@ -1,7 +1,5 @@
 """The symbolic modes of `COPY --chmod`."""
 
-from __future__ import annotations
-
 import stat
 
 import pytest

@@ -1,7 +1,5 @@
 """References, credentials, build flags and the store's files: the pure part of images."""
 
-from __future__ import annotations
-
 import json
 import stat
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The registry client against a small test registry: tokens, logins, digests and the registry's error messages."""
 
-from __future__ import annotations
-
 import base64
 import hashlib
 import json

@@ -1,7 +1,5 @@
 """An image's parent is found with and without `parent` in its configuration."""
 
-from __future__ import annotations
-
 import pytest
 
 from node_agent.images.store.lineage import Lineage

@@ -1,7 +1,5 @@
 """Parsing tmpfs options, and keeping passwords out of error messages."""
 
-from __future__ import annotations
-
 import pytest
 
 from pyswarm.errors import Invalid

@@ -1,7 +1,5 @@
 """Swarm's templates in container specs and payloads."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """The time that a restore chooses, and the data that each volume gets for it."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

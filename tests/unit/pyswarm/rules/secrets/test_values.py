@@ -1,7 +1,5 @@
 """The table of the fields that hold values, and specs without them."""
 
-from __future__ import annotations
-
 import pytest
 
 from pyswarm import specs

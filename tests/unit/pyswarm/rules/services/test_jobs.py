@@ -1,7 +1,5 @@
 """A job is healthy only while its work is being done. Otherwise every view shows a problem, which is notified once."""
 
-from __future__ import annotations
-
 import pytest
 
 from manager.notifications import problems

@@ -1,7 +1,5 @@
 """Services that exit with 0: set-up steps run once, servers come back, and a restart loop names its fix."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """Placement constraints: grammar, errors, and what they match on a node."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

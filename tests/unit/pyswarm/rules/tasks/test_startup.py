@@ -1,7 +1,5 @@
 """Which tasks may take any time to start, and which health checks can never pass."""
 
-from __future__ import annotations
-
 import pytest
 
 from node_agent.task.lifecycle import HealthPolicy, health_start, missing_program_error, observe
