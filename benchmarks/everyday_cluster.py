@@ -9,7 +9,6 @@ from collections.abc import Awaitable, Iterable, Mapping, Sequence
 from contextlib import AsyncExitStack, ExitStack, aclosing
 from pathlib import Path
 from types import SimpleNamespace
-from typing import TypeVar
 
 import aiohttp
 from docker.types import ContainerSpec, TaskTemplate
@@ -28,7 +27,6 @@ from tests.e2e.cluster import until
 from tests.e2e.lab_cluster import LabCluster
 from tests.scenarios.play import build_images
 
-T = TypeVar("T")
 PYSWARM = str(Path(sys.executable).with_name("pyswarm"))
 COMPOSE_SERVICES = 5
 TIMEOUT = 900
@@ -130,7 +128,7 @@ class Site:
             signed_in(link)
         )
 
-    def wait(self, work: Awaitable[T]) -> T:
+    def wait[T](self, work: Awaitable[T]) -> T:
         return self._runner.run(asyncio.wait_for(work, TIMEOUT))
 
     def cli(self, *arguments: str, cwd: Path | None = None, **variables: str) -> bytes:

@@ -8,7 +8,7 @@ from abc import abstractmethod
 from collections.abc import AsyncGenerator, Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, TypeVar
+from typing import TYPE_CHECKING, Any, Concatenate
 
 import click
 
@@ -23,8 +23,6 @@ if TYPE_CHECKING:
     from pyswarm.host.nodeconfig import NodeConfig
     from pyswarm.plumbing.clock import Clock
 
-P = ParamSpec("P")
-T = TypeVar("T")
 
 DEFAULT_STATE_DIR = "/var/lib/pyswarm"
 DEFAULT_RUN_DIR = "/run/pyswarm"
@@ -232,7 +230,7 @@ class App:
             )
         return f"this node's manager is not running: {_manager_error(config)}"
 
-    def run(self, work: Callable[[Client], Awaitable[T]]) -> T:
+    def run[T](self, work: Callable[[Client], Awaitable[T]]) -> T:
         """Connect to the manager and run the coroutine function `work` with the client, in a new event loop."""
         import asyncio
 
@@ -244,7 +242,7 @@ class App:
 
         return asyncio.run(main())
 
-    def run_sync(self, work: Callable[[Client], Awaitable[T]]) -> T:
+    def run_sync[T](self, work: Callable[[Client], Awaitable[T]]) -> T:
         """Like `run`, but skip the event loop if the connection has no TLS, because starting a loop takes longer than
         the manager takes to answer.
 
@@ -258,7 +256,9 @@ class App:
             pass
         return self.run(work)
 
-    async def _with_client(self, work: Callable[[Client], Awaitable[T]], *, synchronous: bool = False) -> T:
+    async def _with_client[T](
+        self, work: Callable[[Client], Awaitable[T]], *, synchronous: bool = False
+    ) -> T:
         async with self.connection(synchronous=synchronous) as client:
             try:
                 # A synchronous client only reads, so it starts no work.
@@ -278,21 +278,21 @@ class App:
                 raise explain(error, client.target, self.endpoint.root_ca if self.endpoint else "") from None
 
 
-def connected(
+def connected[**P](
     command: Callable[Concatenate[Client, P], Awaitable[None]],
 ) -> Callable[P, None]:
     """Decorate an async command function so that click can call it, with a connected client as its first argument."""
     return _callback(command, App.run)
 
 
-def read_only(
+def read_only[**P](
     command: Callable[Concatenate[Client, P], Awaitable[None]],
 ) -> Callable[P, None]:
     """Decorate a read-only async command like `connected`, but with a faster start (see `App.run_sync`)."""
     return _callback(command, App.run_sync)
 
 
-def works_locally(command: Callable[P, None]) -> Callable[P, None]:
+def works_locally[**P](command: Callable[P, None]) -> Callable[P, None]:
     """Mark a command that this machine's agent answers for root if no manager does."""
 
     @functools.wraps(command)
@@ -303,7 +303,7 @@ def works_locally(command: Callable[P, None]) -> Callable[P, None]:
     return callback
 
 
-def frees_space(command: Callable[P, None]) -> Callable[P, None]:
+def frees_space[**P](command: Callable[P, None]) -> Callable[P, None]:
     """Mark a command for which this machine's manager gets the disk reserve if its disk is full."""
 
     @functools.wraps(command)
@@ -331,7 +331,7 @@ async def _resolve_arguments(client: Client, values: Mapping[str, Any]) -> dict[
     return resolved
 
 
-def resolves_names(command: Callable[P, None]) -> Callable[P, None]:
+def resolves_names[**P](command: Callable[P, None]) -> Callable[P, None]:
     """Look up the `ResolvedParameter`s of a command that connects by itself, as `connected` does."""
 
     @functools.wraps(command)
@@ -342,7 +342,7 @@ def resolves_names(command: Callable[P, None]) -> Callable[P, None]:
     return callback
 
 
-def _callback(
+def _callback[**P](
     command: Callable[Concatenate[Client, P], Awaitable[None]],
     run: Callable[[App, Callable[[Client], Awaitable[None]]], None],
 ) -> Callable[P, None]:

@@ -4,14 +4,11 @@ import importlib
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from itertools import islice
-from typing import Any, TypeVar, cast
+from typing import Any, cast
 
 import click
 
 from pyswarm.errors import Invalid
-
-Command = TypeVar("Command", bound=Callable[..., Any])
-
 
 _SECTION = "Commands"
 
@@ -209,7 +206,7 @@ def _nearest(word: str, names: list[str]) -> str | None:
     return found[0] if found else None
 
 
-def option_set(*options: Callable[[Any], Any]) -> Callable[[Command], Command]:
+def option_set[Command: Callable[..., Any]](*options: Callable[[Any], Any]) -> Callable[[Command], Command]:
     """Combine several options into one decorator. `--help` lists them in the order given."""
 
     def decorate(command: Command) -> Command:
@@ -239,7 +236,9 @@ def unsupported_command(name: str, why: str) -> click.Command:
     return command
 
 
-def unsupported_option(*names: str, why: str, flag: bool = False) -> Callable[[Command], Command]:
+def unsupported_option[Command: Callable[..., Any]](
+    *names: str, why: str, flag: bool = False
+) -> Callable[[Command], Command]:
     """Return a hidden stand-in for an unsupported Docker option. Using it fails with the reason."""
 
     def refuse(ctx: click.Context, option: click.Parameter, value: object) -> None:
@@ -258,6 +257,6 @@ def unsupported_option(*names: str, why: str, flag: bool = False) -> Callable[[C
     )
 
 
-def ignored_option(*names: str) -> Callable[[Command], Command]:
+def ignored_option[Command: Callable[..., Any]](*names: str) -> Callable[[Command], Command]:
     """Return a hidden Docker flag that is accepted and ignored, because it asks for what pyswarm always does."""
     return click.option(*names, is_flag=True, hidden=True, expose_value=False)

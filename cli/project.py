@@ -9,7 +9,7 @@ import os
 import re
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
-from typing import TYPE_CHECKING, Any, Literal, TypeVar, cast
+from typing import TYPE_CHECKING, Any, Literal, cast
 
 import click
 
@@ -25,7 +25,6 @@ if TYPE_CHECKING:
 
 # `Any`: click's parameters and their values.
 
-Command = TypeVar("Command", bound=Callable[..., Any])
 Meaning = Literal["service", "task", "stack", "node", "volume", "container_name"]
 """A kind of object that an argument can name."""
 
@@ -190,7 +189,9 @@ def complete_stack_services(
     return [item for item in items if item.value.startswith(incomplete)]
 
 
-def stack_argument(name: str = "name", *, following: Following = "nothing") -> Callable[[Command], Command]:
+def stack_argument[Command: Callable[..., Any]](
+    name: str = "name", *, following: Following = "nothing"
+) -> Callable[[Command], Command]:
     """Declare the argument STACK and the option `-p`."""
     return option_set(
         click.argument(name, cls=StackArgument, following=following, metavar="[STACK]"), project_option
@@ -239,7 +240,9 @@ class NameOption(_NameParameter, click.Option):
     """An option that takes short names."""
 
 
-def name_argument(name: str, meanings: Sequence[Meaning], **settings: Any) -> Callable[[Command], Command]:
+def name_argument[Command: Callable[..., Any]](
+    name: str, meanings: Sequence[Meaning], **settings: Any
+) -> Callable[[Command], Command]:
     """Declare a `NameArgument` and the option `-p`."""
     return option_set(click.argument(name, cls=NameArgument, meanings=meanings, **settings), project_option)
 

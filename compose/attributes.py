@@ -11,7 +11,7 @@ is generated only on first use, because importing pydantic takes longer than loa
 
 from collections.abc import Mapping
 from functools import cache
-from typing import TYPE_CHECKING, Annotated, Any, ClassVar, Self, TypeVar, cast
+from typing import TYPE_CHECKING, Annotated, Any, ClassVar, Self, cast
 
 from compose import shapes
 from compose.forms import Octal
@@ -21,8 +21,6 @@ from pyswarm.docker.units import parse_duration
 if TYPE_CHECKING:
     from pydantic import BaseModel
 
-T = TypeVar("T")
-P = TypeVar("P", bound="Part")
 NATURAL = object()
 """A sentinel for an attribute without an explicit default. The default then follows from the attribute's type: "", 0,
 an empty list, or a nested mapping with its own defaults.
@@ -58,27 +56,27 @@ def _attribute(shape: Any, **properties: object) -> Any:
     return attribute
 
 
-def given(shape: Shape[T], default: T) -> Shape[T]:
+def given[T](shape: Shape[T], default: T) -> Shape[T]:
     """Give the attribute a default for files that omit it."""
     return _attribute(shape, default=default)
 
 
-def maybe(shape: Shape[T]) -> Shape[T | None]:
+def maybe[T](shape: Shape[T]) -> Shape[T | None]:
     """Make the attribute optional, with None as its default."""
     return _attribute(shape, default=None, optional=True)
 
 
-def need(shape: Shape[T]) -> Shape[T]:
+def need[T](shape: Shape[T]) -> Shape[T]:
     """Make the attribute required."""
     return _attribute(shape, required=True)
 
 
-def called(key: str, shape: Shape[T]) -> Shape[T]:
+def called[T](key: str, shape: Shape[T]) -> Shape[T]:
     """Declare that the attribute is written as `key` in a Compose file, rather than under its Python name."""
     return _attribute(shape, key=key)
 
 
-def of(part: type[P]) -> Shape[P]:
+def of[P: "Part"](part: type[P]) -> Shape[P]:
     """Return the `Shape` (the parser and validator) of the Compose mapping that the class `part` declares."""
     return part.shape
 

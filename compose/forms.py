@@ -4,7 +4,7 @@ short and a long syntax.
 
 import re
 from collections.abc import Mapping
-from typing import Any, TypeVar
+from typing import Any
 
 from compose.errors import Report
 from compose.shapes import (
@@ -47,8 +47,6 @@ from compose.tree import Node, mapping
 from pyswarm.specs import EVERYONE, NO_CHECK
 from pyswarm.status.note_codes import NoteCode
 
-A = TypeVar("A")
-
 NAME = r"[a-zA-Z0-9._-]+"
 NAME_DESCRIPTION = "a name (letters, digits, dots, dashes, underscores)"
 TEXT = Text()
@@ -86,7 +84,7 @@ def _number_mode(node: Node, path: str, report: Report) -> Node:
 NUMBER_MODE = Custom("a file mode", _number_mode, Int())
 
 
-def named_list(item: Shape[A], default: Mapping[str, object] | None, what: str) -> Shape[dict[str, A]]:
+def named_list[A](item: Shape[A], default: Mapping[str, object] | None, what: str) -> Shape[dict[str, A]]:
     """Return a parser for a value such as `depends_on`: a list of names, or a mapping from names to settings.
 
     The result is always the mapping. A name from the list form gets the settings in `default` (None for
@@ -116,7 +114,7 @@ def named_list(item: Shape[A], default: Mapping[str, object] | None, what: str) 
     return Custom(f"a list of {what} or a mapping", read, long)
 
 
-def with_defaults(fields: Shape[A], defaults: Mapping[str, object]) -> Shape[A]:
+def with_defaults[A](fields: Shape[A], defaults: Mapping[str, object]) -> Shape[A]:
     """Return a parser for a mapping that fills in `defaults` for missing keys."""
 
     def read(node: Node, path: str, report: Report) -> Node:
@@ -139,7 +137,7 @@ def _lift_ports(ports: list[dict[str, str | int]], at: Node) -> list[Node]:
     return [Node(each, at.pos, via=at.via) for each in entries]
 
 
-def ports(port: Shape[A]) -> Shape[list[A]]:
+def ports[A](port: Shape[A]) -> Shape[list[A]]:
     """Return the parser for a service's `ports`, in which one short-syntax entry may expand to many ports."""
     long = with_defaults(port, {"mode": "ingress", "protocol": "tcp"})
 
@@ -172,7 +170,7 @@ _KINDS = ("bind", "tmpfs", "volume", "image")
 """Mount types that have their own settings, under a key of the same name."""
 
 
-def mounts(mount: Shape[A]) -> Shape[list[A]]:
+def mounts[A](mount: Shape[A]) -> Shape[list[A]]:
     """Return the parser for a service's `volumes`.
 
     It warns about settings that belong to a different mount type.
@@ -191,7 +189,7 @@ def mounts(mount: Shape[A]) -> Shape[list[A]]:
     return ListOf(ShortOrObj("a string or a mapping", read_volume, Custom(mount.expected, read, mount)))
 
 
-def devices(device: Shape[A]) -> Shape[list[A]]:
+def devices[A](device: Shape[A]) -> Shape[list[A]]:
     def read(node: Node, path: str, report: Report) -> Node:
         done = device.read(node, path, report)
         source = done.get("source")
@@ -200,7 +198,7 @@ def devices(device: Shape[A]) -> Shape[list[A]]:
     return ListOf(ShortOrObj("a string or a mapping", read_device, Custom("a mapping", read, device)))
 
 
-def file_mounts(fields: Shape[A], directory: str = "") -> Shape[list[A]]:
+def file_mounts[A](fields: Shape[A], directory: str = "") -> Shape[list[A]]:
     """Return the parser for a service's `secrets` or `configs`.
 
     `directory` is the default directory of the target ("" for no default).
@@ -230,7 +228,7 @@ def _read_count(node: Node, path: str, report: Report) -> Node:
 COUNT = Custom('a number or "all"', _read_count, Int())
 
 
-def device_request(fields: Shape[A]) -> Shape[A]:
+def device_request[A](fields: Shape[A]) -> Shape[A]:
     def read(node: Node, path: str, report: Report) -> Node:
         done = fields.read(node, path, report)
         entries = mapping(done)
@@ -243,7 +241,7 @@ def device_request(fields: Shape[A]) -> Shape[A]:
     return Custom("a mapping", read, fields)
 
 
-def gpus(request: Shape[A]) -> Shape[list[A]]:
+def gpus[A](request: Shape[A]) -> Shape[list[A]]:
     listed = ListOf(device_request(request))
 
     def read(node: Node, path: str, report: Report) -> Node:
@@ -256,7 +254,7 @@ def gpus(request: Shape[A]) -> Shape[list[A]]:
     return Custom('"all" or a list', read, ListOf(request))
 
 
-def env_files(file: Shape[A]) -> Shape[list[A]]:
+def env_files[A](file: Shape[A]) -> Shape[list[A]]:
     """Return the parser for `env_file`, which converts every notation to a list of mappings."""
     long = with_defaults(file, {"required": True})
 
@@ -294,7 +292,7 @@ def _read_ssh(node: Node, path: str, report: Report) -> Node:
 SSH = Custom("a list or a mapping", _read_ssh, ANY_STRINGS)
 
 
-def short_or(expected: str, key: str, fields: Shape[A]) -> Shape[A]:
+def short_or[A](expected: str, key: str, fields: Shape[A]) -> Shape[A]:
     """Return a parser for a mapping that may be abbreviated to a string, which becomes the value of `key`."""
 
     def short(node: Node, _text: str, _path: str, _report: Report) -> Node:
@@ -360,7 +358,7 @@ def external(open_ended: bool = False) -> Shape[bool]:
     return Custom("true or false", read, BOOL)
 
 
-def maybe_external(fields: Shape[A], kind: str) -> Shape[A]:
+def maybe_external[A](fields: Shape[A], kind: str) -> Shape[A]:
     """Return the parser for a top-level network, volume, secret or config.
 
     It converts the legacy `external: {name: x}` to `external: true` and `name: x`.

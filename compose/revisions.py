@@ -6,7 +6,6 @@ import difflib
 from collections import Counter
 from collections.abc import Iterable, Mapping
 from dataclasses import replace
-from typing import TypeVar
 
 from compose.convert import StackSpecs
 from compose.plan import Key, StackState, Version, Versions
@@ -27,8 +26,6 @@ MAX_DIFF_LINES = 5_000
 """Longer files are not compared line by line, because that can take quadratic time."""
 VARIABLES = "(variables)"
 """The file name under which a diff shows the environment variables of the two deploys."""
-
-_Spec = TypeVar("_Spec", SecretSpec, ConfigSpec)
 
 
 def plan_inputs(
@@ -62,7 +59,7 @@ def _own(stack: str, obj: Secret | Config) -> bool:
     return stack_of(obj) == stack
 
 
-def _declared(spec: _Spec) -> _Spec:
+def _declared[Spec: (SecretSpec, ConfigSpec)](spec: Spec) -> Spec:
     """Return the spec of a stored secret or config as the Compose file declared it.
 
     When the content changes, a deploy stores a new version with a name suffix and an extra label. This removes both.

@@ -7,7 +7,7 @@ and durations as Go prints them. The declarations in `compose.model` are built f
 
 import re
 from collections.abc import Callable, Mapping, Sequence
-from typing import TYPE_CHECKING, Any, Generic, Literal, Self, TypeGuard, TypeVar, overload
+from typing import TYPE_CHECKING, Any, Literal, Self, TypeGuard, overload
 
 from compose.errors import Report, near_miss
 from compose.tree import Node, child_path, mapping, type_name, written
@@ -21,14 +21,9 @@ from pyswarm.docker.time_parsing import duration_text
 from pyswarm.docker.units import parse_duration
 from pyswarm.status.note_codes import NoteCode
 
-T = TypeVar("T", covariant=True)
-A = TypeVar("A")
-B = TypeVar("B")
-
-
 if TYPE_CHECKING:
 
-    class _Value(Generic[T]):
+    class _Value[T]:
         """A base class that only type checkers see. It makes them treat a `Shape[T]` parser as a descriptor.
 
         If a `compose.attributes.Part` class declares such a parser as an attribute, that attribute has type `T` on
@@ -54,7 +49,7 @@ else:
             return cls
 
 
-class Shape(_Value[T]):
+class Shape[T](_Value[T]):
     """Base class of the parsers for Compose values: defines the accepted syntax, and converts it to one
     canonical form.
     """
@@ -340,7 +335,7 @@ class Microseconds(Shape[int]):
         return node.replaced(int(value))
 
 
-class ListOf(Shape[list[A]]):
+class ListOf[A](Shape[list[A]]):
     """Parses a list whose items are all read by the same parser."""
 
     expected = "a list"
@@ -400,7 +395,7 @@ def _drop_repeats(items: list[Node]) -> list[Node]:
     return list(found.values())
 
 
-class MapOf(Shape[dict[str, A]]):
+class MapOf[A](Shape[dict[str, A]]):
     """Parses a mapping from user-chosen names to values that are all read by the same parser."""
 
     expected = "a mapping"
@@ -450,7 +445,7 @@ def _misspelt_key(key: str, extension: Node, meant: str) -> str | None:
     return None
 
 
-class Obj(Shape[A]):
+class Obj[A](Shape[A]):
     """Parses a mapping with a fixed set of keys, each with its own parser."""
 
     expected = "a mapping"
@@ -541,7 +536,7 @@ class Obj(Shape[A]):
         report.pass_over(f'unknown key "{shown(key)}"{hint}', path, node.key_position(key))
 
 
-class MapOrList(Shape[dict[str, A]]):
+class MapOrList[A](Shape[dict[str, A]]):
     """Parses a mapping, or a list of `KEY=value`, into a mapping with string values.
 
     `bare` is the value that a name without `=value` gets: "", or None if it is to be looked up in the
@@ -606,7 +601,7 @@ class MapOrList(Shape[dict[str, A]]):
         return Node(entries, node.pos, keys, node.tag)
 
 
-class Custom(Shape[A]):
+class Custom[A](Shape[A]):
     """A parser implemented by a single function. `inner` describes the structure of the function's result."""
 
     def __init__(
@@ -620,7 +615,7 @@ class Custom(Shape[A]):
         return self._read(node, path, report)
 
 
-class ShortOrObj(Shape[A]):
+class ShortOrObj[A](Shape[A]):
     """Parses a value that is either a string in short syntax or a mapping in long syntax."""
 
     def __init__(self, expected: str, short: Callable[[Node, str, str, Report], Node], obj: Shape[A]) -> None:
@@ -640,7 +635,7 @@ class ShortOrObj(Shape[A]):
         return wrong_type(self.expected, node, path, report)
 
 
-class NumberOrObj(Shape[A | B]):
+class NumberOrObj[A, B](Shape[A | B]):
     """Parses a value that is either a number or a mapping."""
 
     expected = "a number or a mapping"
@@ -653,7 +648,7 @@ class NumberOrObj(Shape[A | B]):
         return (self.inner if isinstance(node.value, dict) else self.number).read(node, path, report)
 
 
-class BoolOrObj(NumberOrObj[bool, B]):
+class BoolOrObj[B](NumberOrObj[bool, B]):
     """Parses a value that is either a boolean or a mapping."""
 
     expected = "true, false or a mapping"

@@ -2,12 +2,10 @@
 
 import re
 from collections.abc import Callable, Mapping
-from typing import Generic, TypeVar
 
 from compose.errors import NOWHERE, Position
 
 Scalar = str | int | float | bool | None
-T = TypeVar("T")
 
 
 class Node:
@@ -112,7 +110,7 @@ def changed(node: Node, pattern: str, change: Callable[[Node], Node]) -> Node:
     return node
 
 
-class Rules(Generic[T]):
+class Rules[T]:
     """Maps path patterns such as `services.*.ports` to rules.
 
     The patterns are stored as a tree, so that a loader pass can look up the rule for each node while it walks

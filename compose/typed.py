@@ -3,16 +3,14 @@ commands that only inspect a Compose file never need them.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
-from typing import TypeVar, cast
+from typing import cast
 
 from compose.attributes import Part, model
 from compose.errors import ComposeErrors, Position, Report
 from compose.tree import Node, child_path, mapping, plain
 
-P = TypeVar("P", bound=Part)
 
-
-class Typed(Mapping[str, P]):
+class Typed[P: Part](Mapping[str, P]):
     """A mapping from names to the typed values of one section, such as `services`, each built on first access."""
 
     def __init__(self, node: Node | None, part: type[P], kind: str) -> None:

@@ -11,7 +11,6 @@ from pyswarm.rules.stacks.unlikely_values import (
     PREVIEW_RULES,
     SERVICE_RULES,
     Rules,
-    Settings,
     find,
 )
 from pyswarm.specs import ServiceSpec
@@ -22,7 +21,7 @@ def advise_on_values(
 ) -> Iterator[Problem]:
     """Yield the warnings for a valid project. `services` is keyed by the services' names in the Compose file."""
 
-    def check(rules: Rules[Settings], settings: Settings, *steps: str | int) -> Iterator[Problem]:
+    def check[Settings](rules: Rules[Settings], settings: Settings, *steps: str | int) -> Iterator[Problem]:
         for warning in find(rules, settings):
             yield Problem(warning.text, *project.place(*steps, *warning.path))
 

@@ -7,7 +7,7 @@ from copy import copy
 from dataclasses import dataclass, field, replace
 from functools import cache, partial
 from pathlib import Path
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 from compose.convert import StackSpecs
 from compose.deployment import specs_of
@@ -42,8 +42,6 @@ from pyswarm.rules.stacks.generated_values import find_placeholders, is_value
 from pyswarm.rules.stacks.names import check_name
 from pyswarm.sops.keyring import Keyring
 from pyswarm.status.note_codes import NoteCode
-
-T = TypeVar("T")
 
 PREVIEW_FILES = ("compose.preview.yml", "compose.preview.yaml")
 """The first of these in the project's directory is merged into a preview."""
@@ -261,7 +259,7 @@ class Loader:
             unnamed=frozenset(part for part in Part if not is_named[part]) - self._named,
         )
 
-    def _locate(self, find: Callable[[Files], T]) -> T:
+    def _locate[T](self, find: Callable[[Files], T]) -> T:
         """Find the project's name or files. Skip locked env files if needed, because their key depends on the name."""
         try:
             return find(self._disk)

@@ -8,7 +8,7 @@ from collections.abc import Hashable
 from typing import cast
 
 from pyswarm.api import GetRequest, ListRequest, ListResponse
-from pyswarm.api.methods import RequestT, ResponseT, Unary
+from pyswarm.api.methods import Unary
 from pyswarm.objects import KINDS
 from pyswarm.transport.revision import SharedRevision
 from pyswarm.transport.rpc import Peer, Stub, channel
@@ -51,7 +51,7 @@ class CachingStub(Stub):
         self._revision = revision
         self._cache = _Responses()
 
-    async def unary(
+    async def unary[RequestT, ResponseT](
         self,
         method: Unary[RequestT, ResponseT],
         request: RequestT,

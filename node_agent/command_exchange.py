@@ -3,7 +3,7 @@
 import asyncio
 from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable
 from pathlib import Path
-from typing import Any, TypeVar, cast
+from typing import Any, cast
 
 from node_agent.threads import entered
 from pyswarm.api import BuildEvent, NodeCommand, NodeReply
@@ -17,8 +17,6 @@ BATCH = 128 * 1024
 """The size of a build's waiting events, in characters, at which its steps are held up."""
 _EVENT_SIZE = 100
 """What an event counts towards `BATCH`, apart from its texts."""
-
-RequestT = TypeVar("RequestT", bound=NodeRequest[Any])
 
 
 class Exchange:
@@ -129,6 +127,8 @@ Handler = Callable[[Any, Exchange], Awaitable[Any]]  # Any: the request and its 
 Handlers = dict[type[NodeRequest[Any]], Handler]
 
 
-def on(request: type[RequestT], handler: Callable[[RequestT, Exchange], Awaitable[Any]]) -> Handlers:
+def on[RequestT: NodeRequest[Any]](
+    request: type[RequestT], handler: Callable[[RequestT, Exchange], Awaitable[Any]]
+) -> Handlers:
     """Return a handler table with one entry, which maps the command type `request` to `handler`."""
     return {cast("type[NodeRequest[Any]]", request): handler}

@@ -7,7 +7,6 @@ I/O.
 
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import replace
-from typing import TypeVar
 
 from pyswarm.errors import Unavailable
 from pyswarm.objects import (
@@ -22,7 +21,6 @@ from pyswarm.objects import (
     ingress_order,
 )
 
-T = TypeVar("T")
 NO_DOMAINS = ProxyTable(complete=True)
 
 
@@ -115,7 +113,7 @@ def changed_proxy_table(table: ProxyTable, change: ProxyTable) -> ProxyTable:
     )
 
 
-def _merged(
+def _merged[T](
     old: Iterable[T], new: Iterable[T], removed: Iterable[str], key: Callable[[T], str]
 ) -> tuple[T, ...]:
     items = {key(item): item for item in old}
@@ -123,7 +121,7 @@ def _merged(
     return tuple(items[each] for each in sorted(items))
 
 
-def update(known: dict[str, T], updates: Mapping[str, T], removed: Iterable[str]) -> None:
+def update[T](known: dict[str, T], updates: Mapping[str, T], removed: Iterable[str]) -> None:
     """Update `known` in place: add or replace the entries in `updates`, and delete the ids in `removed`."""
     known.update(updates)
     for id in removed:

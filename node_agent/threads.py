@@ -9,13 +9,9 @@ from collections.abc import AsyncGenerator, Callable
 from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import AbstractContextManager, ExitStack, asynccontextmanager, suppress
 from functools import partial
-from typing import Generic, ParamSpec, TypeVar
 
 from pyswarm.host.limits import lacking
 from pyswarm.plumbing.concurrency import SingleFlight, run_concurrently, within
-
-P = ParamSpec("P")
-T = TypeVar("T")
 
 MAX_THREADS = 4096
 """A stalled disk holds a thread for each task and request. asyncio's own pool, of four threads more than the machine
@@ -30,7 +26,7 @@ class ThreadPool(ThreadPoolExecutor):
     def __init__(self) -> None:
         super().__init__(MAX_THREADS, "agent")
 
-    def submit(self, function: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> Future[T]:
+    def submit[**P, T](self, function: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> Future[T]:
         """Queue a call. At the machine's process limit, it waits for one of the existing threads."""
         future = Future[T]()
         try:
@@ -41,7 +37,7 @@ class ThreadPool(ThreadPoolExecutor):
         return future
 
 
-def _resolve(future: Future[T], call: Callable[[], T]) -> None:
+def _resolve[T](future: Future[T], call: Callable[[], T]) -> None:
     if future.set_running_or_notify_cancel():
         try:
             future.set_result(call())
@@ -49,7 +45,7 @@ def _resolve(future: Future[T], call: Callable[[], T]) -> None:
             future.set_exception(error)
 
 
-async def in_thread(function: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> T:
+async def in_thread[**P, T](function: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> T:
     """Call a function in a thread. Cancellations take effect after it returns, so no cleanup can overtake it."""
     call = partial(function, *args, **kwargs)
     future = asyncio.get_running_loop().run_in_executor(None, contextvars.copy_context().run, call)
@@ -64,7 +60,7 @@ async def in_thread(function: Callable[P, T], /, *args: P.args, **kwargs: P.kwar
     return future.result()
 
 
-async def in_daemon_thread(call: Callable[[], T]) -> T:
+async def in_daemon_thread[T](call: Callable[[], T]) -> T:
     """Call a function that may never return, as on a mount whose server is gone. Neither a cancellation nor the
     agent's exit waits for it, as the exit would for a thread of the pool."""
     future = Future[T]()
@@ -72,7 +68,7 @@ async def in_daemon_thread(call: Callable[[], T]) -> T:
     return await asyncio.wrap_future(future)
 
 
-async def in_stoppable_thread(function: Callable[[threading.Event], T]) -> T:
+async def in_stoppable_thread[T](function: Callable[[threading.Event], T]) -> T:
     """Like `in_thread`, for long work. A cancellation sets the event, which tells the function to end early."""
     stop = threading.Event()
     async with run_concurrently(in_thread(function, stop)) as (thread,):
@@ -83,7 +79,7 @@ async def in_stoppable_thread(function: Callable[[threading.Event], T]) -> T:
 
 
 @asynccontextmanager
-async def entered(create: Callable[[], AbstractContextManager[T]]) -> AsyncGenerator[T]:
+async def entered[T](create: Callable[[], AbstractContextManager[T]]) -> AsyncGenerator[T]:
     """Create, enter and exit a context manager, such as a file, in threads. It is not told of the block's errors."""
     stack = ExitStack()
     try:
@@ -92,7 +88,7 @@ async def entered(create: Callable[[], AbstractContextManager[T]]) -> AsyncGener
         await in_thread(stack.close)
 
 
-class LastRead(Generic[T]):
+class LastRead[T]:
     """A value from the disk that stays available while the disk is stalled."""
 
     def __init__(self, read: Callable[[], T]) -> None:

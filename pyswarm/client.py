@@ -10,7 +10,7 @@ from copy import copy
 from dataclasses import replace
 from pathlib import Path
 from types import TracebackType
-from typing import TYPE_CHECKING, Self, TypeVar, cast
+from typing import TYPE_CHECKING, Self, cast
 
 from pyswarm import api
 from pyswarm.api import (
@@ -58,13 +58,12 @@ from pyswarm.specs import (
 if TYPE_CHECKING:
     from pyswarm.rules.services.replica_counts import ServiceCounts
     from pyswarm.transport.change_notifier import ChangeNotifier
-    from pyswarm.transport.consent import AnswerT, Consent, WriteT
+    from pyswarm.transport.consent import Consent, WriteResponse
     from pyswarm.transport.rpc import TLS, Peer, Stub
     from pyswarm.transport.shared_reads import SharedReads
     from pyswarm.transport.started_work import StartedWork
     from pyswarm.transport.sync_grpc import LocalStub
 
-ObjectT = TypeVar("ObjectT", bound=Object)
 
 MAX_WRITE_ATTEMPTS = 100
 """Maximum number of attempts for an update that keeps failing with Conflict, because other writers change the same
@@ -263,7 +262,7 @@ class Client:
         if self.consent is not None:
             await self.consent.expect(list(writes), self.check_risks)
 
-    async def _send_write(
+    async def _send_write[WriteT: api.Write, AnswerT: WriteResponse](
         self, method: methods.Unary[WriteT, AnswerT], write: WriteT, *, timeout: float | None = None
     ) -> AnswerT:
         async def call(request: WriteT) -> AnswerT:
@@ -345,7 +344,7 @@ class Client:
     async def configs(self, filters: Sequence[tuple[str, str]] = ()) -> tuple[Config, ...]:
         return (await self.list("config", filters)).configs
 
-    async def get(self, cls: type[ObjectT], ref: str) -> ObjectT:
+    async def get[ObjectT: Object](self, cls: type[ObjectT], ref: str) -> ObjectT:
         """Get an object by id, name or unique id prefix. Raises NotFound (`no such service: x`)."""
         ref = task_reference(ref) if cls is Task else ref
         answer = await self._stub.unary(methods.GET, api.GetRequest(kind=_KIND[cls], ref=ref))
@@ -471,7 +470,7 @@ class Client:
         request = api.UpdateRequest(kind="volume", id=volume.id, node=node, loaded=loaded)
         return await self._update_unless_changed(volume, request, "node_id", "move")
 
-    async def _update_unless_changed(
+    async def _update_unless_changed[ObjectT: Object](
         self, read: ObjectT, request: api.UpdateRequest, *guarded_fields: str
     ) -> ObjectT:
         """Send an update request for an object. `read` is the object as the caller last read it. Raises Conflict only
@@ -488,7 +487,9 @@ class Client:
 
         return await self._write(read, over)
 
-    async def _write(self, obj: ObjectT, request: Callable[[ObjectT], api.UpdateRequest]) -> ObjectT:
+    async def _write[ObjectT: Object](
+        self, obj: ObjectT, request: Callable[[ObjectT], api.UpdateRequest]
+    ) -> ObjectT:
         """Send the update that `request(obj)` builds. If another writer has changed the object in the meantime, read
         the object again, rebuild the request and retry."""
         attempts_left = MAX_WRITE_ATTEMPTS

@@ -7,7 +7,6 @@ import time
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, field, replace
 from pathlib import Path
-from typing import TypeVar
 
 from manager.raft.etcd_config import EtcdConfig
 from manager.raft.etcd_process import EtcdProcess
@@ -21,8 +20,6 @@ from tests.lane import free_port
 from tests.unit.timing import DEADLINE
 
 CLUSTER = "testcluster"
-
-T = TypeVar("T")
 
 
 def manager_tls(root: KeyPair, name: str, *addresses: str) -> TLS:
@@ -84,7 +81,7 @@ class Member:
         return EtcdStore(self.client(*others), prefix)
 
 
-async def when_ready(change: Callable[[], Awaitable[T]], retry_reasons: list[str] | None = None) -> T:
+async def when_ready[T](change: Callable[[], Awaitable[T]], retry_reasons: list[str] | None = None) -> T:
     """Retry a membership change until etcd is ready for it, as the role manager does. `retry_reasons` collects the
     reason for each retry."""
     async with asyncio.timeout(DEADLINE):

@@ -5,7 +5,6 @@ import contextlib
 import dataclasses
 from collections.abc import AsyncIterator, Awaitable, Callable
 from dataclasses import dataclass
-from typing import TypeVar
 
 import pytest
 
@@ -15,9 +14,6 @@ from pyswarm.errors import Invalid
 from pyswarm.objects import Config, Meta, Network, Node, Object, Service, Task
 from pyswarm.specs import ConfigSpec, NetworkSpec, ServiceSpec
 from tests.unit.timing import DEADLINE, NEVER
-
-T = TypeVar("T")
-ObjectT = TypeVar("ObjectT", bound=Object)
 
 
 @dataclass
@@ -39,11 +35,11 @@ def service(id: str, name: str) -> Service:
     return Service(id=id, spec=ServiceSpec(name=name))
 
 
-def at(obj: ObjectT, version: int) -> ObjectT:
+def at[ObjectT: Object](obj: ObjectT, version: int) -> ObjectT:
     return dataclasses.replace(obj, meta=dataclasses.replace(obj.meta, version=version))
 
 
-async def within(awaitable: Awaitable[T], seconds: float = DEADLINE) -> T:
+async def within[T](awaitable: Awaitable[T], seconds: float = DEADLINE) -> T:
     async with asyncio.timeout(seconds):
         return await awaitable
 
@@ -540,7 +536,7 @@ async def eventually(store: Store, obj: Task) -> int:
             assert "Unavailable" in type(error).__name__, error
 
 
-async def is_done(task: asyncio.Task[T]) -> bool:
+async def is_done[T](task: asyncio.Task[T]) -> bool:
     """Return whether the task finishes within a short time."""
     done, _ = await asyncio.wait({task}, timeout=0.2)
     return bool(done)

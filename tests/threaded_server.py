@@ -4,13 +4,10 @@ import threading
 from collections.abc import Iterator
 from contextlib import contextmanager
 from socketserver import BaseServer
-from typing import TypeVar
-
-Server = TypeVar("Server", bound=BaseServer)
 
 
 @contextmanager
-def in_thread(server: Server) -> Iterator[Server]:
+def in_thread[Server: BaseServer](server: Server) -> Iterator[Server]:
     """Answer requests until the block ends, and then close the server."""
     thread = threading.Thread(target=server.serve_forever, args=(0.01,), daemon=True)
     with server:

@@ -7,7 +7,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import suppress
 from dataclasses import dataclass
 from types import TracebackType
-from typing import Any, TypeVar, cast
+from typing import Any, cast
 
 from aiohttp import WSMsgType, web
 
@@ -22,7 +22,6 @@ from web.views.serialize import version_of
 
 log = logging.getLogger(__name__)
 
-ObjectT = TypeVar("ObjectT", bound=Object)
 
 MAX_JSON = 16 * 1024 * 1024
 """The maximum size of a signed-in user's request body, in bytes."""
@@ -60,7 +59,7 @@ class Call:
         """Return a path parameter, such as `id` in `/api/services/{id}`."""
         return self.request.match_info[name]
 
-    async def get_object(self, cls: type[ObjectT]) -> ObjectT:
+    async def get_object[ObjectT: Object](self, cls: type[ObjectT]) -> ObjectT:
         """Fetch the object whose `id` is in the path. Raises Changed unless it is as the user has seen it."""
         found = await self.client.get(cls, self.part("id"))
         self.require_seen(version_of(found), f"the {kind_of(found)}")

@@ -9,7 +9,7 @@ from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
 from cli.backups.restore_events import Loading, LoadingEnded, OnEvent
-from pyswarm.api.node_commands import Answer, LoadImages, NodeRequest, RestoreImage, SaveImages
+from pyswarm.api.node_commands import LoadImages, NodeRequest, RestoreImage, SaveImages
 from pyswarm.errors import PyswarmError, Unavailable
 from pyswarm.images.image_sources import ImageSources, find_sources
 from pyswarm.objects import Service
@@ -128,7 +128,9 @@ async def _download(
 
 
 async def _sources(client: Client, images: Mapping[str, ServiceSpec]) -> ImageSources:
-    async def ask(node_id: str, request: NodeRequest[Answer], seconds: float) -> Answer | PyswarmError:
+    async def ask[Answer](
+        node_id: str, request: NodeRequest[Answer], seconds: float
+    ) -> Answer | PyswarmError:
         try:
             async with asyncio.timeout(seconds):
                 return await node_client.ask(client, request, node=node_id)

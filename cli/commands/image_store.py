@@ -33,7 +33,6 @@ from cli.parsing import values
 from deployer import credentials
 from engine_api import structs
 from pyswarm.api.node_commands import (
-    Answer,
     InspectImage,
     ListImages,
     NodeRequest,
@@ -64,7 +63,7 @@ UNUSED = "all images without at least one container associated to them"
 DANGLING = "all dangling images"
 
 
-async def _send_to_each(
+async def _send_to_each[Answer](
     client: Client,
     where: Sequence[tuple[str, str]],
     request: NodeRequest[Answer],
@@ -76,7 +75,7 @@ async def _send_to_each(
     return await _on_each(where, send)
 
 
-async def _on_each(
+async def _on_each[Answer](
     where: Sequence[tuple[str, str]], send: Callable[[str, str], Awaitable[Answer]]
 ) -> list[Answer]:
     """Call `send` with each node's id and name in turn. Errors are raised together at the end."""

@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Generic, Literal, TypeVar
+from typing import TYPE_CHECKING, Literal
 
 import click
 
@@ -32,12 +32,11 @@ from pyswarm.specs import ConfigSpec, Driver, SecretSpec
 if TYPE_CHECKING:
     from pyswarm.client import Client
 
-T = TypeVar("T", Secret, Config)
 _HEADERS = {"CreatedAt": "CREATED", "UpdatedAt": "UPDATED"}
 
 
 @dataclass(frozen=True, slots=True)
-class Noun(Generic[T]):
+class Noun[T: (Secret, Config)]:
     """The differences between the `secret` and `config` command groups."""
 
     kind: Literal["secret", "config"]
@@ -69,7 +68,7 @@ class Noun(Generic[T]):
         )
 
 
-def group(noun: Noun[T]) -> LazyGroup:
+def group[T: (Secret, Config)](noun: Noun[T]) -> LazyGroup:
     """Build the command group for secrets or configs."""
     commands = LazyGroup(noun.kind, help=f"Manage {noun.kind}s.")
     for command in (_create(noun), _ls(noun), _inspect(noun), update_command(noun.kind, noun.cls), _rm(noun)):
@@ -83,7 +82,7 @@ def _read_content(kind: str, file: str) -> bytes:
     return text_input.read_argument(file, MAX_SECRET if kind == "secret" else MAX_CONFIG)
 
 
-def _create(noun: Noun[T]) -> click.Command:
+def _create[T: (Secret, Config)](noun: Noun[T]) -> click.Command:
     driver = click.option("-d", "--driver", default="", help="Secret driver.")
 
     @click.command(
@@ -115,7 +114,7 @@ def _create(noun: Noun[T]) -> click.Command:
     return driver(create) if noun.kind == "secret" else create
 
 
-def _ls(noun: Noun[T]) -> click.Command:
+def _ls[T: (Secret, Config)](noun: Noun[T]) -> click.Command:
     @click.command("ls", cls=LazyGroup.command_class, help=f"List {noun.kind}s.")
     @filter_option
     @format_option
@@ -141,7 +140,7 @@ def _row(obj: Secret | Config, now: float) -> Struct:
     )
 
 
-def _inspect(noun: Noun[T]) -> click.Command:
+def _inspect[T: (Secret, Config)](noun: Noun[T]) -> click.Command:
     @click.command(
         "inspect", cls=LazyGroup.command_class, help=f"Display detailed information on {noun.kind}s."
     )
@@ -169,7 +168,7 @@ def _inspect(noun: Noun[T]) -> click.Command:
     return inspect
 
 
-def _rm(noun: Noun[T]) -> click.Command:
+def _rm[T: (Secret, Config)](noun: Noun[T]) -> click.Command:
     @click.command("rm", cls=LazyGroup.command_class, help=f"Remove one or more {noun.kind}s.")
     @click.argument(
         "names",

@@ -4,7 +4,7 @@ import functools
 import os
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import replace
-from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec
+from typing import TYPE_CHECKING, Any, Concatenate
 
 import click
 
@@ -20,8 +20,6 @@ if TYPE_CHECKING:
     from compose.project import Project
     from deployer.projects.scope import Scope
     from pyswarm.client import Client
-
-P = ParamSpec("P")
 
 
 def _set_dry_run(ctx: click.Context, param: click.Parameter, value: bool) -> None:
@@ -133,7 +131,7 @@ def _new_scope(client: Client, app: App, name: str, project: Project | None) -> 
     )
 
 
-def in_project(
+def in_project[**P](
     *, needed: bool = False, creates: bool = False, guarded: bool = True
 ) -> Callable[[Callable[Concatenate[Scope, P], Awaitable[int | None]]], Callable[P, None]]:
     """Return a decorator that turns an async `compose` subcommand into a click callback.

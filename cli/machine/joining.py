@@ -21,7 +21,7 @@ from manager.raft.etcd_process import find_etcd
 from manager.raft.versions import version_text
 from node_agent.network.tunnel import device as wireguard
 from pyswarm.api import Empty, IssueRequest, IssueResponse, methods
-from pyswarm.api.methods import RequestT, ResponseT, Unary
+from pyswarm.api.methods import Unary
 from pyswarm.errors import Fatal, Invalid, PermissionDenied, PyswarmError, Unavailable, Untrusted
 from pyswarm.host import addresses, daemons, manager_findings, nodeconfig, presence, tmpfs
 from pyswarm.host.nodeconfig import NodeConfig, write_private
@@ -232,7 +232,9 @@ def _certificate_of(host: str, port: int) -> str:
         ) from None
 
 
-async def _call(target: str, ca: bytes, method: Unary[RequestT, ResponseT], request: RequestT) -> ResponseT:
+async def _call[RequestT, ResponseT](
+    target: str, ca: bytes, method: Unary[RequestT, ResponseT], request: RequestT
+) -> ResponseT:
     """Make one call on a new connection. Raises Unavailable immediately if the connection fails."""
     async with channel(target, tls=TLS(ca=ca)) as opened:
         return await Stub(opened, TIMEOUT).unary(method, request, wait=False)

@@ -16,7 +16,6 @@ from collections.abc import Callable, Sequence
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
-from typing import TypeVar
 
 from cli.interrupts import started_work
 from cli.machine import disk
@@ -37,8 +36,6 @@ from pyswarm.plumbing.clock import SystemClock
 from pyswarm.rules.nodes.held_images import name_images
 from pyswarm.transport.leader_search import LeaderSearch
 from pyswarm.transport.rpc import TLS, Stub, channel
-
-T = TypeVar("T")
 
 DEMOTE_TIMEOUT = 60.0
 """Seconds to wait for a leaving manager to become a worker. Only idle time counts: the timer does not run while the
@@ -286,7 +283,7 @@ async def _demote_self(config: NodeConfig) -> None:
 # ------------------------------------------------------------------------------------------ any node
 
 
-async def _call_leader(config: NodeConfig, method: Unary[Empty, T], *, skip: str = "") -> T:
+async def _call_leader[T](config: NodeConfig, method: Unary[Empty, T], *, skip: str = "") -> T:
     """Call the leader with this node's certificate, trying every manager except `skip`.
 
     If all fail, raises the last one's error."""

@@ -3,7 +3,7 @@ end."""
 
 from collections.abc import Awaitable, Callable, Generator, Sequence
 from contextlib import contextmanager
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING
 
 import click
 
@@ -17,8 +17,6 @@ from pyswarm.errors import Conflict, Invalid, NotFound, PyswarmError, reworded
 if TYPE_CHECKING:
     from pyswarm.client import Client
     from pyswarm.objects import Kind
-
-T = TypeVar("T")
 
 
 class Failures:
@@ -46,7 +44,7 @@ class Failures:
         finish(self.errors)
 
 
-async def gather(
+async def gather[T](
     refs: Sequence[str], fetch: Callable[[str], Awaitable[T]]
 ) -> tuple[list[T], list[PyswarmError]]:
     """Call `fetch` for each reference, and return the objects found, in order, and the errors for the rest."""
@@ -58,7 +56,7 @@ async def gather(
     return found, failures.errors
 
 
-async def inspect(
+async def inspect[T](
     refs: Sequence[str],
     fetch: Callable[[str], Awaitable[T]],
     struct: Callable[[T], Struct],

@@ -6,12 +6,12 @@ empty tuple) and changes nothing."""
 import shlex
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
-from typing import TYPE_CHECKING, Any, TypeVar, cast
+from typing import TYPE_CHECKING, Any, cast
 
 import click
 
 from cli.completers import complete
-from cli.lazy import Command, option_set
+from cli.lazy import option_set
 from cli.parsing import domains, values
 from cli.parsing.parameters import DURATION, Parsed
 from pyswarm.errors import Invalid
@@ -37,8 +37,6 @@ from pyswarm.specs import (
 
 if TYPE_CHECKING:
     from pyswarm.objects import Kind
-
-T = TypeVar("T")
 
 
 @dataclass(frozen=True, slots=True)
@@ -93,7 +91,7 @@ CPUS = Parsed("decimal", values.cpus)
 _COUNT = click.IntRange(min=0)
 
 
-def _scalars() -> list[Callable[[Command], Command]]:
+def _scalars[Command: Callable[..., Any]]() -> list[Callable[[Command], Command]]:
     """Return the options that `service create` and `service update` share."""
     option = click.option
     update: list[Callable[[Any], Any]] = []
@@ -199,7 +197,7 @@ def _scalars() -> list[Callable[[Command], Command]]:
     ]
 
 
-def create_options(command: Command) -> Command:
+def create_options[Command: Callable[..., Any]](command: Command) -> Command:
     """Add all options of `service create` to a command."""
     modes = ("replicated", "global", "replicated-job", "global-job")
     lists = [
@@ -219,7 +217,7 @@ def create_options(command: Command) -> Command:
     return option_set(*lists, *extra, *_scalars())(command)
 
 
-def update_options(command: Command) -> Command:
+def update_options[Command: Callable[..., Any]](command: Command) -> Command:
     """Add all options of `service update` to a command."""
     lists: list[Callable[[Any], Any]] = []
     for each in LISTS:
@@ -303,11 +301,11 @@ def _run_once(task: TaskSpec, mode: ServiceMode, flags: Flags) -> TaskSpec:
     return replace(task, restart=replace(task.restart, condition="on-failure"))
 
 
-def _without(items: Sequence[T], removed: Sequence[str], key: Callable[[T], str]) -> tuple[T, ...]:
+def _without[T](items: Sequence[T], removed: Sequence[str], key: Callable[[T], str]) -> tuple[T, ...]:
     return tuple(item for item in items if key(item) not in removed)
 
 
-def _merged(
+def _merged[T](
     items: Sequence[T], added: Sequence[T], removed: Sequence[str], key: Callable[[T], str]
 ) -> tuple[T, ...]:
     """Return `items` with `added` appended. An existing item is dropped if its key is in `removed`, or if an added item

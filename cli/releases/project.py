@@ -5,7 +5,7 @@ from contextlib import suppress
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING
 
 import click
 
@@ -20,7 +20,6 @@ if TYPE_CHECKING:
     from deployer.loading import Loader, Stack
     from pyswarm.client import Client
 
-T = TypeVar("T")
 
 previews_option = click.option(
     "--previews", is_flag=True, help="Use what all the stack's previews share instead."
@@ -59,7 +58,7 @@ def _is_path(argument: str) -> bool:
     )
 
 
-def run_with_stack(
+def run_with_stack[T](
     sources: Sources,
     name: str | None,
     preview: str | None,

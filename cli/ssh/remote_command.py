@@ -3,7 +3,7 @@
 import functools
 import sys
 from collections.abc import Callable
-from typing import TYPE_CHECKING, ParamSpec, TypeVar
+from typing import TYPE_CHECKING
 
 import click
 
@@ -13,8 +13,6 @@ from pyswarm.errors import Invalid
 if TYPE_CHECKING:
     from pyswarm.contexts.ssh.address import Address
 
-P = ParamSpec("P")
-T = TypeVar("T")
 
 _AS_ROOT = (
     'PATH=$PATH:/usr/local/bin:/opt/pyswarm/bin; program=$(command -v pyswarm) || { echo "Error: pyswarm is not '
@@ -28,7 +26,7 @@ _AS_ROOT = (
 )
 
 
-def on_selected_machine(command: Callable[P, T]) -> Callable[P, T]:
+def on_selected_machine[**P, T](command: Callable[P, T]) -> Callable[P, T]:
     """Decorate a top-level command so that, with `-H ssh://...`, it runs as root on that server.
 
     Selecting a context with SSH addresses does not make the command run remotely. A context can switch from one manager

@@ -10,7 +10,7 @@ from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from datetime import UTC, datetime
-from typing import TYPE_CHECKING, TypedDict, TypeVar
+from typing import TYPE_CHECKING, TypedDict
 
 from compose.convert import StackSpecs
 from deployer import loading
@@ -43,7 +43,6 @@ from pyswarm.status.risks import LEFT_DATA, RiskCode, risk_name
 if TYPE_CHECKING:
     from pyswarm.client import Client
 
-T = TypeVar("T")
 PROBATION = 5.0
 """Seconds that all tasks must keep running after they become healthy, for the migration to succeed."""
 
@@ -196,7 +195,7 @@ class Cutover:
             socket=self._record.engine(volume.node).socket, name=volume.name, docker_name=volume.docker_name
         )
 
-    async def _send_command(self, volume: VolumeCopy, request: ask.NodeRequest[T]) -> T:
+    async def _send_command[T](self, volume: VolumeCopy, request: ask.NodeRequest[T]) -> T:
         try:
             return await node_client.ask(self._client, request, node=self._record.engine(volume.node).node_id)
         except PyswarmError as error:

@@ -7,7 +7,7 @@ import graphlib
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
 from functools import partial
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING
 
 from deployer.migration import container_files
 from deployer.migration.inventory import RUNNING, SERVICE_ID_LABEL
@@ -23,8 +23,6 @@ from pyswarm.plumbing.retrying import retry
 if TYPE_CHECKING:
     from pyswarm.client import Client
 
-Item = TypeVar("Item")
-T = TypeVar("T")
 POLL = 0.1
 STOP_MARGIN = 60.0
 """Seconds that Swarm may take to stop a task, in addition to its grace period."""
@@ -242,7 +240,7 @@ def _is_parked(service: Json) -> bool:
     return MIGRATED_LABEL in (service["Spec"].get("Labels") or {})
 
 
-async def for_all(items: Sequence[Item], step: Callable[[Item], Awaitable[T]]) -> list[T]:
+async def for_all[Item, T](items: Sequence[Item], step: Callable[[Item], Awaitable[T]]) -> list[T]:
     """Run a step for all items concurrently. An error is raised only when all steps have ended."""
     results: list[T] = []
     for result in await asyncio.gather(*map(step, items), return_exceptions=True):

@@ -11,7 +11,7 @@ import stat
 import tarfile
 from collections.abc import AsyncGenerator, AsyncIterator, Sequence
 from contextlib import aclosing
-from typing import Any, TypeVar
+from typing import Any
 from urllib.parse import quote_plus
 
 import grpc
@@ -22,7 +22,6 @@ from pyswarm.errors import Invalid, Unavailable
 from pyswarm.images.references import serving_host
 from pyswarm.plumbing.concurrency import first_result, run_concurrently, until_first
 
-T = TypeVar("T")
 _READ_AHEAD = 16 * 1024 * 1024
 """Maximum bytes of file data requested ahead of what has been received."""
 _GO_DIRECTORY, _GO_LINK = 1 << 31, 1 << 27
@@ -179,7 +178,7 @@ class _Transfer:
                 return
         raise Invalid("the client disconnected before it had sent all files")
 
-    async def _next(self, queue: asyncio.Queue[T], receiving: asyncio.Future[None]) -> T:
+    async def _next[T](self, queue: asyncio.Queue[T], receiving: asyncio.Future[None]) -> T:
         """Return the queue's next item. If none will come, raise the error that ended the transfer."""
         if not queue.empty():
             return queue.get_nowait()

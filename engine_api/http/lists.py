@@ -4,7 +4,6 @@ import json
 import sqlite3
 from collections.abc import Callable, Iterable, Iterator
 from itertools import islice
-from typing import Generic, TypeVarTuple
 
 from aiohttp import web
 
@@ -13,8 +12,6 @@ from pyswarm.docker.container_filters import Place
 
 BATCH_SIZE = 1_000
 """Number of list entries that are cached, sorted and sent at a time."""
-
-Sources = TypeVarTuple("Sources")
 
 
 def encoded(entry: object) -> bytes:
@@ -39,7 +36,7 @@ async def stream_list(call: Call, entries: Iterator[bytes]) -> web.StreamRespons
     return response
 
 
-class Entries(Generic[*Sources]):
+class Entries[*Sources]:
     """Caches the JSON-encoded entries of a list response, such as `GET /containers/json`, because tools poll these
     lists often and few entries change. Each entry is built by `make` from some cluster objects (its *sources*), and is
     rebuilt only if those have changed."""

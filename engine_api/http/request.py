@@ -13,12 +13,12 @@ from typing import Any, cast
 
 from aiohttp import web
 
-from pyswarm.client import Client, ObjectT
+from pyswarm.client import Client
 from pyswarm.docker.time_parsing import moment_nanos
 from pyswarm.errors import Conflict, Invalid, PermissionDenied
 from pyswarm.host.nodeconfig import NodeConfig
 from pyswarm.images import registries
-from pyswarm.objects import PersonRole
+from pyswarm.objects import Object, PersonRole
 from pyswarm.plumbing.clock import Clock
 from pyswarm.transport.consent import Consent
 from pyswarm.transport.local_socket import account_of, peer_credentials
@@ -118,12 +118,12 @@ class Call:
         """Return a time parameter in Unix nanoseconds, or 0 if it is not given."""
         return moment_nanos(self.text(name), self.backend.clock.now())
 
-    async def current(self, cls: type[ObjectT]) -> ObjectT:
+    async def current[ObjectT: Object](self, cls: type[ObjectT]) -> ObjectT:
         """Fetch the object named in the URL path, and check that the request's `version` parameter matches its current
         version (see `check_version`)."""
         return self.check_version(await self.client.get(cls, self.part("id")))
 
-    def check_version(self, found: ObjectT) -> ObjectT:
+    def check_version[ObjectT: Object](self, found: ObjectT) -> ObjectT:
         """Return the object if the `version` parameter matches its current version. Raises Invalid or Conflict."""
         version = self.text("version")
         if not version.isdecimal():

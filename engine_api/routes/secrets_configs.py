@@ -2,7 +2,7 @@
 
 from collections.abc import Callable
 from dataclasses import dataclass
-from typing import Generic, Literal, TypeVar
+from typing import Literal
 
 from aiohttp import web
 
@@ -12,11 +12,9 @@ from pyswarm.docker.gotemplate import Struct
 from pyswarm.objects import Config, Secret
 from pyswarm.specs import ConfigSpec, SecretSpec
 
-T = TypeVar("T", Secret, Config)
-
 
 @dataclass(frozen=True, slots=True)
-class Payload(Generic[T]):
+class Payload[T: (Secret, Config)]:
     """The route handlers that secrets and configs share. Its fields hold what differs between the two kinds."""
 
     kind: Literal["secret", "config"]

@@ -12,7 +12,7 @@ import functools
 import types
 import typing
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from typing import Any, TypeVar, cast
+from typing import Any, cast
 
 from pyswarm.docker.gotemplate import Duration, Struct, Time
 from pyswarm.errors import Invalid
@@ -23,7 +23,6 @@ from pyswarm.specs import Driver
 
 # A JSON document: nothing narrower than Any describes what a client may send.
 Json = Mapping[str, Any]
-T = TypeVar("T")
 
 # ------------------------------------------------------------------------------------------- building blocks
 
@@ -222,12 +221,12 @@ def as_list(value: object, where: str) -> Sequence[Any]:
     return cast("Sequence[Any]", value)
 
 
-def as_each(value: object, where: str, reader: Callable[[object, str], T]) -> tuple[T, ...]:
+def as_each[T](value: object, where: str, reader: Callable[[object, str], T]) -> tuple[T, ...]:
     """Parse a list, passing each item to `reader` with its own field path."""
     return tuple(reader(item, f"{where}[{index}]") for index, item in enumerate(as_list(value, where)))
 
 
-def as_structs(cls: type[T], table: Table, value: object, where: str) -> tuple[T, ...]:
+def as_structs[T](cls: type[T], table: Table, value: object, where: str) -> tuple[T, ...]:
     """Parse a JSON list of objects into dataclasses, using a table of (attribute, JSON name) pairs that covers all
     their fields."""
     return as_each(

@@ -3,7 +3,6 @@
 from collections.abc import Callable, Collection
 from dataclasses import dataclass
 from functools import partial
-from typing import TypeVar
 
 from manager import query
 from manager.auth import authors, reserved_secrets
@@ -18,8 +17,6 @@ from pyswarm.objects import Kind, Object, Reason
 from pyswarm.plumbing.clock import Clock
 from pyswarm.status.risks import require_accepted
 from pyswarm.transport.rpc import Peer
-
-T = TypeVar("T")
 
 
 @dataclass(frozen=True)
@@ -45,7 +42,7 @@ class Permissions:
         tx.by, tx.sees, tx.operates = access.name, access.sees, partial(access.may, "operator")
         return access
 
-    def authorized(
+    def authorized[T](
         self,
         peer: Peer,
         mutation: Callable[[Transaction], T],

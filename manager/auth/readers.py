@@ -5,7 +5,7 @@ A message is stored once, with its references, and no text is searched. See `pys
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, replace
 from functools import cache
-from typing import TypeVar, cast
+from typing import cast
 
 from manager.auth.rbac import viewer_of
 from manager.core.state import View
@@ -34,8 +34,6 @@ from pyswarm.status.phrases import HIDDEN, Phrase, hide
 from pyswarm.status.stored_phrases import render_phrases
 from pyswarm.transport.wire import fields_of
 
-T = TypeVar("T")
-
 _TEXTS_OF_REASONS: dict[type, dict[str, Sequence[str]]] = {
     Task: {"waiting_for": ["waiting_reason"]},
     TaskStatus: {"err": ["reason"]},
@@ -57,7 +55,7 @@ class Reader:
         """Return a viewer of these stacks and their previews."""
         return cls(view, viewer_of(view, stacks).sees)
 
-    def render(self, value: T) -> T:
+    def render[T](self, value: T) -> T:
         """Render every message in a reply or an object, however deep it lies."""
         return cast("T", self._render(value))
 
@@ -87,7 +85,7 @@ class Reader:
             case _:
                 return value
 
-    def _render_fields(self, message: T) -> T:
+    def _render_fields[T](self, message: T) -> T:
         changed: dict[str, object] = {}
         for name in _list_fields(type(message)):
             old = getattr(message, name)

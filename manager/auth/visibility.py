@@ -7,7 +7,7 @@ import json
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import cached_property
-from typing import Any, TypeVar
+from typing import Any
 
 from manager.auth import images
 from manager.auth.rbac import Access
@@ -31,8 +31,6 @@ from pyswarm.objects.nodes import RECORDS_CHECK
 from pyswarm.rules.nodes import disks
 from pyswarm.status.phrases import HIDDEN
 
-T = TypeVar("T")
-
 _DESCRIPTION_FIELDS = (
     *("hostname", "platform", "resources", "engine_version", "engine_labels", "plugins", "kernel", "os_name"),
     *("root_ca", "store_roots", "certificate_issuer", "wireguard_key", "subnets", "mtu"),
@@ -44,7 +42,7 @@ _VOLUME_KEYS = ("Name", "Driver", "Mountpoint", "CreatedAt", "Labels", "Options"
 _COPY_KEYS = ("Name", "Size", "WrittenAt", "CopiedAt", "Open")
 
 
-def filter_response(access: Access, view: View, response: T) -> T:
+def filter_response[T](access: Access, view: View, response: T) -> T:
     """Return a response of the Control service as the user may see it."""
     if access.may("viewer"):
         return response
@@ -85,7 +83,7 @@ class _Filter:
     access: Access
     view: View
 
-    def message(self, message: T) -> T:
+    def message[T](self, message: T) -> T:
         match message:
             case Node():
                 description = self._description(message.description)

@@ -10,7 +10,7 @@ import secrets
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 from functools import cache
-from typing import Any, Literal, TypeVar, get_args, get_origin, get_type_hints
+from typing import Any, Literal, get_args, get_origin, get_type_hints
 
 from manager.auth import node_results
 from manager.auth.rbac import Access
@@ -27,8 +27,6 @@ from pyswarm.plumbing.url_passwords import mask_passwords
 from pyswarm.rules.secrets.values import hide_labels, without_values
 from pyswarm.transport.wire import fields_of
 
-T = TypeVar("T")
-
 # `Any` is used because, like the wire codec, this module is generic over all messages and their fields.
 
 _IDENTIFIERS = frozenset({"id", "code", "addr", "addresses", "subnet", "gateway"})
@@ -44,7 +42,7 @@ class Withholding:
         self._maskers = maskers
         self._key = secrets.token_bytes(32)
 
-    def reply(self, access: Access, view: View, request: object, reply: T) -> T:
+    def reply[T](self, access: Access, view: View, request: object, reply: T) -> T:
         """Return a reply without the values that the user may not read. The `request` of a node command is a list."""
         if access.may("operator"):
             return reply

@@ -18,7 +18,7 @@ from manager.auth.withholding import Withholding
 from manager.core.controller import Controller, requested_by
 from manager.core.state import Changed, View
 from pyswarm.api import ExecInputMessage, NodeCommand, methods
-from pyswarm.api.methods import AnyMethod, Duplex, RequestT, ResponseT, ServerStream, Unary
+from pyswarm.api.methods import AnyMethod, Duplex, ServerStream, Unary
 from pyswarm.errors import Conflict, PermissionDenied, PyswarmError
 from pyswarm.identity.mentions import display_name
 from pyswarm.objects import Cluster, Task
@@ -49,21 +49,23 @@ class Authorizer:
         self._stream_counts = Counter[str]()
         controller.observe(self._observe)
 
-    async def unary(self, method: Unary[RequestT, ResponseT], request: RequestT, peer: Peer) -> ResponseT:
+    async def unary[RequestT, ResponseT](
+        self, method: Unary[RequestT, ResponseT], request: RequestT, peer: Peer
+    ) -> ResponseT:
         access = await self._admit(method, request, peer) if peer.role == "user" else Access(name=peer.by)
         author = "" if method in _SESSION_METHODS else access.name
         with requested_by(author), self._filtering_errors(access):
             response = await self._control.unary(method, request, peer)
         return self._for_reader(access, request, response)
 
-    def stream(
+    def stream[RequestT, ResponseT](
         self, method: ServerStream[RequestT, ResponseT], request: RequestT, peer: Peer
     ) -> AsyncGenerator[ResponseT]:
         return self._admitted_stream(
             method, request, peer, lambda: self._control.stream(method, request, peer)
         )
 
-    def duplex(
+    def duplex[RequestT, ResponseT](
         self, method: Duplex[RequestT, ResponseT], requests: AsyncIterator[RequestT], peer: Peer
     ) -> AsyncGenerator[ResponseT]:
         received: list[RequestT] = []  # gets the first message, which says what is requested
@@ -72,7 +74,7 @@ class Authorizer:
             method, received, peer, lambda: self._control.duplex(method, authorized, peer)
         )
 
-    async def _admitted_stream(
+    async def _admitted_stream[ResponseT](
         self,
         method: AnyMethod,
         request: object,
@@ -88,7 +90,7 @@ class Authorizer:
             async for message in messages:
                 yield message
 
-    def _for_reader(self, access: Access, request: object, reply: ResponseT) -> ResponseT:
+    def _for_reader[ResponseT](self, access: Access, request: object, reply: ResponseT) -> ResponseT:
         """Return a response or a stream's item as the caller may read it. All of them pass here."""
         view = self._controller.state.view
         return self._withholding.reply(access, view, request, filter_response(access, view, reply))
@@ -155,7 +157,7 @@ class Authorizer:
 
     # -------------------------------------------------------------- permission changes during a stream
 
-    async def _while_allowed(
+    async def _while_allowed[ResponseT](
         self, stream: AsyncGenerator[ResponseT], request: object, peer: Peer, access: Access
     ) -> AsyncGenerator[ResponseT]:
         if self._stream_counts[access.user_id] >= MAX_STREAMS:

@@ -4,7 +4,6 @@ import hashlib
 from collections.abc import Callable
 from dataclasses import dataclass, replace
 from functools import partial
-from typing import Generic, TypeVar
 
 from manager import query
 from manager.auth.permissions import Permissions
@@ -60,12 +59,11 @@ from pyswarm.rules import validate
 from pyswarm.rules.tasks.states import last_made
 from pyswarm.transport.rpc import Peer
 
-T = TypeVar("T")
 _CREATED: tuple[Kind, ...] = ("service", "network", "volume", "secret", "config")
 
 
 @dataclass
-class _Recorded(Generic[T]):
+class _Recorded[T]:
     """A change to one object. If that is a service of a stack, a revision is added to the stack's history."""
 
     authorized: Callable[[Transaction], T]
@@ -132,7 +130,7 @@ class ObjectService:
 
         return await self.controller.read_latest(found)
 
-    def _recorded(self, peer: Peer, request: Write, mutation: Callable[[Transaction], T]) -> _Recorded[T]:
+    def _recorded[T](self, peer: Peer, request: Write, mutation: Callable[[Transaction], T]) -> _Recorded[T]:
         return _Recorded(self.permissions.authorized(peer, mutation, request.accepted_risks), self.factory)
 
     async def create(self, request: CreateRequest, peer: Peer) -> ObjectBox:

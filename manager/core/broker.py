@@ -8,7 +8,7 @@ import asyncio
 import contextlib
 from collections.abc import AsyncGenerator, AsyncIterator, Callable, Coroutine
 from dataclasses import replace
-from typing import Any, TypeVar
+from typing import Any
 
 from pyswarm.api import AnswerInput, AnswerMessage, Demand
 from pyswarm.errors import NotFound, Outage, Unavailable
@@ -21,9 +21,6 @@ LISTEN_TIMEOUT = 12.0
 """Seconds for which a request waits for an expected agent. One that has lost its leader retries within 8 seconds."""
 ANSWER_TIMEOUT = 10.0
 """Seconds within which an agent must open the answer stream for a request."""
-
-T = TypeVar("T")
-R = TypeVar("R")
 
 
 class Conversation:
@@ -85,21 +82,21 @@ class Conversation:
     def close(self) -> None:
         self._closed.set()
 
-    async def _put(self, queue: asyncio.Queue[T | None], item: T | None) -> None:
+    async def _put[T](self, queue: asyncio.Queue[T | None], item: T | None) -> None:
         if not self.closed:
             if queue.full():
                 await self._unless_closed(queue.put(item))
             else:
                 queue.put_nowait(item)
 
-    async def _get(self, queue: asyncio.Queue[T | None]) -> T | None:
+    async def _get[T](self, queue: asyncio.Queue[T | None]) -> T | None:
         if not queue.empty():
             return queue.get_nowait()
         if self.closed:
             return None
         return await self._unless_closed(queue.get())
 
-    async def _unless_closed(self, work: Coroutine[Any, Any, R]) -> R | None:
+    async def _unless_closed[R](self, work: Coroutine[Any, Any, R]) -> R | None:
         """Wait for `work` and return its result, or return None as soon as this request is closed."""
         return await first_result(work, self._closed.wait())
 

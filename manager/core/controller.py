@@ -23,7 +23,7 @@ from collections.abc import Awaitable, Callable, Coroutine, Generator, Iterable,
 from contextlib import contextmanager
 from contextvars import ContextVar
 from dataclasses import dataclass
-from typing import Any, Generic, TypeVar
+from typing import Any
 
 from manager.core.planner import Planner, Transaction
 from manager.core.state import Changed, Reconciler, State, View
@@ -39,7 +39,6 @@ from pyswarm.status.phrases import phrase
 from pyswarm.transport.wire import with_version
 
 log = logging.getLogger(__name__)
-T = TypeVar("T")
 
 MAX_CHANGES = 2_000
 """The maximum number of objects per store transaction. A larger batch of changes is committed in parts of this size,
@@ -65,7 +64,7 @@ MAX_ATTEMPTS = 5
 """How many times a request is tried, when its write conflicts with a concurrent change, before it fails."""
 
 
-Mutation = Callable[[Transaction], T]
+type Mutation[T] = Callable[[Transaction], T]
 Observer = Callable[[int, Sequence[Changed]], None]
 """A callback that runs after every commit. It gets the store revision and the changed objects, with their new version
 numbers. During the call, the in-memory state has no uncommitted changes. It must not block."""
@@ -85,7 +84,7 @@ def requested_by(name: str) -> Generator[None]:
 
 
 @dataclass(slots=True)
-class _Request(Generic[T]):
+class _Request[T]:
     mutation: Mutation[T]
     done: asyncio.Future[T]
     by: str
@@ -172,7 +171,7 @@ class Controller:
     def fence(self) -> Fence | None:
         return self._fence
 
-    async def read(self, query: Callable[[View], T]) -> T:
+    async def read[T](self, query: Callable[[View], T]) -> T:
         """Call the function `query` with the committed cluster state, and return its result. Waits while changes are
         uncommitted or a commit's outcome is unknown, because the in-memory state then differs from the store. Raises
         Deposed once this manager is no longer the leader."""
@@ -182,7 +181,7 @@ class Controller:
             raise Deposed(NOT_LEADING)
         return query(self.state.view)
 
-    async def read_latest(self, query: Callable[[View], T]) -> T:
+    async def read_latest[T](self, query: Callable[[View], T]) -> T:
         """Like `read`, but linearizable: it also confirms that this manager was still the leader, so a manager that
         stalled past its lease does not return stale data. The same holds for an error that `query` raises, such as
         NotFound. Raises Unavailable."""
@@ -223,7 +222,7 @@ class Controller:
         finally:
             self.unobserve(observer)
 
-    async def submit(self, mutation: Mutation[T]) -> T:
+    async def submit[T](self, mutation: Mutation[T]) -> T:
         """Run the function `mutation` in the control loop's next transaction, and return its result once that is
         committed. Raises the error of the mutation or the commit, or Deposed once this manager is no longer the leader.
         The function may be run again if the transaction fails."""

@@ -2,7 +2,7 @@
 
 from collections.abc import Collection
 from dataclasses import dataclass, field
-from typing import TypeVar, cast
+from typing import cast
 
 from manager.core.factory import ObjectFactory
 from manager.core.planner import Transaction
@@ -10,8 +10,6 @@ from manager.core.state import View
 from pyswarm.api import DeployRequest
 from pyswarm.objects import Node, NodeReboot, Object, Preview, Service, StackPreviews, StackRevision, Volume
 from pyswarm.specs import ServiceSpec
-
-ObjectT = TypeVar("ObjectT", bound=Object)
 
 
 @dataclass(frozen=True, slots=True)
@@ -72,7 +70,7 @@ class Staged:
         """The cluster with the change."""
         return self.tx.view
 
-    def changed(self, kind: type[ObjectT]) -> list[tuple[ObjectT | None, ObjectT | None]]:
+    def changed[ObjectT: Object](self, kind: type[ObjectT]) -> list[tuple[ObjectT | None, ObjectT | None]]:
         """Return each written object of this kind once, as it was before the transaction and as it is now."""
         written = {change.obj.id: change.obj for change in self.tx.changes if isinstance(change.obj, kind)}
         return [
@@ -80,14 +78,14 @@ class Staged:
             for id, obj in written.items()
         ]
 
-    def updated(self, kind: type[ObjectT]) -> list[tuple[ObjectT, ObjectT]]:
+    def updated[ObjectT: Object](self, kind: type[ObjectT]) -> list[tuple[ObjectT, ObjectT]]:
         """Like `changed`, without the objects that are created or deleted."""
         return [(before, after) for before, after in self.changed(kind) if before and after]
 
-    def deleted(self, kind: type[ObjectT]) -> list[ObjectT]:
+    def deleted[ObjectT: Object](self, kind: type[ObjectT]) -> list[ObjectT]:
         return [before for before, after in self.changed(kind) if before and after is None]
 
-    def before(self, kind: type[ObjectT], id: str) -> ObjectT | None:
+    def before[ObjectT: Object](self, kind: type[ObjectT], id: str) -> ObjectT | None:
         """Return an object as it was before the transaction."""
         changes = (
             before for before, after in self.changed(kind) if (obj := before or after) and obj.id == id

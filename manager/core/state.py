@@ -9,7 +9,7 @@ reconcile, either because a change affected it or because its timer is due."""
 from collections import defaultdict
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
-from typing import Any, Generic, Protocol, TypeVar, cast, overload
+from typing import Any, Protocol, cast, overload
 
 from pyswarm.identity.stack_kinds import StackKind, classify_stack
 from pyswarm.identity.stack_names import previewed_name, stack_of
@@ -47,8 +47,6 @@ from pyswarm.rules.tasks.states import live, slot_key
 from pyswarm.specs import ClusterSpec, FileReference, TaskSpec, base_name, domain_secrets
 from pyswarm.transport.wire import to_bytes
 
-ObjectT = TypeVar("ObjectT", bound=Object)
-
 _MEMBER_KINDS = (
     Service,
     Network,
@@ -81,13 +79,13 @@ class Changed:
     def __post_init__(self) -> None:
         object.__setattr__(self, "obj", self.after if self.after is not None else self.before)
 
-    def of(self, kind: type[ObjectT]) -> tuple[ObjectT | None, ObjectT | None]:
+    def of[ObjectT: Object](self, kind: type[ObjectT]) -> tuple[ObjectT | None, ObjectT | None]:
         """Return (before, after) if the object is of this kind, otherwise (None, None)."""
         before, after = self.before, self.after
         return before if isinstance(before, kind) else None, after if isinstance(after, kind) else None
 
 
-class Index(Generic[ObjectT]):
+class Index[ObjectT: Object]:
     """An index of one table by keys computed from each object. It keeps insertion order, so iteration is stable."""
 
     def __init__(self, table: Mapping[str, ObjectT], keys: Callable[[ObjectT], Iterable[str]]) -> None:
@@ -211,11 +209,13 @@ class Tables:
         self.revisions_by_stack = self._index(StackRevision, lambda revision: (revision.stack,))
         self.revisions_by_file = self._index(StackRevision, lambda revision: revision.files)
 
-    def table(self, kind: type[ObjectT]) -> Mapping[str, ObjectT]:
+    def table[ObjectT: Object](self, kind: type[ObjectT]) -> Mapping[str, ObjectT]:
         # Each table holds only its kind
         return cast("Mapping[str, ObjectT]", self.objects[KIND_OF[kind]])
 
-    def _index(self, kind: type[ObjectT], keys: Callable[[ObjectT], Iterable[str]]) -> Index[ObjectT]:
+    def _index[ObjectT: Object](
+        self, kind: type[ObjectT], keys: Callable[[ObjectT], Iterable[str]]
+    ) -> Index[ObjectT]:
         index = Index(self.table(kind), keys)
         self._indexes[KIND_OF[kind]].append(index)
         return index
@@ -257,7 +257,7 @@ class View:
         state.load(objects, 0)
         return state.view
 
-    def all(self, kind: type[ObjectT]) -> Iterator[ObjectT]:
+    def all[ObjectT: Object](self, kind: type[ObjectT]) -> Iterator[ObjectT]:
         return iter(self._tables.table(kind).values())
 
     def objects(self) -> Iterator[Object]:
@@ -309,10 +309,10 @@ class View:
         return self.all(Config)
 
     @overload
-    def get(self, kind: type[ObjectT], id: str) -> ObjectT | None: ...
+    def get[ObjectT: Object](self, kind: type[ObjectT], id: str) -> ObjectT | None: ...
     @overload
     def get(self, kind: Kind, id: str) -> Object | None: ...
-    def get(self, kind: type[ObjectT] | Kind, id: str) -> Object | None:
+    def get[ObjectT: Object](self, kind: type[ObjectT] | Kind, id: str) -> Object | None:
         """Return an object by class or kind name, and id: `view.get(Task, id)`."""
         name = kind if isinstance(kind, str) else KIND_OF[kind]
         return self._tables.objects[name].get(id)
@@ -338,7 +338,7 @@ class View:
     def service_named(self, name: str) -> Service | None:
         return self.by_name(Service, name)
 
-    def by_name(self, kind: type[ObjectT], name: str) -> ObjectT | None:
+    def by_name[ObjectT: Object](self, kind: type[ObjectT], name: str) -> ObjectT | None:
         """Return the service, network, volume, secret or config with this name."""
         id = self._tables.names.get((KIND_OF[kind], name))
         return self.get(kind, id) if id else None
@@ -412,7 +412,7 @@ class View:
         )
         return routed or self._tables.services_by_previous_file.has(obj.id)
 
-    def versions(self, kind: type[ObjectT], name: str) -> list[ObjectT]:
+    def versions[ObjectT: Object](self, kind: type[ObjectT], name: str) -> list[ObjectT]:
         """Return the secrets or configs with this `base_name`."""
         return self._tables.versions[kind].get(name)
 
@@ -481,7 +481,7 @@ class StackView:
     _view: View
     _tables: Tables
 
-    def members(self, kind: type[ObjectT]) -> list[ObjectT]:
+    def members[ObjectT: Object](self, kind: type[ObjectT]) -> list[ObjectT]:
         """Return its services, networks, volumes, secrets, configs or bundles, with those being removed."""
         return self._tables.members[kind].get(self.name)
 

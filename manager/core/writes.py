@@ -2,7 +2,6 @@
 
 from collections.abc import Callable
 from dataclasses import replace
-from typing import TypeVar
 
 from manager.core.controller import Controller
 from manager.core.free_names import RemovalPending
@@ -12,12 +11,11 @@ from pyswarm.plumbing.clock import Clock
 from pyswarm.plumbing.concurrency import within
 from pyswarm.status.reasons import quote
 
-T = TypeVar("T")
 REMOVAL_WAIT = 60.0
 """Seconds that a request waits for a name to be freed by an object that is being removed."""
 
 
-async def when_free(controller: Controller, clock: Clock, mutation: Callable[[Transaction], T]) -> T:
+async def when_free[T](controller: Controller, clock: Clock, mutation: Callable[[Transaction], T]) -> T:
     """Commit a change to the store. If it needs the name of an object that is still being removed, wait and retry.
 
     Users often remove a service and recreate it immediately. After waiting for `REMOVAL_WAIT` seconds, this raises
@@ -34,7 +32,7 @@ async def when_free(controller: Controller, clock: Clock, mutation: Callable[[Tr
             await within(left, controller.until(refusal.is_gone))
 
 
-def dry_run(mutation: Callable[[Transaction], T], tx: Transaction) -> T:
+def dry_run[T](mutation: Callable[[Transaction], T], tx: Transaction) -> T:
     """Stage a change, then undo it."""
     try:
         return mutation(tx)

@@ -10,7 +10,6 @@ changes in a network and not on its size."""
 
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, replace
-from typing import TypeVar
 
 from manager.core.state import Changed, View
 from manager.dispatcher.tables import IngressTable, Tables
@@ -36,9 +35,6 @@ from pyswarm.objects import (
     Volume,
 )
 from pyswarm.rules.tasks.states import holds_resources
-
-_Stored = TypeVar("_Stored", Secret, Config, Volume)
-
 
 # ----------------------------------------------------------------------------- full and incremental assignments
 
@@ -190,7 +186,9 @@ def _ingress_changes(
 _NO_CHANGES = Assignments(complete=False)
 
 
-def _newer(before: Mapping[str, _Stored], current: Mapping[str, _Stored]) -> tuple[_Stored, ...]:
+def _newer[Stored: (Secret, Config, Volume)](
+    before: Mapping[str, Stored], current: Mapping[str, Stored]
+) -> tuple[Stored, ...]:
     return tuple(
         obj
         for id, obj in sorted(current.items())

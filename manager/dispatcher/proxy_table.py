@@ -3,7 +3,6 @@ incremental updates to it. Does no I/O."""
 
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import replace
-from typing import TypeVar
 
 from manager.core.state import Changed, View
 from manager.domains.certificates.served import proxy_certificates, proxy_challenges
@@ -27,8 +26,6 @@ from pyswarm.objects import (
     Volume,
 )
 from pyswarm.rules.domains.syntax import UI_SERVICE_ID
-
-T = TypeVar("T")
 
 
 def unsealed(table: ProxyTable, unseal: Callable[[bytes], bytes]) -> ProxyTable:
@@ -188,11 +185,11 @@ class ProxyTracker:
 _NO_CHANGE = ProxyTable()
 
 
-def _sorted(items: Mapping[str, T]) -> tuple[T, ...]:
+def _sorted[T](items: Mapping[str, T]) -> tuple[T, ...]:
     return tuple(items[key] for key in sorted(items))
 
 
-def _update(
+def _update[T](
     known: dict[str, T], found: Mapping[str, T], checked: Iterable[str]
 ) -> tuple[tuple[T, ...], tuple[str, ...]]:
     """Copy the items of `found` into `known`, and return (changed items, removed keys).

@@ -2,7 +2,6 @@
 
 from collections.abc import Iterable
 from dataclasses import dataclass, field
-from typing import TypeVar
 
 from manager.core.state import View
 from manager.scheduler.usage import volumes_of
@@ -55,10 +54,9 @@ def dependencies_of(view: View, tasks: Iterable[Task]) -> Dependencies:
     return needs
 
 
-_File = TypeVar("_File", Secret, Config)
-
-
-def _referenced(view: View, kind: type[_File], reference: FileReference) -> _File | None:
+def _referenced[File: (Secret, Config)](
+    view: View, kind: type[File], reference: FileReference
+) -> File | None:
     if reference.source_id:
         return view.get(kind, reference.source_id)
     return view.by_name(kind, reference.source_name)

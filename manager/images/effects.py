@@ -6,7 +6,6 @@ from manager.core.state import View
 from manager.images.inventory import Inventory
 from pyswarm.api import Effect, NodeCommand
 from pyswarm.api.node_commands import (
-    Answer,
     IdentifyImages,
     ListImages,
     NodeRequest,
@@ -36,7 +35,7 @@ async def describe(inventory: Inventory, view: View, node_id: str, command: Node
         )
     request = read(RemoveImages, command.args)
 
-    async def ask(question: NodeRequest[Answer]) -> Answer:
+    async def ask[Answer](question: NodeRequest[Answer]) -> Answer:
         answer = await inventory.ask(node_id, question, TIMEOUT)
         if isinstance(answer, PyswarmError):
             raise answer

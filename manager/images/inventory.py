@@ -3,7 +3,6 @@
 import asyncio
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass
-from typing import TypeVar
 
 from manager.core.controller import Controller
 from manager.core.planner import Transaction
@@ -14,8 +13,6 @@ from pyswarm.errors import PyswarmError
 from pyswarm.images.image_sources import locate
 from pyswarm.rules.backups.image_rules import service_images
 from pyswarm.specs import ServiceSpec
-
-T = TypeVar("T")
 
 
 @dataclass(frozen=True, slots=True)
@@ -75,7 +72,7 @@ class Inventory:
         node = self._controller.state.view.node(node_id)
         return await locate(self.ask, node, references, BUILT_TIMEOUT) if node else None
 
-    async def guarded(self, rollback: Callable[[Transaction], T]) -> Callable[[Transaction], T]:
+    async def guarded[T](self, rollback: Callable[[Transaction], T]) -> Callable[[Transaction], T]:
         """Return the rollback as a mutation that raises Invalid if one of its images is lost."""
         lost = await self.lost_images(rollback)
 

@@ -6,7 +6,7 @@ import json
 from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
-from typing import TypeVar, cast
+from typing import cast
 
 from manager.core.controller import Controller
 from manager.core.state import View
@@ -14,7 +14,6 @@ from manager.mounts.mount_contents import find_contents
 from manager.services.desired import with_login
 from pyswarm.api import NodeCommand, NodeReply
 from pyswarm.api.node_commands import (
-    Answer,
     IdentifyImages,
     InspectImage,
     NodeRequest,
@@ -46,7 +45,6 @@ MAX_FALLBACK_NODES = 5
 MAX_CONCURRENT_LOOKUPS = 16
 """The most concurrent image lookups and node requests."""
 
-T = TypeVar("T")
 Command = Callable[[AsyncIterator[NodeCommand], Peer], AsyncIterator[NodeReply]]
 Key = tuple[str, str]
 """An image name as the user wrote it, and the credentials for its registry."""
@@ -406,7 +404,7 @@ class Images:
         copies = [(id, answer) for id, answer in pairs if not isinstance(answer, PyswarmError)]
         return sorted(copies, key=lambda copy: (copy[1]["created"], copy[1]["pinned"]), reverse=True)
 
-    async def ask_node(
+    async def ask_node[Answer](
         self, node_id: str, request: NodeRequest[Answer], seconds: float
     ) -> Answer | PyswarmError:
         """Send a request to a node ("" for the leader's), and return its result or the error."""
@@ -426,7 +424,7 @@ class Images:
         return Unavailable("the node's agent closed the connection without responding")
 
 
-def _limited(calls: Iterable[Callable[[], Awaitable[T]]]) -> Sequence[Awaitable[T]]:
+def _limited[T](calls: Iterable[Callable[[], Awaitable[T]]]) -> Sequence[Awaitable[T]]:
     """Return an awaitable for each call. At most MAX_CONCURRENT_LOOKUPS of them run at a time."""
     free = asyncio.Semaphore(MAX_CONCURRENT_LOOKUPS)
 

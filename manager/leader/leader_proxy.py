@@ -14,7 +14,7 @@ from manager.core.manager_info import ManagerInfo
 from manager.raft.liveness import ProbeResult, probe
 from manager.store import NOT_LEADING, Deposed
 from pyswarm.api import GetRequest, InfoResponse, ListRequest, NodeCommand
-from pyswarm.api.methods import AnyMethod, Duplex, RequestT, ResponseT, ServerStream, Unary
+from pyswarm.api.methods import AnyMethod, Duplex, ServerStream, Unary
 from pyswarm.errors import Outage, Unavailable
 from pyswarm.plumbing.concurrency import Background, run_concurrently, until_cut, until_first, within
 from pyswarm.transport.leader_search import turn_to
@@ -152,7 +152,9 @@ class LeaderProxy:
         failure = self._etcd_failure()
         return Outage(f"{error} (this manager: {failure})") if failure else error
 
-    async def unary(self, method: Unary[RequestT, ResponseT], request: RequestT, peer: Peer) -> ResponseT:
+    async def unary[RequestT, ResponseT](
+        self, method: Unary[RequestT, ResponseT], request: RequestT, peer: Peer
+    ) -> ResponseT:
         while True:
             handler = await self._target(method, peer)
             address, moved = self._address, self._moved
@@ -179,7 +181,9 @@ class LeaderProxy:
         if handler is not None and self._handler is handler:
             await within(ELECTION_WAIT, self._gone.wait())
 
-    async def _forward(self, method: Unary[RequestT, ResponseT], request: RequestT, peer: Peer) -> ResponseT:
+    async def _forward[RequestT, ResponseT](
+        self, method: Unary[RequestT, ResponseT], request: RequestT, peer: Peer
+    ) -> ResponseT:
         """Forward a call to the leader and return the response. Raises _LeaderChanged if the leader changes before the
         response arrives."""
         assert self._stub is not None
@@ -190,7 +194,7 @@ class LeaderProxy:
                 raise _LeaderChanged(LEADER_GONE)
             return answer.result()
 
-    def stream(
+    def stream[RequestT, ResponseT](
         self, method: ServerStream[RequestT, ResponseT], request: RequestT, peer: Peer
     ) -> AsyncGenerator[ResponseT]:
         return self._route_stream(
@@ -200,7 +204,7 @@ class LeaderProxy:
             lambda stub: stub.stream(method, request, origin=peer),
         )
 
-    def duplex(
+    def duplex[RequestT, ResponseT](
         self, method: Duplex[RequestT, ResponseT], requests: AsyncIterator[RequestT], peer: Peer
     ) -> AsyncGenerator[ResponseT]:
         return self._route_stream(
@@ -210,7 +214,7 @@ class LeaderProxy:
             lambda stub: stub.duplex(method, self._resolve_self_in_all(requests), origin=peer),
         )
 
-    async def _route_stream(
+    async def _route_stream[ResponseT](
         self,
         method: AnyMethod,
         peer: Peer,
@@ -230,7 +234,7 @@ class LeaderProxy:
 
     # ----------------------------------------------------------------------------- references to this manager
 
-    def _resolve_self(self, request: RequestT) -> RequestT:
+    def _resolve_self[RequestT](self, request: RequestT) -> RequestT:
         """Replace references to "this node" in a request with this manager's id, so that forwarding does not change
         their meaning."""
         if self._info is None:
@@ -245,11 +249,13 @@ class LeaderProxy:
             case _:
                 return request
 
-    async def _resolve_self_in_all(self, requests: AsyncIterator[RequestT]) -> AsyncIterator[RequestT]:
+    async def _resolve_self_in_all[RequestT](
+        self, requests: AsyncIterator[RequestT]
+    ) -> AsyncIterator[RequestT]:
         async for request in requests:
             yield self._resolve_self(request)
 
-    def _with_own_info(self, answer: ResponseT) -> ResponseT:
+    def _with_own_info[ResponseT](self, answer: ResponseT) -> ResponseT:
         """Rewrite the leader's InfoResponse to describe this manager."""
         info = self._info
         if info is None or not isinstance(answer, InfoResponse):

@@ -20,7 +20,7 @@ from manager.raft.liveness import MAX_PROBE_TIMEOUT, ProbeResult, probe
 from manager.raft.versions import version_text
 from manager.store.etcd_client import EtcdClient
 from pyswarm.api import JoinRaftRequest, JoinRaftResponse, methods
-from pyswarm.api.methods import RequestT, ResponseT, Unary
+from pyswarm.api.methods import Unary
 from pyswarm.errors import Conflict, PermissionDenied, Unavailable
 from pyswarm.host import durable, presence
 from pyswarm.host.nodeconfig import write_private
@@ -36,7 +36,9 @@ log = logging.getLogger(__name__)
 class CallManager(Protocol):
     """A function that calls an API method, such as `Raft.Join`, on any other manager."""
 
-    async def __call__(self, method: Unary[RequestT, ResponseT], request: RequestT, /) -> ResponseT: ...
+    async def __call__[RequestT, ResponseT](
+        self, method: Unary[RequestT, ResponseT], request: RequestT, /
+    ) -> ResponseT: ...
 
 
 SPARE_LOGS = "member/wal/*.tmp"

@@ -6,7 +6,7 @@ history begins. If one has to begin for any other cause, log was lost, which is 
 import posixpath
 from collections.abc import Callable
 from dataclasses import dataclass, replace
-from typing import Any, TypeVar
+from typing import Any
 
 from manager.core.state import View
 from manager.volumes.copies import writing_tasks
@@ -37,7 +37,6 @@ GAP_NOTICE = 900.0
 """The least seconds for which a gap is a problem, so that it is notified even if the new base copy is quick."""
 
 Unseal = Callable[[bytes], bytes]
-RequestT = TypeVar("RequestT", bound=LogRequest[Any])
 
 
 @dataclass(frozen=True, slots=True)
@@ -75,7 +74,9 @@ def _volumes_at(task: Task, target: str) -> list[str]:
     return [volume_name(task, mount) for mount in mounts_of(task) if clean_path(mount.target) == target]
 
 
-def with_repositories(request: RequestT, view: View, volume: Volume, unseal: Unseal) -> RequestT:
+def with_repositories[RequestT: LogRequest[Any]](
+    request: RequestT, view: View, volume: Volume, unseal: Unseal
+) -> RequestT:
     """Fill in where the volume's backups and log are. Raises Invalid if it has no backup settings."""
     backup = backup_of(view, volume, unseal)
     settings = backup_settings(volume, view.settings)

@@ -6,7 +6,6 @@ memory. It refers to secrets and configs by id instead of copying their data."""
 import hashlib
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import replace
-from typing import TypeVar
 
 from manager.core.state import View
 from manager.stacks.previews import own_settings
@@ -32,8 +31,6 @@ from pyswarm.transport.wire import canonical_bytes, to_bytes
 
 MAX_SOURCES = 1 << 20
 """The most bytes of Compose files, environment files and variables that a revision keeps."""
-
-_File = TypeVar("_File", Secret, Config)
 
 
 def services_of(view: View, stack: str) -> list[Service]:
@@ -79,7 +76,9 @@ def with_network_names(view: View, spec: ServiceSpec) -> ServiceSpec:
     return replace(spec, task=replace(spec.task, networks=networks))
 
 
-def _without_data(view: View, cls: type[_File], ids: Iterable[str]) -> tuple[_File, ...]:
+def _without_data[File: (Secret, Config)](
+    view: View, cls: type[File], ids: Iterable[str]
+) -> tuple[File, ...]:
     found = sorted(filter(None, (view.get(cls, id) for id in set(ids))), key=lambda each: each.spec.name)
     return tuple(replace(each, meta=Meta(), spec=replace(each.spec, data=b"")) for each in found)
 

@@ -6,14 +6,11 @@ deploy creates a new object, with its own name and the label `pyswarm.version-of
 Each secret and config is reconciled separately."""
 
 from collections.abc import Collection, Iterable
-from typing import TypeVar
 
 from manager.core.state import Changed, Key, Plan, View
 from pyswarm.identity.stack_names import has_stack_label, stack_of
 from pyswarm.objects import Config, Secret, Service, StackRevision, Task, alive
 from pyswarm.specs import VERSION_OF_LABEL, ServiceSpec, base_name, domain_secrets
-
-_File = TypeVar("_File", bound=Secret | Config)
 
 
 class VersionCollector:
@@ -69,7 +66,7 @@ def _references(view: View, service: Service) -> list[Key]:
     return [*_of_spec(view, service.spec), *_of_spec(view, service.previous_spec)]
 
 
-def versions(view: View, kind: type[_File], name: str) -> list[_File]:
+def versions[File: Secret | Config](view: View, kind: type[File], name: str) -> list[File]:
     """Return all versions of the secret or config with this base name, oldest first."""
     return sorted(view.versions(kind, name), key=lambda o: o.meta.created_at)
 

@@ -11,7 +11,7 @@ from manager.raft.etcd_errors import damaged
 from manager.raft.etcd_process import EtcdProcess
 from manager.startup import bootstrap
 from pyswarm.api import JoinRaftResponse
-from pyswarm.api.methods import RequestT, ResponseT, Unary
+from pyswarm.api.methods import Unary
 from pyswarm.errors import Conflict, PermissionDenied, PyswarmError, Unavailable
 from pyswarm.host import manager_findings, nodeconfig
 from pyswarm.host.addresses import can_listen, is_local
@@ -69,7 +69,7 @@ def manager_caller(config: NodeConfig) -> joining.CallManager:
     """Return a function that sends an API call to the other managers that this node last knew, trying each until one
     responds."""
 
-    async def call(method: Unary[RequestT, ResponseT], request: RequestT) -> ResponseT:
+    async def call[RequestT, ResponseT](method: Unary[RequestT, ResponseT], request: RequestT) -> ResponseT:
         reason = Unavailable("this node does not know the address of any other manager")
         current = nodeconfig.load(config.state)
         for address in other_managers(current):

@@ -9,7 +9,7 @@ from collections.abc import AsyncGenerator, Awaitable, Callable, Sequence
 from contextlib import aclosing, suppress
 from dataclasses import dataclass
 from functools import partial
-from typing import Any, Generic, Protocol, Self, TypeVar, cast
+from typing import Any, Protocol, Self, cast
 
 import grpc
 import grpc.aio
@@ -40,13 +40,9 @@ _TERM_CHECK_PERIOD = 0.4
 _METADATA = (("hasleader", "true"),)
 """The gRPC metadata that makes an etcd member reject a call, or end a stream, immediately while it has no leader."""
 
-T = TypeVar("T")
-RequestT = TypeVar("RequestT", bound=Message)
-ResponseT = TypeVar("ResponseT", bound=Message)
-
 
 @dataclass(frozen=True, slots=True)
-class Call(Generic[RequestT, ResponseT]):
+class Call[RequestT: Message, ResponseT: Message]:
     """Describes one method of etcd's gRPC API."""
 
     path: str
@@ -124,7 +120,7 @@ def translate(error: grpc.aio.AioRpcError, endpoint: str) -> PyswarmError:
     )
 
 
-async def _await_response(answer: Awaitable[T]) -> T:
+async def _await_response[T](answer: Awaitable[T]) -> T:
     """Await a call's response. If its channel is closed meanwhile (see `EtcdClient.configure`), gRPC raises
     CancelledError, which this converts to Unavailable so that another endpoint is tried."""
     try:
@@ -189,7 +185,9 @@ class _Endpoint:
     def failed(self) -> None:
         self.avoid_until = asyncio.get_running_loop().time() + AVOID_PERIOD
 
-    async def unary(self, call: Call[RequestT, ResponseT], request: RequestT, timeout: float) -> ResponseT:
+    async def unary[RequestT: Message, ResponseT: Message](
+        self, call: Call[RequestT, ResponseT], request: RequestT, timeout: float
+    ) -> ResponseT:
         self.check_open()
         method = self.channel.unary_unary(
             call.path,
@@ -201,7 +199,9 @@ class _Endpoint:
         self.term = cast("_Response", answer).header.raft_term or self.term
         return answer
 
-    async def write(self, call: Call[RequestT, ResponseT], request: RequestT, timeout: float) -> ResponseT:
+    async def write[RequestT: Message, ResponseT: Message](
+        self, call: Call[RequestT, ResponseT], request: RequestT, timeout: float
+    ) -> ResponseT:
         """Send a write request to this etcd member, but give up before the `timeout` if no response can be expected any
         more.
 
@@ -308,7 +308,7 @@ class EtcdClient:
             raise Unavailable(f"no etcd member can be reached at {', '.join(self._addresses)}")
         return found
 
-    async def call(
+    async def call[RequestT: Message, ResponseT: Message](
         self,
         call: Call[RequestT, ResponseT],
         request: RequestT,
@@ -353,7 +353,7 @@ class EtcdClient:
 
         return await self._send_with_failover(ask, True, None)
 
-    async def _send_with_failover(
+    async def _send_with_failover[T](
         self, send: Callable[[_Endpoint, float], Awaitable[T]], repeatable: bool, timeout: float | None
     ) -> T:
         loop = asyncio.get_running_loop()
@@ -382,7 +382,7 @@ class EtcdClient:
             await asyncio.sleep(0.05)
         raise last or Unavailable(f"no answer from etcd in time ({', '.join(self._addresses)})")
 
-    async def call_member(
+    async def call_member[RequestT: Message, ResponseT: Message](
         self, address: str, call: Call[RequestT, ResponseT], request: RequestT, timeout: float = 2.0
     ) -> ResponseT:
         """Send a request to the etcd member at `address`, for example to get its status or defragment it. The member

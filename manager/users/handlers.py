@@ -9,7 +9,6 @@ import secrets
 from collections.abc import Callable, Collection, Sequence
 from dataclasses import replace
 from functools import partial
-from typing import TypeVar
 
 from manager import query
 from manager.auth.permissions import Permissions
@@ -37,7 +36,6 @@ from pyswarm.rules.users.roles import check_grants
 from pyswarm.transport.rpc import Peer
 
 log = logging.getLogger(__name__)
-T = TypeVar("T")
 
 MAX_USERS = 1_000
 """The maximum number of users. It is limited because all users are stored in the single cluster record."""
@@ -191,7 +189,7 @@ class UserService:
     async def _digest(self, password: str) -> bytes:
         return self._seal(await self._run_hash(lambda: passwords.digest(password)))
 
-    async def _run_hash(self, work: Callable[[], T]) -> T:
+    async def _run_hash[T](self, work: Callable[[], T]) -> T:
         if self._waiting >= MAX_QUEUED_CHECKS:
             raise Unavailable("too many concurrent sign-ins: try again in a moment")
         self._waiting += 1

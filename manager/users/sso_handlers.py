@@ -7,7 +7,7 @@ import secrets
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING
 
 from manager.auth import reserved_hosts
 from manager.auth.permissions import Permissions
@@ -33,7 +33,6 @@ if TYPE_CHECKING:
     from manager.users.oidc import OidcClient
 
 log = logging.getLogger(__name__)
-T = TypeVar("T")
 MAX_WAITING = 32
 """The most sign-ins that wait for the provider."""
 _REMEMBERED = 10_000
@@ -156,7 +155,7 @@ class SsoService:
             raise PermissionDenied("this sign-in has expired, or did not start in this browser: try again")
         return await self._controller.read_latest(read)
 
-    async def _ask(self, work: Callable[[], T]) -> T:
+    async def _ask[T](self, work: Callable[[], T]) -> T:
         if self._waiting >= MAX_WAITING:
             raise Conflict("too many sign-ins are waiting for the provider: try again in a moment")
         self._waiting += 1

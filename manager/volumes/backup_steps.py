@@ -7,7 +7,7 @@ import json
 from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from contextlib import AsyncExitStack
 from dataclasses import dataclass, field
-from typing import Generic, TypeVar, cast
+from typing import cast
 
 from manager.core.broker import Conversation, LogBroker
 from manager.volumes.transfer import next_report, open_command
@@ -18,21 +18,19 @@ from pyswarm.objects import Volume
 from pyswarm.plumbing.concurrency import run_all
 from pyswarm.plumbing.grouping import group_by
 
-_Report = TypeVar("_Report", bound=Mapping[str, object])
-
 
 @dataclass(eq=False)
-class Steps(Generic[_Report]):
+class Steps[Report: Mapping[str, object]]:
     """A node's work on some of its volumes, and what has become of it."""
 
     volumes: Sequence[Volume]
-    report: _Report
+    report: Report
     error: PyswarmError | None = None
     _conversation: Conversation | None = None
     """Set while the node waits for the next step."""
 
     async def prepare(
-        self, commands: AsyncExitStack, broker: LogBroker, request: NodeRequest[_Report]
+        self, commands: AsyncExitStack, broker: LogBroker, request: NodeRequest[Report]
     ) -> None:
         """Start the work, and wait for the end of its first step. Closing `commands` ends the node's work."""
         command = open_command(broker, self.volumes[0].node_id, request, eof=False)
@@ -52,7 +50,7 @@ class Steps(Generic[_Report]):
     async def _await_report(self, conversation: Conversation) -> None:
         try:
             report, is_final = await next_report(conversation)
-            self.report = cast("_Report", {**self.report, **report})
+            self.report = cast("Report", {**self.report, **report})
         except PyswarmError as error:
             self.error, is_final = error, True
         if is_final:

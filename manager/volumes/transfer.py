@@ -18,7 +18,6 @@ from manager.networks.data_path.addressing import transfer_address
 from manager.secrets.backup_secrets import backup_secret
 from pyswarm.api import AnswerInput, Demand, NodeCommand, NodeReply
 from pyswarm.api.node_commands import (
-    Answer,
     BackUpVolume,
     DigestVolume,
     DiscardVolume,
@@ -303,7 +302,7 @@ class Copy:
         return restored["series"]
 
 
-async def ask_node(broker: LogBroker, node: str, request: NodeRequest[Answer]) -> Answer:
+async def ask_node[Answer](broker: LogBroker, node: str, request: NodeRequest[Answer]) -> Answer:
     """Run a command on an agent and return its result, or raise its error."""
     async with open_command(broker, node, request) as conversation:
         return await result_of(conversation)

@@ -5,15 +5,12 @@ import time
 from collections.abc import Callable, Collection, Mapping
 from contextlib import suppress
 from pathlib import Path
-from typing import Generic, TypeVar
-
-T = TypeVar("T")
 
 TIMEOUT = 1.0
 """Seconds for which new calls are awaited. A later answer is still used."""
 
 
-class Probes(Generic[T]):
+class Probes[T]:
     """Calls a function for each path in a thread of its own. A path has at most one call at a time."""
 
     def __init__(self, ask: Callable[[Path], T]) -> None:

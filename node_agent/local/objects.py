@@ -1,7 +1,6 @@
 """Derives the control API's objects from what one node knows, and finds them by name or filter. Does no I/O."""
 
 from collections.abc import Iterable, Sequence
-from typing import TypeVar
 
 from pyswarm.api import Filter
 from pyswarm.docker.labels import carries
@@ -12,7 +11,6 @@ from pyswarm.objects import Network, Node, Service, Task, TaskState, TaskStatus,
 from pyswarm.specs import ServiceSpec
 
 LocalObject = Task | Service | Node | Network | Volume
-_Object = TypeVar("_Object", bound=LocalObject)
 
 
 def services(tasks: Iterable[Task]) -> list[Service]:
@@ -50,7 +48,7 @@ def _names(obj: LocalObject) -> tuple[str, ...]:
     return (*names, obj.service_name, obj.layer, obj.short_id) if workload_of(obj) is RUN else names
 
 
-def find(candidates: Sequence[_Object], kind: str, ref: str) -> _Object:
+def find[Object: LocalObject](candidates: Sequence[Object], kind: str, ref: str) -> Object:
     """Find an object by id, name or id prefix. Of a slot's tasks, the current one counts.
 
     Raises NotFound, or Conflict if the prefix is ambiguous."""

@@ -12,7 +12,6 @@ import threading
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
-from typing import TypeVar
 
 from node_agent.network import conntrack_cleanup, link_messages, namespaces, netlink, nft
 from node_agent.network.conntrack_cleanup import Plans, StaleConnections, TrackedConnections
@@ -47,7 +46,6 @@ from node_agent.network.vxlan_devices import VxlanDevices
 from pyswarm.errors import Fatal, Invalid, PyswarmError
 from pyswarm.plumbing.hostport import parse_ip
 
-T = TypeVar("T")
 _MAX_PREFIX = 11
 
 _FABRIC_SYSCTLS = {
@@ -490,7 +488,7 @@ def _needs_tunnel(plans: Plans) -> bool:
     return bool(plans.data_path.tunnel_peers or tunnel_ends(plans))
 
 
-def _opened(part: T | None) -> T:
+def _opened[T](part: T | None) -> T:
     if part is None:
         raise Fatal("the node's network was used before it was started, or after it was stopped")
     return part

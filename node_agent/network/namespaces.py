@@ -10,7 +10,6 @@ import os
 import threading
 from collections.abc import Callable, Generator, Mapping
 from pathlib import Path
-from typing import TypeVar
 
 from pyswarm.errors import Fatal
 from pyswarm.host.descriptors import closing_fd
@@ -26,8 +25,6 @@ _FSCONFIG_CMD_CREATE = 6
 
 _libc = ctypes.CDLL(None, use_errno=True)
 
-T = TypeVar("T")
-
 
 def check_call(result: int, operation: str) -> int:
     if result < 0:
@@ -36,7 +33,7 @@ def check_call(result: int, operation: str) -> int:
     return result
 
 
-def _run_in_new_thread(enter: Callable[[], None], work: Callable[[], T]) -> T:
+def _run_in_new_thread[T](enter: Callable[[], None], work: Callable[[], T]) -> T:
     """Run `enter` and `work` in a new thread that exits afterwards.
 
     A thread that changed its namespace is never returned to a pool: if switching back failed, its next job would
@@ -59,7 +56,7 @@ def _run_in_new_thread(enter: Callable[[], None], work: Callable[[], T]) -> T:
     return results[0]
 
 
-def create(path: Path, work: Callable[[], T]) -> T:
+def create[T](path: Path, work: Callable[[], T]) -> T:
     """Create a namespace, bind-mount it on `path`, run `work` inside it and return the result.
 
     A failure leaves nothing behind."""
@@ -85,7 +82,7 @@ def opened(path: Path) -> Generator[int]:
         yield descriptor
 
 
-def run_in(path: Path, work: Callable[[], T]) -> T:
+def run_in[T](path: Path, work: Callable[[], T]) -> T:
     """Run `work` inside the network namespace at `path`, and return its result."""
 
     def enter() -> None:

@@ -10,7 +10,6 @@ from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import asdict, dataclass, replace
 from functools import partial
 from pathlib import Path
-from typing import TypeVar
 
 from node_agent.command_exchange import Exchange, Handlers, on
 from node_agent.images.builds.build_memory import MEMORY_ADVICE, NODE_RAN_OUT, explaining_oom_kills
@@ -40,8 +39,6 @@ from pyswarm.images.stack_images import find_owner
 from pyswarm.images.visibility import describe_lending
 from pyswarm.plumbing.clock import Clock
 from pyswarm.plumbing.concurrency import both, run_concurrently, unbroken, until_first
-
-_T = TypeVar("_T")
 
 LIFETIME = 7 * 24 * 3600.0
 """Seconds after which a build sandbox and its cache expire. Expired sandboxes are deleted at the next
@@ -184,7 +181,7 @@ class SandboxedBuilds:
                 async with lock:
                     await in_thread(delete_if_old, mark)
 
-    async def _supervise(self, work: Awaitable[_T], directory: Path) -> _T:
+    async def _supervise[T](self, work: Awaitable[T], directory: Path) -> T:
         """Run a build until it ends or runs out of time. Raises Invalid."""
         async with run_concurrently(work) as (build,):
             await until_first(build, timeout=self._limits.seconds)

@@ -14,7 +14,6 @@ from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
-from typing import TypeVar
 
 from node_agent.interfaces import Paths
 from node_agent.task.lifecycle import started_before
@@ -30,7 +29,6 @@ _ASSIGNMENT_MARKS = b"\0\1"
 """The bytes that releases up to 0.9.0 put before an assignment. No protobuf message starts with one."""
 
 _log = logging.getLogger(__name__)
-_T = TypeVar("_T")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -48,7 +46,7 @@ class SavedTask:
     """
 
 
-def _read(path: Path, cls: type[_T], marks: bytes = b"") -> _T | None:
+def _read[T](path: Path, cls: type[T], marks: bytes = b"") -> T | None:
     """Read a record. Returns None if the file is missing or damaged.
 
     Damage is only logged, because the managers have the task's state anyway. Other read errors are raised, because

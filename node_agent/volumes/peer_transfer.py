@@ -22,7 +22,6 @@ from dataclasses import dataclass, replace
 from functools import partial
 from io import BufferedReader, FileIO
 from pathlib import Path
-from typing import TypeVar
 
 from node_agent.volumes import peer_pieces
 from node_agent.volumes.copy import TAR, Pass, VolumeReceiver, VolumeSender
@@ -35,7 +34,6 @@ from pyswarm.transport.congestion import request_bbr
 
 log = logging.getLogger(__name__)
 
-T = TypeVar("T")
 CONNECT_TIMEOUT = 4.5
 """Seconds allowed for connecting to another node: TCP resends a lost attempt after 1 and 3 seconds. After a failure,
 that node is not tried again for `RETRY_AFTER` seconds, so an unreachable node rarely causes this delay."""
@@ -254,7 +252,7 @@ class PeerTransfers:
         return context
 
 
-async def _open_in_thread(open: Callable[[], T], close: Callable[[T], None]) -> T:
+async def _open_in_thread[T](open: Callable[[], T], close: Callable[[T], None]) -> T:
     """Call `open` in a thread and return the connection. If the caller is cancelled meanwhile, the connection is closed
     as soon as `open` returns."""
     opening = asyncio.get_running_loop().run_in_executor(None, open)

@@ -6,7 +6,7 @@ Callers and handlers name a method by its constant, so that the type checker kno
 
 import dataclasses
 from collections.abc import Callable, Mapping
-from typing import Any, Generic, Literal, TypeVar
+from typing import Any, Literal
 
 from pyswarm.api import lasting_work as work
 from pyswarm.api.backups import SetUpBackupsRequest, SetUpBackupsResponse
@@ -144,9 +144,6 @@ from pyswarm.objects import (
     User,
 )
 
-RequestT = TypeVar("RequestT")
-ResponseT = TypeVar("ResponseT")
-
 Role = Literal["anyone", "worker", "manager", "admin", "user"]
 """Who may call a gRPC method.
 
@@ -158,12 +155,12 @@ socket, or a remote client with a context's certificate. `user`: a registered us
 UserRole = PersonRole | Literal["guest"]
 """`guest` admits a user without any role. It admits an idle session too, because that still opens private domains."""
 
-Leaves = Callable[[RequestT, ResponseT | None], work.LastingWork | None]
+type Leaves[RequestT, ResponseT] = Callable[[RequestT, ResponseT | None], work.LastingWork | None]
 """A function of `pyswarm.api.lasting_work`."""
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
-class Method(Generic[RequestT, ResponseT]):
+class Method[RequestT, ResponseT]:
     service: str
     name: str
     request: type[RequestT]
@@ -194,7 +191,7 @@ class Method(Generic[RequestT, ResponseT]):
         return f"/pyswarm.v1.{self.service}/{self.name}"
 
 
-class Unary(Method[RequestT, ResponseT]):
+class Unary[RequestT, ResponseT](Method[RequestT, ResponseT]):
     """A method with one request and one response."""
 
     def __init__(
@@ -223,7 +220,7 @@ class Unary(Method[RequestT, ResponseT]):
         )
 
 
-class ServerStream(Method[RequestT, ResponseT]):
+class ServerStream[RequestT, ResponseT](Method[RequestT, ResponseT]):
     """A method with one request and a stream of responses."""
 
     def __init__(
@@ -241,7 +238,7 @@ class ServerStream(Method[RequestT, ResponseT]):
         )
 
 
-class Duplex(Method[RequestT, ResponseT]):
+class Duplex[RequestT, ResponseT](Method[RequestT, ResponseT]):
     """A method with a stream of requests and a stream of responses."""
 
     def __init__(
@@ -273,14 +270,14 @@ _MANAGER: frozenset[Role] = frozenset({"manager"})
 _ANYONE: frozenset[Role] = frozenset({"anyone", "worker", "manager", "admin", "user"})
 
 
-def _repeatable(
+def _repeatable[RequestT, ResponseT](
     name: str, request: type[RequestT], response: type[ResponseT], role: UserRole
 ) -> Unary[RequestT, ResponseT]:
     """Declare a Control method that is read-only or idempotent, and that leaves no work running."""
     return Unary("Control", name, request, response, _CONTROL, user_role=role, repeatable=True)
 
 
-def _once(
+def _once[RequestT, ResponseT](
     name: str,
     request: type[RequestT],
     response: type[ResponseT],

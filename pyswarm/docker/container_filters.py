@@ -5,7 +5,6 @@ If a key has several values, one must match; for labels, all must."""
 import math
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import TypeVar
 
 from pyswarm.docker import container_state
 from pyswarm.docker.container_state import STATES, State, health, state
@@ -25,7 +24,6 @@ Ports = Sequence[tuple[int, str]]
 """A list of (port number, protocol)."""
 Place = tuple[float, str]
 """A container's sort key in a newest-first list, used to evaluate the `before` and `since` filters."""
-T = TypeVar("T")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -153,7 +151,7 @@ def any_state(pairs: Sequence[tuple[str, str]]) -> bool:
     return any(key == "status" for key, _ in pairs)
 
 
-def chosen(found: Sequence[T], traits: Callable[[T], Traits], pairs: Sequence[tuple[str, str]]) -> list[T]:
+def chosen[T](found: Sequence[T], traits: Callable[[T], Traits], pairs: Sequence[tuple[str, str]]) -> list[T]:
     """Return the containers (ordered newest first) that pass all filters. Raises NotFound if `before` or `since` names
     an unknown container."""
     every, between = [traits(each) for each in found], Between(pairs)

@@ -5,12 +5,11 @@ from collections.abc import Callable, Generator, Iterable, Iterator
 from contextlib import contextmanager, suppress
 from itertools import islice
 from pathlib import Path
-from typing import BinaryIO, TypeVar
+from typing import BinaryIO
 
 _THREADS = 16
 """Concurrent syncs share a commit of the file system's journal."""
 _BATCH = 1024
-_Name = TypeVar("_Name")
 
 
 def write(path: Path, data: bytes, mode: int = 0o600) -> None:
@@ -86,11 +85,11 @@ def sync_all(paths: Iterable[Path]) -> None:
     sync_each(_sync_if_present, paths)
 
 
-def sync_each(sync_one: Callable[[_Name], None], names: Iterable[_Name]) -> None:
+def sync_each[Name](sync_one: Callable[[Name], None], names: Iterable[Name]) -> None:
     """Call `sync_one` for each name, several at a time."""
     from concurrent.futures import ThreadPoolExecutor  # slow to import, and every command loads this module
 
-    def sync_share(share: Iterable[_Name]) -> None:
+    def sync_share(share: Iterable[Name]) -> None:
         for name in share:
             sync_one(name)
 

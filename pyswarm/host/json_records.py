@@ -10,12 +10,10 @@ from dataclasses import is_dataclass
 from functools import cache
 from pathlib import Path
 from types import UnionType
-from typing import Any, Literal, TypeVar, get_args, get_origin, get_type_hints
-
-T = TypeVar("T")
+from typing import Any, Literal, get_args, get_origin, get_type_hints
 
 
-def read(path: Path, shape: type[T]) -> T | None:
+def read[T](path: Path, shape: type[T]) -> T | None:
     """Return the record in a file, or None if it is missing, unreadable or damaged."""
     try:
         return parse(path.read_bytes(), shape)
@@ -23,7 +21,7 @@ def read(path: Path, shape: type[T]) -> T | None:
         return None
 
 
-def parse(data: bytes, shape: type[T]) -> T:
+def parse[T](data: bytes, shape: type[T]) -> T:
     """Parse a record. Raises ValueError unless it is JSON of this shape."""
     try:
         return _convert(json.loads(data), shape)

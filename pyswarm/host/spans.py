@@ -14,11 +14,9 @@ import signal
 import time
 from collections.abc import Callable
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 from pyswarm.host import durable
-
-T = TypeVar("T")
 
 _totals: dict[str, list[float]] = {}
 """The totals for each measured span, as [number of calls, seconds]."""
@@ -65,7 +63,7 @@ def watch_stalls() -> None:
         tick(time.thread_time())
 
 
-def timed(part: T, spans: dict[str, str]) -> T:
+def timed[T](part: T, spans: dict[str, str]) -> T:
     """Wrap methods of the object `part` so that their calls are counted and timed, and return the object. `spans` maps
     method names to the names under which they are reported. Does nothing if measuring is off."""
     if directory() is not None:

@@ -5,13 +5,7 @@ from collections.abc import Awaitable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Protocol
 
-from pyswarm.api.node_commands import (
-    Answer,
-    DescribeImage,
-    Located,
-    LocateImages,
-    NodeRequest,
-)
+from pyswarm.api.node_commands import DescribeImage, Located, LocateImages, NodeRequest
 from pyswarm.errors import PyswarmError
 from pyswarm.objects import Node
 from pyswarm.specs import ServiceSpec
@@ -24,7 +18,7 @@ MAX_CONCURRENT_LOOKUPS = 8
 class Ask(Protocol):
     """Sends a request to a node ("" for the manager's own), and returns its result or the error."""
 
-    def __call__(
+    def __call__[Answer](
         self, node_id: str, request: NodeRequest[Answer], seconds: float, /
     ) -> Awaitable[Answer | PyswarmError]: ...
 

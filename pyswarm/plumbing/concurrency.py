@@ -15,27 +15,26 @@ from collections.abc import (
     Iterable,
 )
 from contextlib import AbstractAsyncContextManager, aclosing, asynccontextmanager
-from typing import Any, Generic, Protocol, TypeVar, overload
+from typing import Any, Protocol, overload
 
 from pyswarm.errors import PyswarmError
 
 log = logging.getLogger(__name__)
 
-A = TypeVar("A")
-B = TypeVar("B")
-K = TypeVar("K", bound=Hashable)
 AHEAD = 16
 """The maximum number of messages that `until_cut` reads ahead from a stream and buffers for the consumer."""
 
 
 @overload
-def run_concurrently(first: Awaitable[A], /) -> AbstractAsyncContextManager[tuple[asyncio.Future[A]]]: ...
+def run_concurrently[A](first: Awaitable[A], /) -> AbstractAsyncContextManager[tuple[asyncio.Future[A]]]: ...
 @overload
-def run_concurrently(
+def run_concurrently[A, B](
     first: Awaitable[A], second: Awaitable[B], /
 ) -> AbstractAsyncContextManager[tuple[asyncio.Future[A], asyncio.Future[B]]]: ...
 @overload
-def run_concurrently(*works: Awaitable[A]) -> AbstractAsyncContextManager[tuple[asyncio.Future[A], ...]]: ...
+def run_concurrently[A](
+    *works: Awaitable[A],
+) -> AbstractAsyncContextManager[tuple[asyncio.Future[A], ...]]: ...
 def run_concurrently(*works: Awaitable[Any]) -> Any:
     """Run the awaitables in `works` concurrently with the `async with` block. On exit, unfinished ones are cancelled
     and all are awaited. A failure is not propagated: check each future to see how it ended."""
@@ -61,7 +60,7 @@ async def end(*works: asyncio.Future[Any] | None) -> None:
     await asyncio.gather(*running, return_exceptions=True)
 
 
-async def run_isolated(work: Awaitable[A]) -> A:
+async def run_isolated[A](work: Awaitable[A]) -> A:
     """Run `work` in a separate asyncio task and return its result. Use this if the caller catches the errors of `work`
     and continues.
 
@@ -77,7 +76,7 @@ async def until_first(*futures: asyncio.Future[Any], timeout: float | None = Non
     await asyncio.wait(futures, timeout=timeout, return_when=asyncio.FIRST_COMPLETED)
 
 
-async def first_result(work: Awaitable[A], *others: Awaitable[object]) -> A | None:
+async def first_result[A](work: Awaitable[A], *others: Awaitable[object]) -> A | None:
     """Return the result of `work`, or None if one of the other awaitables finishes first."""
     async with run_concurrently(work, *others) as futures:
         await until_first(*futures)
@@ -138,7 +137,7 @@ class Background:
     def __len__(self) -> int:
         return len(self._working)
 
-    def start(self, work: Coroutine[Any, Any, A], name: str | None = None) -> asyncio.Task[A]:
+    def start[A](self, work: Coroutine[Any, Any, A], name: str | None = None) -> asyncio.Task[A]:
         """Start `work` and return its task. A failure is logged."""
         task = asyncio.create_task(work, name=name)
         self._working.add(task)
@@ -168,7 +167,7 @@ class Background:
         await end(*self._working)
 
 
-class SingleFlight(Generic[K, A]):
+class SingleFlight[K: Hashable, A]:
     """Deduplicates concurrent calls: the work for a key runs once, and all callers get its result. A cancelled caller
     leaves it running for the others."""
 
@@ -198,7 +197,7 @@ class SingleFlight(Generic[K, A]):
         await end(*self._in_flight.values())
 
 
-async def both(first: Awaitable[A], second: Awaitable[B]) -> tuple[A, B]:
+async def both[A, B](first: Awaitable[A], second: Awaitable[B]) -> tuple[A, B]:
     """Run two awaitables concurrently and return both results. If one fails, the other is cancelled and awaited."""
     async with run_concurrently(first, second) as futures:
         return await asyncio.gather(*futures)
@@ -212,7 +211,7 @@ async def run_all(works: Iterable[Awaitable[object]]) -> None:
             await finished
 
 
-async def unbroken(work: Awaitable[A]) -> A:
+async def unbroken[A](work: Awaitable[A]) -> A:
     """Run work that must not be left half done. If the caller is cancelled, the cancellation takes effect after the
     work finishes."""
     future = asyncio.ensure_future(work)
@@ -224,7 +223,7 @@ async def unbroken(work: Awaitable[A]) -> A:
         raise
 
 
-async def until_cut(
+async def until_cut[A](
     stream: AsyncGenerator[A], cutting: set[asyncio.Task[None]], reason: Callable[[], Exception]
 ) -> AsyncGenerator[A]:
     """Yield the messages of `stream`, and let other code interrupt the stream.
@@ -263,7 +262,7 @@ async def until_cut(
         await asyncio.wait({work})
 
 
-async def together(items: AsyncIterator[A], most: int, pause: float = 0.0) -> AsyncGenerator[list[A]]:
+async def together[A](items: AsyncIterator[A], most: int, pause: float = 0.0) -> AsyncGenerator[list[A]]:
     """Yield `items` in batches of up to `most`. After a batch's first item, wait up to `pause` seconds for more.
 
     If the consumer is slow, reading from `items` pauses too (backpressure)."""

@@ -1,13 +1,9 @@
 """Groups items by a key."""
 
 from collections.abc import Callable, Iterable
-from typing import TypeVar
-
-K = TypeVar("K")
-T = TypeVar("T")
 
 
-def group_by(items: Iterable[T], key: Callable[[T], K]) -> dict[K, list[T]]:
+def group_by[T, K](items: Iterable[T], key: Callable[[T], K]) -> dict[K, list[T]]:
     """Return the items of each key, keeping their order. Unlike for `itertools.groupby`, they need not be sorted."""
     groups: dict[K, list[T]] = {}
     for item in items:

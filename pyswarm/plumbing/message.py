@@ -9,16 +9,15 @@ import annotationlib
 import dataclasses
 from collections.abc import Callable, Mapping
 from dataclasses import field
-from typing import TYPE_CHECKING, Any, ClassVar, TypeVar, cast, get_origin
+from typing import TYPE_CHECKING, Any, ClassVar, cast, get_origin
 
 _UNKNOWN = "unknown"
 
 if TYPE_CHECKING:
     from dataclasses import dataclass as dataclass
 else:
-    _Class = TypeVar("_Class", bound=type)
 
-    def dataclass(*, frozen: bool, slots: bool, kw_only: bool) -> Callable[[_Class], _Class]:
+    def dataclass[Class: type](*, frozen: bool, slots: bool, kw_only: bool) -> Callable[[Class], Class]:
         """A lazy replacement for `dataclasses.dataclass`: a class's constructor and field list are generated on first
         use.
 

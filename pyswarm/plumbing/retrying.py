@@ -5,14 +5,11 @@ Importing tenacity takes 12 ms, so the modules of everyday commands do not impor
 import asyncio
 import math
 from collections.abc import Awaitable, Callable
-from typing import TypeVar
 
 import tenacity
 
-T = TypeVar("T")
 
-
-async def retry(
+async def retry[T](
     call: Callable[[], Awaitable[T]],
     on: type[Exception] | tuple[type[Exception], ...],
     *,
@@ -37,7 +34,7 @@ async def retry(
     return await retrying(_await, call)
 
 
-async def poll(
+async def poll[T](
     read: Callable[[], Awaitable[T]],
     until: Callable[[T], bool] = bool,
     *,
@@ -51,6 +48,6 @@ async def poll(
     return await retrying(_await, read)
 
 
-async def _await(call: Callable[[], Awaitable[T]]) -> T:
+async def _await[T](call: Callable[[], Awaitable[T]]) -> T:
     """tenacity awaits only the result of an `async def`, not that of a lambda."""
     return await call()

@@ -8,7 +8,7 @@ from contextlib import aclosing, suppress
 from typing import TYPE_CHECKING, Any
 
 from pyswarm.api import BuildEvent, Empty, NodeCommand, NodeReply
-from pyswarm.api.node_commands import Answer, AwaitRemoval, ForwardPort, NodeRequest, RemoveImages
+from pyswarm.api.node_commands import AwaitRemoval, ForwardPort, NodeRequest, RemoveImages
 from pyswarm.errors import Outage, PyswarmError
 from pyswarm.objects import Node, NodeState, Task
 
@@ -27,7 +27,7 @@ def _ignore_progress(text: str) -> None:
     del text
 
 
-async def ask(
+async def ask[Answer](
     client: Client,
     request: NodeRequest[Answer],
     *,
@@ -63,7 +63,7 @@ async def remove_images(client: Client, request: RemoveImages, *, node: str = ""
     return steps
 
 
-async def ask_streaming(
+async def ask_streaming[Answer](
     client: Client, request: NodeRequest[Answer], write: Callable[[bytes], object], *, node: str = ""
 ) -> Answer:
     """Send a command to a node's agent like `ask`, for a command that streams data before its result. Each chunk is
@@ -71,7 +71,7 @@ async def ask_streaming(
     return await _read_result(_replies(client, request.command(node)), write=write)
 
 
-async def converse(
+async def converse[Answer](
     client: Client,
     request: NodeRequest[Answer],
     dialogue: Callable[[Callable[[], Awaitable[bytes]]], AsyncGenerator[bytes]],

@@ -4,7 +4,7 @@ import asyncio
 from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Sequence
 from contextlib import aclosing
 from dataclasses import replace
-from typing import TYPE_CHECKING, TypeVar, cast
+from typing import TYPE_CHECKING, cast
 
 from pyswarm.api import EventMessage, LogMessage, LogsRequest
 from pyswarm.errors import Disconnected, Outage, Unavailable, reworded
@@ -16,7 +16,6 @@ from pyswarm.plumbing.clock import SystemClock
 if TYPE_CHECKING:
     from pyswarm.client import Client
 
-T = TypeVar("T")
 MAX_OUTAGE = 120.0
 """Seconds for which a command waits for a lost connection to return."""
 MAX_RESTARTS = 10
@@ -44,7 +43,7 @@ class RetryWindow:
         """Record that the stream works again."""
         self._since = None
 
-    async def retry(self, attempt: Callable[[], Awaitable[T]]) -> T:
+    async def retry[T](self, attempt: Callable[[], Awaitable[T]]) -> T:
         """Repeat `attempt` while it raises Unavailable, and return its result. Raises its error if the time is up."""
         while True:
             try:
@@ -85,7 +84,7 @@ class RetryWindow:
         )
 
 
-async def outlast_outages(
+async def outlast_outages[T](
     client: Client,
     work: Callable[[], Awaitable[T]],
     warn: Callable[[str], object],

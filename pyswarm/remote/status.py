@@ -2,7 +2,7 @@
 
 from collections.abc import Awaitable, Callable, Coroutine, Sequence
 from contextlib import suppress
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any
 
 from pyswarm.diagnosis.explanations import Snapshot
 from pyswarm.errors import PyswarmError
@@ -18,7 +18,6 @@ if TYPE_CHECKING:
     from pyswarm.client import Client
     from pyswarm.objects import Channel
 
-T = TypeVar("T")
 Gather = Callable[..., Awaitable[Sequence[Any]]]
 """Runs requests and returns their results, which are `Any` because each has its own type."""
 
@@ -93,7 +92,7 @@ async def fetch_dns(client: Client, info: InfoResponse) -> DnsResponse | None:
     return await client.dns()
 
 
-async def _optional(fetch: Callable[[], Awaitable[Sequence[T]]]) -> Sequence[T]:
+async def _optional[T](fetch: Callable[[], Awaitable[Sequence[T]]]) -> Sequence[T]:
     """Return details that a snapshot can do without, such as those for which the user lacks a role."""
     with suppress(PyswarmError):
         return await fetch()

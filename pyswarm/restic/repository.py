@@ -11,7 +11,6 @@ from contextlib import aclosing, asynccontextmanager, suppress
 from dataclasses import dataclass, field
 from functools import partial
 from pathlib import Path
-from typing import TypeVar
 
 from pyswarm.errors import Invalid
 from pyswarm.host.spooling import spool_directory
@@ -22,7 +21,6 @@ from pyswarm.rules.backups.secret_file import assignments, check_new_password, w
 from pyswarm.transport import node_proxy
 
 log = logging.getLogger(__name__)
-_T = TypeVar("_T")
 
 STALL_TIMEOUT = 120.0
 """Seconds without progress after which restic is stopped. A slow backup may take as long as it needs."""
@@ -148,9 +146,9 @@ async def run_restic(
     return await _with_returned_packs(repository, run, repeat="--no-lock" in arguments)
 
 
-async def _with_returned_packs(
-    repository: Repository, run: Callable[[], Awaitable[_T]], *, repeat: bool
-) -> _T:
+async def _with_returned_packs[T](
+    repository: Repository, run: Callable[[], Awaitable[T]], *, repeat: bool
+) -> T:
     """Call `run`. If the index lacks its data, add the files that are back since `repair_index` removed them."""
     try:
         return await run()

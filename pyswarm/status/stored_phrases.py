@@ -2,15 +2,12 @@
 
 from collections.abc import Callable, Iterable
 from dataclasses import replace
-from typing import TypeVar
 
 from pyswarm.objects import GitSource, StackPreviews, StackRevision, StoredPhrase
 from pyswarm.status.phrases import Phrase, from_parts, parts_of, restore, split
 
-Record = TypeVar("Record", bound=GitSource | StackPreviews | StackRevision)
 
-
-def with_phrases(record: Record, *written: str) -> Record:
+def with_phrases[Record: GitSource | StackPreviews | StackRevision](record: Record, *written: str) -> Record:
     """Return the record with the references of the messages that the caller has just `written` into it."""
     known = _index(record) | {text: StoredPhrase(parts=parts_of(text)) for text in written if text}
     present: dict[str, StoredPhrase] = {}
@@ -23,7 +20,9 @@ def with_phrases(record: Record, *written: str) -> Record:
     return replace(_map_messages(record, keep), phrases=tuple(present.values()))
 
 
-def render_phrases(record: Record, render: Callable[[Phrase], str]) -> Record:
+def render_phrases[Record: GitSource | StackPreviews | StackRevision](
+    record: Record, render: Callable[[Phrase], str]
+) -> Record:
     """Return the record with each message as `render` words its phrase."""
     known = _index(record)
     rendered = _map_messages(
@@ -36,7 +35,9 @@ def _index(record: GitSource | StackPreviews | StackRevision) -> dict[str, Store
     return {from_parts(stored.parts): stored for stored in record.phrases}
 
 
-def _map_messages(record: Record, change: Callable[[str], str]) -> Record:
+def _map_messages[Record: GitSource | StackPreviews | StackRevision](
+    record: Record, change: Callable[[str], str]
+) -> Record:
     def change_all(texts: Iterable[str]) -> tuple[str, ...]:
         return tuple(map(change, texts))
 

@@ -2,7 +2,6 @@
 
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass, field, replace
-from typing import TypeVar
 
 from pyswarm.api import (
     DeployResponse,
@@ -16,10 +15,8 @@ from pyswarm.api import (
 from pyswarm.errors import Unconfirmed
 from pyswarm.objects import Reason, User
 
-WriteT = TypeVar("WriteT", bound=Write)
-AnswerT = TypeVar(
-    "AnswerT",
-    bound=ObjectBox | RisksResponse | RefillResponse | DeployResponse | SetUpBackupsResponse | User | Empty,
+type WriteResponse = (
+    ObjectBox | RisksResponse | RefillResponse | DeployResponse | SetUpBackupsResponse | User | Empty
 )
 OnRisks = Callable[[Sequence[Reason]], object]
 FindRisks = Callable[[Sequence[Write]], Awaitable[Sequence[Reason]]]
@@ -69,7 +66,7 @@ class Consent:
         if writes and self.checks_first:
             self.announce(await self._find(writes, find))
 
-    async def send(
+    async def send[WriteT: Write, AnswerT: WriteResponse](
         self, write: WriteT, call: Callable[[WriteT], Awaitable[AnswerT]], find: FindRisks
     ) -> AnswerT:
         """Make a write with `call`. Raises Unconfirmed if the leader refuses it, and the user cannot be asked."""

@@ -3,7 +3,7 @@
 from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable
 from typing import Any, NamedTuple, NoReturn, overload
 
-from pyswarm.api.methods import AnyMethod, Duplex, RequestT, ResponseT, ServerStream, Unary, of_service
+from pyswarm.api.methods import AnyMethod, Duplex, ServerStream, Unary, of_service
 from pyswarm.errors import PyswarmError
 from pyswarm.transport.rpc import Peer
 
@@ -14,15 +14,15 @@ class Binding(NamedTuple):
 
 
 @overload
-def bind(
+def bind[RequestT, ResponseT](
     method: Unary[RequestT, ResponseT], handler: Callable[[RequestT, Peer], Awaitable[ResponseT]]
 ) -> Binding: ...
 @overload
-def bind(
+def bind[RequestT, ResponseT](
     method: ServerStream[RequestT, ResponseT], handler: Callable[[RequestT, Peer], AsyncIterator[ResponseT]]
 ) -> Binding: ...
 @overload
-def bind(
+def bind[RequestT, ResponseT](
     method: Duplex[RequestT, ResponseT],
     handler: Callable[[AsyncIterator[RequestT], Peer], AsyncIterator[ResponseT]],
 ) -> Binding: ...
@@ -50,17 +50,17 @@ class Handlers:
         elif unbound:
             raise ValueError(f"no handler is bound to {', '.join(method.full_name for method in unbound)}")
 
-    def unary(
+    def unary[RequestT, ResponseT](
         self, method: Unary[RequestT, ResponseT], request: RequestT, peer: Peer
     ) -> Awaitable[ResponseT]:
         return self._handlers[method.name](request, peer)
 
-    def stream(
+    def stream[RequestT, ResponseT](
         self, method: ServerStream[RequestT, ResponseT], request: RequestT, peer: Peer
     ) -> AsyncGenerator[ResponseT]:
         return self._handlers[method.name](request, peer)
 
-    def duplex(
+    def duplex[RequestT, ResponseT](
         self, method: Duplex[RequestT, ResponseT], requests: AsyncIterator[RequestT], peer: Peer
     ) -> AsyncGenerator[ResponseT]:
         return self._handlers[method.name](requests, peer)

@@ -14,7 +14,7 @@ from pyswarm.api import (
     methods,
 )
 from pyswarm.api import node_commands as commands
-from pyswarm.api.methods import AnyMethod, Duplex, RequestT, ResponseT, ServerStream, Unary
+from pyswarm.api.methods import AnyMethod, Duplex, ServerStream, Unary
 from pyswarm.api.planned_methods import PLANNED_METHODS
 
 if TYPE_CHECKING:
@@ -44,7 +44,7 @@ class PlanningStub:
     def __init__(self, stub: Stub | SharedReads) -> None:
         self._stub = stub
 
-    async def unary(
+    async def unary[RequestT, ResponseT](
         self, method: Unary[RequestT, ResponseT], request: RequestT, *, timeout: float | None = None
     ) -> ResponseT:
         if isinstance(
@@ -55,14 +55,14 @@ class PlanningStub:
             await self._plan([request] if method in PLANNED_METHODS.values() else [])
         return await self._stub.unary(method, request, timeout=timeout)
 
-    def stream(
+    def stream[RequestT, ResponseT](
         self, method: ServerStream[RequestT, ResponseT], request: RequestT
     ) -> AsyncGenerator[ResponseT]:
         if not _only_reads(method, request):
             raise Planned(RisksResponse())
         return self._stub.stream(method, request)
 
-    async def duplex(
+    async def duplex[RequestT, ResponseT](
         self, method: Duplex[RequestT, ResponseT], requests: AsyncIterator[RequestT]
     ) -> AsyncGenerator[ResponseT]:
         first = await anext(requests)

@@ -22,7 +22,7 @@ from collections.abc import (
 from copy import copy
 from dataclasses import dataclass, field, replace
 from functools import cache, partial
-from typing import Any, Protocol, TypeVar, cast
+from typing import Any, Protocol, cast
 from urllib.parse import quote, unquote
 
 import grpc
@@ -30,17 +30,7 @@ import grpc.aio
 from google.protobuf.message import DecodeError
 
 from pyswarm import protocol
-from pyswarm.api.methods import (
-    SESSION,
-    AnyMethod,
-    Duplex,
-    RequestT,
-    ResponseT,
-    Role,
-    ServerStream,
-    Unary,
-    of_service,
-)
+from pyswarm.api.methods import SESSION, AnyMethod, Duplex, Role, ServerStream, Unary, of_service
 from pyswarm.errors import (
     Conflict,
     Disconnected,
@@ -62,7 +52,6 @@ from pyswarm.transport.error_metadata import CLASS_KEY
 from pyswarm.transport.server_status import NOT_SENT, ServerStatus
 from pyswarm.transport.started_work import StartedWork
 
-T = TypeVar("T")
 log = logging.getLogger(__name__)
 
 CODES: Sequence[tuple[type[PyswarmError], grpc.StatusCode]] = (
@@ -291,15 +280,15 @@ class Servicer(Protocol):
     """Answers the calls to one gRPC service. `pyswarm.transport.handlers.Handlers` does so with a handler for each
     method; other servicers check or route calls before they pass them on."""
 
-    def unary(
+    def unary[RequestT, ResponseT](
         self, method: Unary[RequestT, ResponseT], request: RequestT, peer: Peer
     ) -> Awaitable[ResponseT]: ...
 
-    def stream(
+    def stream[RequestT, ResponseT](
         self, method: ServerStream[RequestT, ResponseT], request: RequestT, peer: Peer
     ) -> AsyncGenerator[ResponseT]: ...
 
-    def duplex(
+    def duplex[RequestT, ResponseT](
         self, method: Duplex[RequestT, ResponseT], requests: AsyncIterator[RequestT], peer: Peer
     ) -> AsyncGenerator[ResponseT]: ...
 
@@ -386,7 +375,7 @@ gRPC would log as a server error."""
 _LARGE_REQUEST = 64 * 1024
 
 
-async def decode_request(cls: type[T], data: bytes) -> T:
+async def decode_request[T](cls: type[T], data: bytes) -> T:
     """Decode a request. A large one can take seconds, so it waits for a thread and leaves the event loop running."""
     decode = _decoder(cls, budgeted=True)
     if len(data) < _LARGE_REQUEST:
@@ -412,7 +401,7 @@ def _encode_request(request: object) -> bytes:
     return data
 
 
-def _decoder(cls: type[T], *, budgeted: bool) -> Callable[[bytes], T]:
+def _decoder[T](cls: type[T], *, budgeted: bool) -> Callable[[bytes], T]:
     def decode(data: bytes) -> T:
         try:
             if budgeted:
@@ -543,7 +532,7 @@ class Stub:
             self._calls[method.path] = call
         return call
 
-    async def unary(
+    async def unary[RequestT, ResponseT](
         self,
         method: Unary[RequestT, ResponseT],
         request: RequestT,
@@ -570,7 +559,7 @@ class Stub:
         """Close the channel. Its calls end immediately, or after `grace` seconds."""
         await self._channel.close(grace)
 
-    async def stream(
+    async def stream[RequestT, ResponseT](
         self, method: ServerStream[RequestT, ResponseT], request: RequestT, *, origin: Peer | None = None
     ) -> AsyncGenerator[ResponseT]:
         """Make a server-streaming call."""
@@ -582,7 +571,7 @@ class Stub:
         finally:
             call.cancel()
 
-    async def duplex(
+    async def duplex[RequestT, ResponseT](
         self,
         method: Duplex[RequestT, ResponseT],
         requests: AsyncIterator[RequestT],

@@ -5,7 +5,7 @@ from collections.abc import AsyncGenerator, AsyncIterator
 from typing import TYPE_CHECKING, Any
 
 from pyswarm.api import DeployRequest, DeployResponse, methods
-from pyswarm.api.methods import Duplex, RequestT, ResponseT, ServerStream, Unary
+from pyswarm.api.methods import Duplex, ServerStream, Unary
 from pyswarm.errors import Unavailable
 
 if TYPE_CHECKING:
@@ -27,7 +27,7 @@ class SharedReads:
         if isinstance(self._stub, SharedReads):
             self._stub.stop_sharing()
 
-    async def unary(
+    async def unary[RequestT, ResponseT](
         self, method: Unary[RequestT, ResponseT], request: RequestT, *, timeout: float | None = None
     ) -> ResponseT:
         if self._is_sharing and method in _READS:
@@ -38,7 +38,7 @@ class SharedReads:
             self.stop_sharing()  # any other call may write
         return await self._send(method, request, timeout=timeout)
 
-    async def _send(
+    async def _send[RequestT, ResponseT](
         self, method: Unary[RequestT, ResponseT], request: RequestT, *, timeout: float | None = None
     ) -> ResponseT:
         try:
@@ -50,13 +50,13 @@ class SharedReads:
             self.stop_sharing()  # the user is asked about these, and may take long to answer
         return answer
 
-    def stream(
+    def stream[RequestT, ResponseT](
         self, method: ServerStream[RequestT, ResponseT], request: RequestT
     ) -> AsyncGenerator[ResponseT]:
         self.stop_sharing()  # a stream may take long
         return self._stub.stream(method, request)
 
-    def duplex(
+    def duplex[RequestT, ResponseT](
         self, method: Duplex[RequestT, ResponseT], requests: AsyncIterator[RequestT]
     ) -> AsyncGenerator[ResponseT]:
         self.stop_sharing()  # it may write

@@ -7,7 +7,7 @@ from pyswarm.errors import Conflict, Invalid, NotFound, PermissionDenied
 
 if TYPE_CHECKING:
     from pyswarm.api.lasting_work import LastingWork
-    from pyswarm.api.methods import Method, RequestT, ResponseT
+    from pyswarm.api.methods import Method
 
 
 class StartedWork:
@@ -21,7 +21,7 @@ class StartedWork:
     def note_requested(self, work: LastingWork) -> None:
         self.latest, self.is_accepted = work, False
 
-    async def record(
+    async def record[RequestT, ResponseT](
         self, method: Method[RequestT, ResponseT], request: RequestT, call: Awaitable[ResponseT]
     ) -> ResponseT:
         """Await the call, and remember the work that its method declares."""

@@ -10,17 +10,15 @@ import socket
 import struct
 from collections.abc import AsyncGenerator, AsyncIterator, Callable, Coroutine, Iterable, Iterator
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 from urllib.parse import unquote
 
 from google.protobuf.message import DecodeError
 
 from pyswarm import protocol
-from pyswarm.api.methods import Duplex, Method, RequestT, ResponseT, ServerStream, Unary
+from pyswarm.api.methods import Duplex, Method, ServerStream, Unary
 from pyswarm.errors import DEADLINE_EXCEEDED, Disconnected, Unreachable, of_status
 from pyswarm.transport import error_metadata, wire
-
-T = TypeVar("T")
 
 LARGEST_REQUEST = 48 * 1024
 """The maximum size of a request in bytes. A server accepts 64 KiB before flow control is needed."""
@@ -49,7 +47,7 @@ class LocalStub:
         self._timeout = timeout
         self._idle: list[_Connection] = []
 
-    async def unary(
+    async def unary[RequestT, ResponseT](
         self, method: Unary[RequestT, ResponseT], request: RequestT, *, timeout: float | None = None
     ) -> ResponseT:
         answers = [*self._call(method, [request], timeout or self._timeout)]
@@ -57,13 +55,13 @@ class LocalStub:
             raise NotUnderstood(f"the manager sent {len(answers)} responses to one request")
         return answers[0]
 
-    async def stream(
+    async def stream[RequestT, ResponseT](
         self, method: ServerStream[RequestT, ResponseT], request: RequestT
     ) -> AsyncGenerator[ResponseT]:
         for message in self._call(method, [request], None):
             yield message
 
-    async def duplex(
+    async def duplex[RequestT, ResponseT](
         self, method: Duplex[RequestT, ResponseT], requests: AsyncIterator[RequestT]
     ) -> AsyncGenerator[ResponseT]:
         for message in self._call(method, [request async for request in requests], None):
@@ -88,7 +86,7 @@ class LocalStub:
             raise
         return _Connection(opened)
 
-    def _call(
+    def _call[RequestT, ResponseT](
         self, method: Method[RequestT, ResponseT], requests: Iterable[RequestT], timeout: float | None
     ) -> Iterator[ResponseT]:
         packed = (wire.encode_request(request) for request in requests)
@@ -117,7 +115,7 @@ class LocalStub:
             raise Unreachable(f"failed to connect to the manager: {error.strerror}") from None
 
 
-def without_loop(work: Coroutine[Any, Any, T]) -> T:
+def without_loop[T](work: Coroutine[Any, Any, T]) -> T:
     """Run a coroutine without an event loop, and return its result. The coroutine must never suspend, so it may await
     only blocking calls such as those of `LocalStub`."""
     try:

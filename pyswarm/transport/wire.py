@@ -18,15 +18,13 @@ from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
 from enum import IntEnum
 from functools import cache
-from typing import Any, Literal, TypeVar, cast, get_args, get_origin
+from typing import Any, Literal, cast, get_args, get_origin
 
 from pyswarm.api import ListResponse
 from pyswarm.errors import Invalid
 from pyswarm.objects import INTERNAL_KINDS, KINDS, Assignments, Kind, Object
 from pyswarm.plumbing.message import default_of, own_fields
 from pyswarm.specs import PortConfig, TaskSpec
-
-T = TypeVar("T")
 
 # `Any` here: the codec is generic over every message class and field type by design.
 
@@ -203,7 +201,7 @@ def _delimited_ports(ports: tuple[PortConfig, ...]) -> list[bytes]:
     return found[1]
 
 
-def _remember(known: dict[Any, T], key: object, value: T) -> T:
+def _remember[T](known: dict[Any, T], key: object, value: T) -> T:
     if len(known) >= _PORT_LISTS:
         known.clear()
     known[key] = value
@@ -480,12 +478,12 @@ def descriptor_of(cls: type) -> Any:
     return _message_class(cls).DESCRIPTOR
 
 
-def from_bytes(cls: type[T], data: bytes) -> T:
+def from_bytes[T](cls: type[T], data: bytes) -> T:
     """Reverse `to_bytes`. Raises protobuf's DecodeError if the bytes are not such a message."""
     return cast("T", _read_list(data)) if cls is ListResponse else _read(cls, data)
 
 
-def _read(cls: type[T], data: bytes) -> T:
+def _read[T](cls: type[T], data: bytes) -> T:
     message = _message_class(cls)()
     message.ParseFromString(data)
     message.DiscardUnknownFields()

@@ -11,9 +11,8 @@ among the remaining operations. Each combination of completed operations and res
 import math
 from collections.abc import Callable, Hashable, Iterable, Sequence
 from dataclasses import dataclass
-from typing import Any, Generic, TypeVar
+from typing import Any
 
-StateT = TypeVar("StateT", bound=Hashable)
 NEVER = math.inf
 
 
@@ -41,7 +40,7 @@ class Operation:
 
 
 @dataclass(frozen=True, slots=True)
-class Model(Generic[StateT]):
+class Model[StateT: Hashable]:
     """The sequential specification: how a single copy of the key behaves."""
 
     initial: StateT
@@ -72,14 +71,14 @@ class Verdict:
         return "\n".join(lines)
 
 
-def check(history: Iterable[Operation], model: Model[StateT]) -> Verdict:
+def check[StateT: Hashable](history: Iterable[Operation], model: Model[StateT]) -> Verdict:
     """Check whether one key's history is linearizable. This takes linear time if few operations overlap or are
     pending."""
     operations = sorted(history, key=lambda operation: (operation.called, operation.answered))
     return _Search(operations, model).run()
 
 
-class _Search(Generic[StateT]):
+class _Search[StateT: Hashable]:
     """A depth-first search over (completed operations, state). `done` is a bit set of the operations, in call order."""
 
     def __init__(self, operations: Sequence[Operation], model: Model[StateT]) -> None:

@@ -13,7 +13,7 @@ from collections.abc import AsyncGenerator, Awaitable, Callable, Sequence
 from contextlib import AbstractAsyncContextManager, asynccontextmanager
 from dataclasses import replace
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 from cli.commands.trust import progress
 from cli.machine.lab import Lab, Machine
@@ -30,7 +30,6 @@ from pyswarm.transport import pki
 from tests.chaos.plan import Kind
 from tests.e2e.machine import processes
 
-T = TypeVar("T")
 CALL_TIMEOUT = 5.0
 """The seconds that a manager has to respond before the next one is tried."""
 CHANGE_TIMEOUT = 150.0
@@ -75,7 +74,7 @@ class Members:
 
     # ------------------------------------------------------------------------------ requests
 
-    async def call(self, work: Callable[[Client], Awaitable[T]], *, retry_refused: bool = True) -> T:
+    async def call[T](self, work: Callable[[Client], Awaitable[T]], *, retry_refused: bool = True) -> T:
         """Return the result from the first manager that responds. A refused request is retried too, or raises NoEffect
         if `retry_refused` is off. NotFound is passed on."""
         loop = asyncio.get_running_loop()

@@ -10,7 +10,6 @@ import sys
 import time
 from collections.abc import Callable, Sequence
 from pathlib import Path
-from typing import TypeVar
 
 from cli.machine import initializing, leaving
 from cli.machine.lab import Machine
@@ -23,13 +22,12 @@ from pyswarm.objects import Service, Task, TaskState
 from tests import lane
 from tests.e2e.machine import processes, serves
 
-T = TypeVar("T")
 _numbers = itertools.count(lane.FIRST_PORT, 10)
 DEADLINE = 120.0
 """Seconds that any wait of a test may take."""
 
 
-def until(condition: Callable[[], T | None], what: str, seconds: float = DEADLINE) -> T:
+def until[T](condition: Callable[[], T | None], what: str, seconds: float = DEADLINE) -> T:
     """Wait for a condition and return its value, or fail with its description. An error from the API or the command
     line counts as "not yet". The pauses grow with the wait, because polling takes CPU time from the other lanes."""
     start, reason = time.monotonic(), ""

@@ -10,7 +10,6 @@ import threading
 from collections.abc import Awaitable, Callable, Iterator
 from dataclasses import replace
 from pathlib import Path
-from typing import TypeVar
 
 import pytest
 
@@ -29,7 +28,6 @@ from tests.e2e.manager_roles import leader, manager_status
 
 pytestmark = [pytest.mark.e2e, pytest.mark.root]
 
-T = TypeVar("T")
 KNOWN = "from-the-start"
 """A config that every manager must have."""
 
@@ -52,7 +50,7 @@ def swarm(early_context: Path) -> Iterator[LabCluster]:
     assert cluster.traces() == []
 
 
-def ask(machine: Machine, work: Callable[[Client], Awaitable[T]], timeout: float = 60.0) -> T:
+def ask[T](machine: Machine, work: Callable[[Client], Awaitable[T]], timeout: float = 60.0) -> T:
     """Send a request to one machine's manager."""
 
     async def go() -> T:

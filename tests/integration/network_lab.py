@@ -15,7 +15,7 @@ import threading
 from collections.abc import AsyncGenerator, Callable, Generator, Sequence
 from dataclasses import dataclass, field, replace
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 import dnslib
 import pytest
@@ -45,7 +45,6 @@ from pyswarm.specs import (
 )
 from tests.unit.timing import DEADLINE
 
-T = TypeVar("T")
 OUTSIDE = "10.77.0.9"
 HERE6, OUTSIDE6 = "2001:db8:77::1", "2001:db8:77::9"
 """IPv6 addresses of the first machine and the outside client, for tests that need them (see `have_address6`)."""
@@ -110,10 +109,10 @@ class Machine:
             self.process.stdout.close()
             self.process = None
 
-    def inside(self, work: Callable[[], T]) -> T:
+    def inside[T](self, work: Callable[[], T]) -> T:
         return namespaces.run_in(self.net, work)
 
-    def in_task(self, task_id: str, work: Callable[[], T]) -> T:
+    def in_task[T](self, task_id: str, work: Callable[[], T]) -> T:
         return namespaces.run_in(self.paths.netns(task_id), work)
 
 
@@ -155,7 +154,7 @@ class Lab:
         namespaces.drop(self.outside)
         shutil.rmtree(self.directory)
 
-    def in_outside(self, work: Callable[[], T]) -> T:
+    def in_outside[T](self, work: Callable[[], T]) -> T:
         return namespaces.run_in(self.outside, work)
 
     def on_close(self, closer: Callable[[], None]) -> None:

@@ -7,12 +7,10 @@ import time
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from pathlib import Path
-from typing import TypeVar
 
 from tests.machines.debian import run
 from tests.machines.images import GATEWAY, Image, address_of, mac_of, ssh_key
 
-T = TypeVar("T")
 SLOWDOWN = float(os.environ.get("PYSWARM_GUEST_SLOWDOWN", "5"))
 """How many of the host's seconds one second lasts in a guest.
 
@@ -27,7 +25,7 @@ class CommandFailed(AssertionError):
     pass
 
 
-def until(condition: Callable[[], T | None], what: str, seconds: float = DEADLINE) -> T:
+def until[T](condition: Callable[[], T | None], what: str, seconds: float = DEADLINE) -> T:
     """Poll a condition and return its first true value. A failed command counts as not yet."""
     end, last = time.monotonic() + seconds, ""
     while time.monotonic() < end:

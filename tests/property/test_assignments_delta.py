@@ -2,7 +2,7 @@
 
 from collections.abc import Iterable
 from dataclasses import replace
-from typing import Any, TypeVar
+from typing import Any
 
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
@@ -28,9 +28,6 @@ from pyswarm.transport.wire import from_bytes, to_bytes
 from tests.property.histories import HISTORIES, History, Step
 
 MODEST = settings(max_examples=40, deadline=None, suppress_health_check=[HealthCheck.too_slow])
-
-
-_Stored = TypeVar("_Stored", Task, Secret, Config, Volume)
 
 
 class Agent:
@@ -72,7 +69,7 @@ class Agent:
         )
 
 
-def by_id(objects: Iterable[_Stored]) -> dict[str, _Stored]:
+def by_id[Stored: (Task, Secret, Config, Volume)](objects: Iterable[Stored]) -> dict[str, Stored]:
     return {obj.id: obj for obj in objects}
 
 

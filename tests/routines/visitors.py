@@ -8,12 +8,10 @@ import threading
 import time
 from collections.abc import Awaitable, Callable, Coroutine, Sequence
 from dataclasses import dataclass, field
-from typing import Any, TypeVar
+from typing import Any
 
 import aiohttp
 from aiohttp.abc import AbstractResolver, ResolveResult
-
-T = TypeVar("T")
 
 PATIENCE = 20
 """Seconds that a visitor waits for an answer."""
@@ -137,7 +135,7 @@ class Browser:
         )
         return aiohttp.ClientSession(connector=connector, middlewares=[_without_retries])
 
-    def call(self, work: Coroutine[Any, Any, T]) -> T:
+    def call[T](self, work: Coroutine[Any, Any, T]) -> T:
         return asyncio.run_coroutine_threadsafe(work, self.loop).result()
 
     async def fetch(self, url: str, data: object = None) -> str:

@@ -12,7 +12,7 @@ import zlib
 from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Sequence
 from dataclasses import dataclass, field, replace
 from ipaddress import IPv4Address
-from typing import Literal, TypeVar
+from typing import Literal
 
 from manager.dispatcher.service import Dispatcher
 from node_agent.interfaces import Exit
@@ -41,8 +41,6 @@ from pyswarm.plumbing.clock import Clock
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
 from pyswarm.transport.rpc import Peer
-
-T = TypeVar("T")
 
 RPC_TIMEOUT = 5.0
 
@@ -199,7 +197,7 @@ class Agent:
             self._report(dispatcher, first.session_id, peer),
         ]
 
-    async def _send(
+    async def _send[T](
         self, dispatcher: Dispatcher, call: Callable[[], Awaitable[T]], duplicate: bool = False
     ) -> T:
         """Send one request over the simulated network. It may be delayed, duplicated, or lost before or after it is

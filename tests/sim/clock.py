@@ -7,11 +7,9 @@ and in a deterministic order, so a history can be replayed from its seed.
 import asyncio
 import selectors
 from collections.abc import Coroutine, Mapping
-from typing import Any, TypeVar
+from typing import Any
 
 from tests.inline_executor import InlineExecutor
-
-T = TypeVar("T")
 
 EPOCH = 1_700_000_000.0
 """Unix time at which every history begins."""
@@ -75,7 +73,7 @@ class VirtualClock:
         return asyncio.get_running_loop().time()
 
 
-def run(main: Coroutine[Any, Any, T]) -> T:  # Any: what a coroutine yields and takes is asyncio's business
+def run[T](main: Coroutine[Any, Any, T]) -> T:  # Any: what a coroutine yields and takes is asyncio's business
     """Run `main` in virtual time, from EPOCH on."""
     with asyncio.Runner(loop_factory=VirtualLoop) as runner:
         return runner.run(main)

@@ -9,7 +9,6 @@ import contextlib
 import random
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import fields, replace
-from typing import TypeVar
 
 from manager.core.controller import Controller, Mutation
 from manager.core.planner import Planner
@@ -33,8 +32,6 @@ from tests.sim.clock import VirtualClock
 from tests.sim.disks import Disks
 from tests.sim.invariants import Violated, World, check_step, check_survivors, show, wanted
 from tests.unit.manager.migrations.stores import UNSEALED
-
-T = TypeVar("T")
 
 LEASE = 1.0
 SUBMIT_TIMEOUT = 15.0
@@ -352,7 +349,7 @@ class SimCluster:
         """Whether the manager with this dispatcher still answers as leader (rightly or not)."""
         return any(manager.dispatcher is dispatcher for manager in self.managers)
 
-    async def submit(self, mutation: Mutation[T]) -> T | None:
+    async def submit[T](self, mutation: Mutation[T]) -> T | None:
         """Send a user's request to the leader. Returns None if it was refused or not answered."""
         loop = asyncio.get_running_loop()
         deadline = loop.time() + SUBMIT_TIMEOUT

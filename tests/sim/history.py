@@ -5,7 +5,6 @@ import asyncio
 import logging
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass, field, replace
-from typing import TypeVar
 
 from pyswarm.objects import Node
 from tests.sim import clock, drains, uploads
@@ -13,8 +12,6 @@ from tests.sim.cluster import SimCluster
 from tests.sim.faults import STEPS
 from tests.sim.invariants import Violated, check_converged
 from tests.sim.liveness import check_progress, run_with_lasting_faults
-
-Sim = TypeVar("Sim", bound=SimCluster)
 
 STEPS_PER_HISTORY = 25
 CONVERGENCE_TIMEOUT = 900.0
@@ -86,7 +83,7 @@ def play(seed: int, steps: int = STEPS_PER_HISTORY) -> Outcome:
     return outcome
 
 
-async def take_steps(
+async def take_steps[Sim: SimCluster](
     sim: Sim, choices: Sequence[tuple[int, Callable[[Sim], Awaitable[None]]]], count: int
 ) -> None:
     """Take random steps from the weighted `choices`, without waiting for their effects."""

@@ -9,7 +9,7 @@ from collections.abc import AsyncGenerator, AsyncIterator, Callable, Sequence
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 from types import SimpleNamespace
-from typing import Any, TypeVar
+from typing import Any
 
 import click
 import grpc.aio
@@ -54,7 +54,6 @@ from tests.unit.docker_engine import NODE1, world
 from tests.unit.leader import FACTS
 from tests.unit.timing import DEADLINE
 
-T = TypeVar("T")
 NODE = "n" * 25
 
 
@@ -247,7 +246,7 @@ class CliManager:
 
         self._call(mutation)
 
-    def wait_for(self, question: Callable[[View], T | None]) -> T:
+    def wait_for[T](self, question: Callable[[View], T | None]) -> T:
         """Wait until `question` returns something other than None, and return that."""
         end = time.monotonic() + DEADLINE
         while time.monotonic() < end:
@@ -257,7 +256,7 @@ class CliManager:
             time.sleep(0.01)
         raise AssertionError("the condition was not met in time")
 
-    def objects(self, question: Callable[[View], T]) -> T:
+    def objects[T](self, question: Callable[[View], T]) -> T:
         """Run a query on the manager's view of the cluster state, and return its result."""
         assert self._controller is not None
         return asyncio.run_coroutine_threadsafe(self._controller.read(question), self._loop).result(DEADLINE)

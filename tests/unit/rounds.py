@@ -2,7 +2,6 @@
 
 from collections.abc import Callable, Collection, Iterable, Sequence
 from dataclasses import replace
-from typing import TypeVar
 
 from manager.core.state import Changed, Key, Plan, Reconciler, State, View
 from pyswarm.objects import (
@@ -39,7 +38,6 @@ from pyswarm.specs import (
 GIB = 1 << 30
 CPU = 1_000_000_000
 NOW = 1_000_000.0
-ObjectT = TypeVar("ObjectT", bound=Object)
 
 
 class Rounds:
@@ -143,13 +141,13 @@ class Rounds:
         self.sweep()
         self.settle()
 
-    def get(self, obj: ObjectT) -> ObjectT:
+    def get[ObjectT: Object](self, obj: ObjectT) -> ObjectT:
         """Return the object's current version."""
         found = self.view.get(type(obj), obj.id)
         assert found is not None
         return found
 
-    def update(self, obj: ObjectT, change: Callable[[ObjectT], ObjectT]) -> ObjectT:
+    def update[ObjectT: Object](self, obj: ObjectT, change: Callable[[ObjectT], ObjectT]) -> ObjectT:
         """Run one round that changes the object's current version."""
         self.put(change(self.get(obj)))
         return self.get(obj)

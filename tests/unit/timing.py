@@ -6,12 +6,10 @@ import time
 from collections.abc import Callable, Coroutine, Iterator
 from contextlib import contextmanager
 from types import SimpleNamespace
-from typing import Any, TypeVar
+from typing import Any
 from unittest import mock
 
 from tests.sim import clock
-
-T = TypeVar("T")
 
 DEADLINE = 60.0
 """Seconds after which a wait in real time counts as a hang."""
@@ -21,7 +19,7 @@ _REFERENCE_SECONDS = 0.0035
 """The CPU time of `_slowdown`'s work on a fast, idle machine."""
 
 
-def run_in_virtual_time(main: Coroutine[Any, Any, T]) -> T:
+def run_in_virtual_time[T](main: Coroutine[Any, Any, T]) -> T:
     """Run `main` on a loop that skips all waits, and that `SystemClock` follows. The marker `virtual_time` calls this.
 
     That loop gets no events from sockets or subprocesses, and runs the calls of `to_thread` in its own thread."""

@@ -8,7 +8,7 @@ import asyncio
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import AbstractAsyncContextManager, AsyncExitStack
 from dataclasses import dataclass, replace
-from typing import TYPE_CHECKING, ParamSpec, Protocol, TypeVar
+from typing import TYPE_CHECKING, Protocol
 
 from manager.domains.certificates.challenges import Challenge, ChallengeKind
 from manager.domains.certificates.schedule import AttemptFailed
@@ -20,8 +20,6 @@ from pyswarm.transport import pki
 if TYPE_CHECKING:
     from manager.domains.certificates.acme_client import AcmeClient, Order
 
-P = ParamSpec("P")
-T = TypeVar("T")
 
 STEP_TIMEOUT = 600.0
 """Seconds that the CA may take to validate, and again to sign."""
@@ -107,7 +105,7 @@ class AcmeOrder:
         return state
 
 
-async def _call_ca(request: Callable[P, T], *args: P.args, **kwargs: P.kwargs) -> T:
+async def _call_ca[**P, T](request: Callable[P, T], *args: P.args, **kwargs: P.kwargs) -> T:
     """Make a request in a thread, and repeat it while the CA is briefly unreachable. It must be safe to repeat."""
     for pause in OUTAGE_PAUSES:
         try:

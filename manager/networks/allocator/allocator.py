@@ -10,7 +10,6 @@ allocated stays NEW, with the reason in `status.err`. The reconciler has three k
 from collections.abc import Collection, Iterable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
-from typing import TypeVar
 
 from manager.core.state import Changed, Key, Plan, View
 from manager.networks.allocator.addresses import Range, mac_of, to_int
@@ -562,9 +561,6 @@ class Allocator:
         )
 
 
-_Aged = TypeVar("_Aged", Network, Service)
-
-
 def _awaits_previous_addresses(view: View, task: Task) -> bool:
     """Return whether a predecessor still has addresses that the task should take over."""
     return bool(task.previous_addresses) and any(
@@ -586,7 +582,7 @@ def _check_mac_free(view: View, successor: Task, network: Network, mac: str) -> 
             )
 
 
-def _oldest_first(objects: Sequence[_Aged]) -> list[_Aged]:
+def _oldest_first[Aged: (Network, Service)](objects: Sequence[Aged]) -> list[Aged]:
     return sorted(objects, key=lambda obj: (obj.meta.created_at, obj.id))
 
 

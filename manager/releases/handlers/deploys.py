@@ -4,7 +4,6 @@ from collections.abc import Callable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from functools import partial
-from typing import TypeVar
 
 from manager import risks
 from manager.auth import authors
@@ -47,7 +46,6 @@ from pyswarm.rules.backups import rehearsal
 from pyswarm.rules.stacks.checkpoints import describe_obstacle, is_at_checkpoint
 from pyswarm.transport.rpc import Peer
 
-T = TypeVar("T")
 CHECKPOINT_WAIT = 15.0
 """Seconds that a deploy waits for the checkpoint of an earlier one, before it is refused."""
 
@@ -215,7 +213,7 @@ def _is_past_checkpoint(stack: str, view: View) -> bool:
     return not any(map(is_at_checkpoint, view.revisions(stack)))
 
 
-def _with_bundles(mutation: Callable[[Transaction], T], tx: Transaction) -> T:
+def _with_bundles[T](mutation: Callable[[Transaction], T], tx: Transaction) -> T:
     """Make a change whose bundles must have been uploaded. A dry run comes before the upload."""
     result = mutation(tx)
     claim_bundles(tx)

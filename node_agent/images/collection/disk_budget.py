@@ -5,7 +5,6 @@ import logging
 from collections.abc import AsyncGenerator, Awaitable, Callable
 from contextlib import AsyncExitStack, asynccontextmanager
 from dataclasses import dataclass
-from typing import TypeVar
 
 from node_agent.images.collection.collector import Collector, Loss
 from node_agent.images.collection.space import GIB, MIB, NoSpace, Space, keeping_free, measure
@@ -14,7 +13,6 @@ from node_agent.images.store.program import Progress
 from pyswarm.plumbing.concurrency import within
 
 log = logging.getLogger(__name__)
-_T = TypeVar("_T")
 
 _IDLE_TIMEOUT = 120.0
 """Seconds for which work that ran out of space waits for other builds and pulls, which prevent collection."""
@@ -78,13 +76,13 @@ class DiskBudget:
         async with keeping_free(self._directory, await self.make(activity), activity.name):
             yield
 
-    async def run(
+    async def run[T](
         self,
         activity: Activity,
-        work: Callable[[], Awaitable[_T]],
+        work: Callable[[], Awaitable[T]],
         progress: Progress = log.warning,
         clean_up: Callable[[], Awaitable[None]] | None = None,
-    ) -> _T:
+    ) -> T:
         """Make room and run `work`, during which nothing is collected. Raises NoSpace.
 
         Its need is unknown in advance. So if it runs out of space, it is repeated as long as more can be freed.
@@ -113,9 +111,9 @@ class DiskBudget:
                         raise
                 progress("The disk was nearly full: removed unused images and build cache, trying again")
 
-    async def _attempt(
-        self, attempt: _Attempt, activity: Activity, floor: Space, work: Callable[[], Awaitable[_T]]
-    ) -> _T:
+    async def _attempt[T](
+        self, attempt: _Attempt, activity: Activity, floor: Space, work: Callable[[], Awaitable[T]]
+    ) -> T:
         if activity is BUILD:
             self._builds.add(attempt)
             for each in self._builds:

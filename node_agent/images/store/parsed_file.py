@@ -5,12 +5,9 @@ Writers must replace the file atomically.
 
 from collections.abc import Callable
 from pathlib import Path
-from typing import Generic, TypeVar
-
-T = TypeVar("T")
 
 
-class ParsedFile(Generic[T]):
+class ParsedFile[T]:
     def __init__(self, path: Path, parse: Callable[[Path], T]) -> None:
         self._path = path
         self._parse = parse

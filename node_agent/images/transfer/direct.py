@@ -13,7 +13,6 @@ from collections.abc import AsyncGenerator, AsyncIterator, Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import aclosing, suppress
 from functools import partial
-from typing import TypeVar
 
 from node_agent.images.transfer.wire_format import CHUNK, Piece
 from node_agent.volumes import peer_pieces
@@ -27,7 +26,6 @@ from node_agent.volumes.peer_transfer import (
 from pyswarm.errors import PyswarmError, Unavailable
 from pyswarm.plumbing.concurrency import run_concurrently, until_first
 
-T = TypeVar("T")
 Relay = Callable[[str, Sequence[str], str], AsyncGenerator[Piece]]
 """Requests an image through the managers, like `node_agent.images.transfer.pull.Fetch`. The third argument is the token
 with which the sending node can connect directly to this node, or "" to have the manager relay the data.
@@ -91,7 +89,7 @@ class DirectImages:
             await self._run_blocking(connection, partial(peer_pieces.send, compressor, piece))
         await self._run_blocking(connection, peer_pieces.finish)
 
-    async def _run_blocking(self, connection: ssl.SSLSocket, work: Callable[[ssl.SSLSocket], T]) -> T:
+    async def _run_blocking[T](self, connection: ssl.SSLSocket, work: Callable[[ssl.SSLSocket], T]) -> T:
         """Run blocking work on a connection. Cancelling shuts the connection down, which ends the work."""
         future = asyncio.get_running_loop().run_in_executor(self._threads, work, connection)
         try:

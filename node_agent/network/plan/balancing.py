@@ -2,11 +2,8 @@
 
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass, replace
-from typing import TypeVar
 
 from pyswarm.objects import IngressPort, IngressTarget, Member, Network
-
-Backend = TypeVar("Backend", Member, IngressTarget)
 
 
 @dataclass(frozen=True, slots=True)
@@ -26,7 +23,9 @@ class UnreachableNodes:
         return self.in_tunnel if network.spec.encrypted else self.on_all_networks
 
 
-def prefer_reachable(backends: Sequence[Backend], unreachable: Collection[str]) -> tuple[Backend, ...]:
+def prefer_reachable[Backend: (Member, IngressTarget)](
+    backends: Sequence[Backend], unreachable: Collection[str]
+) -> tuple[Backend, ...]:
     """Return the backends on reachable nodes. If there are none, return all, so that clients can wait for a path."""
     return tuple(backend for backend in backends if backend.node_addr not in unreachable) or tuple(backends)
 

@@ -3,12 +3,12 @@
 from collections.abc import Sequence
 from typing import Any, TypedDict
 
-from pyswarm.api.node_commands.request import Answer, Identified, NodeRequest, Nothing, Struct
+from pyswarm.api.node_commands.request import Identified, NodeRequest, Nothing, Struct
 from pyswarm.plumbing.message import dataclass
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class TaskRequest(NodeRequest[Answer]):
+class TaskRequest[Answer](NodeRequest[Answer]):
     """Base class of commands about a task that is running on the node."""
 
     task: str
@@ -22,7 +22,7 @@ class ContainerReference(TypedDict, total=False):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class FilesRequest(NodeRequest[Answer]):
+class FilesRequest[Answer](NodeRequest[Answer]):
     """Base class of commands about a task's container or a standalone container, running or not."""
 
     task: str = ""

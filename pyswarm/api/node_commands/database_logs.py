@@ -6,12 +6,12 @@ from collections.abc import Sequence
 from typing import TypedDict
 
 from pyswarm.api.node_commands.backups import Backup
-from pyswarm.api.node_commands.request import Answer, NodeRequest, Nothing
+from pyswarm.api.node_commands.request import NodeRequest, Nothing
 from pyswarm.plumbing.message import dataclass
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class LogRequest(NodeRequest[Answer]):
+class LogRequest[Answer](NodeRequest[Answer]):
     """The fields that lead to a volume's backups and log. The manager fills in all but `name`."""
 
     name: str

@@ -2,7 +2,7 @@
 
 from typing import Literal, TypedDict
 
-from pyswarm.api.node_commands.request import Answer, NodeRequest, Nothing
+from pyswarm.api.node_commands.request import NodeRequest, Nothing
 from pyswarm.plumbing.message import dataclass
 
 
@@ -62,7 +62,7 @@ class CompareDockerBinds(NodeRequest[BindStates]):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class DockerVolumeRequest(NodeRequest[Answer]):
+class DockerVolumeRequest[Answer](NodeRequest[Answer]):
     """Base class of the commands that work on a pyswarm volume (`name`) and the corresponding volume of the machine's
     Docker daemon (`docker_name`)."""
 

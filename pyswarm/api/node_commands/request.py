@@ -6,21 +6,19 @@ import typing
 from collections.abc import Mapping, Sequence
 from dataclasses import MISSING
 from functools import cache
-from typing import Any, ClassVar, Generic, TypedDict, TypeVar, Union, cast
+from typing import Any, ClassVar, TypedDict, Union, cast
 
 from pyswarm.api import NodeCommand
 from pyswarm.errors import Invalid
 from pyswarm.plumbing.message import Message, dataclass, default_of, own_fields
 
-Answer = TypeVar("Answer")
-Ask = TypeVar("Ask", bound="NodeRequest[Any]")
 Struct = Mapping[str, Any]  # Any: a struct of the Engine API
 Nothing = dict[str, str]
 """The empty result `{}`."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class NodeRequest(Message, Generic[Answer]):
+class NodeRequest[Answer](Message):
     """Base class of commands. `Answer` is the JSON type of the result."""
 
     verb: ClassVar[str]
@@ -38,7 +36,7 @@ class NodeRequest(Message, Generic[Answer]):
         return json.dumps({name: value for name, (value, each) in given.items() if value != default_of(each)})
 
 
-def read(request: type[Ask], arguments: str) -> Ask:
+def read[Ask: "NodeRequest[Any]"](request: type[Ask], arguments: str) -> Ask:
     """Parse a command of the class `request` from its JSON arguments, as `NodeRequest.arguments` produces them. Raises
     Invalid."""
     try:

@@ -2,7 +2,7 @@
 
 import re
 from collections.abc import Callable, Mapping
-from typing import NoReturn, TypeVar
+from typing import NoReturn
 
 from pyswarm.docker.gotemplate.lexer import Lexer, Token
 from pyswarm.docker.gotemplate.tree import (
@@ -23,7 +23,6 @@ from pyswarm.docker.gotemplate.tree import (
     Variable,
 )
 
-_N = TypeVar("_N", bound=Node)
 MAX_VARIABLES = 250
 """The most variables in scope at once. Each use of a variable searches them."""
 
@@ -270,7 +269,7 @@ class Parser:
         make = _TERMS.get(token.kind)
         return None if make is None else self._parse_token(token, make)
 
-    def _parse_token(self, token: Token, make: Callable[[Parser, Token], _N]) -> _N:
+    def _parse_token[N: Node](self, token: Token, make: Callable[[Parser, Token], N]) -> N:
         self._next()
         try:
             return make(self, token)

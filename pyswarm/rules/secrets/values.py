@@ -7,14 +7,12 @@ import re
 from collections.abc import Callable, Container, Iterable, Iterator, Mapping
 from dataclasses import replace
 from functools import cache
-from typing import Any, TypeVar
+from typing import Any
 
 from pyswarm import specs
 from pyswarm.plumbing.message import Message, own_fields
 from pyswarm.plumbing.url_passwords import mask_passwords
 from pyswarm.specs import StrMap
-
-M = TypeVar("M", bound=Message)
 
 HIDDEN = "(hidden)"
 """Stands for a value. An empty value stays empty."""
@@ -220,7 +218,7 @@ VALUES: Mapping[type, Mapping[str, Hide]] = {
 """The fields that hold values, each with the function that returns what stays of a field that is not empty."""
 
 
-def without_values(spec: M) -> M:
+def without_values[M: Message](spec: M) -> M:
     """Return a spec, or any part of one, with `HIDDEN` in place of its values. The result is only for reading."""
     changes: dict[str, object] = {"unknown": b""} if spec.unknown else {}  # a newer version's fields
     for name, hide in _hiders(type(spec)):

@@ -6,14 +6,13 @@ from base64 import b64encode
 from binascii import crc_hqx
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import fields, is_dataclass, replace
-from typing import TYPE_CHECKING, Any, TypeVar, cast
+from typing import TYPE_CHECKING, Any, cast
 
 from pyswarm.errors import Invalid
 
 if TYPE_CHECKING:
     from random import Random
 
-T = TypeVar("T")
 
 MIN_LENGTH, DEFAULT_LENGTH, MAX_LENGTH = 8, 32, 1024
 MAX_VARIABLES = 200
@@ -85,7 +84,7 @@ def refuse_placeholders(*specs: object) -> None:
         )
 
 
-def hide_values(subject: T, *variables: Mapping[str, str]) -> T:
+def hide_values[T](subject: T, *variables: Mapping[str, str]) -> T:
     """Return text, or a structure that holds text, with placeholders instead of these variables' values.
 
     A placeholder ends in a short checksum, so that a comparison still shows that a value has changed."""

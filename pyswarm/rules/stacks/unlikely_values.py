@@ -5,7 +5,6 @@ The tables at the end list the rules by their keys below `x-pyswarm`."""
 
 import math
 from collections.abc import Callable, Iterator, Mapping
-from typing import TypeVar
 
 from pyswarm.docker.time_parsing import seconds_text
 from pyswarm.errors import FieldProblem
@@ -15,8 +14,7 @@ from pyswarm.rules.tasks.restarts import base_delay
 from pyswarm.rules.validate import LEAST_COPY_EVERY
 from pyswarm.specs import AUTOSCALE_TOLERANCE, COPY_EVERY, Route, ServiceSpec, update_config
 
-Settings = TypeVar("Settings")
-Rules = Mapping[str, Callable[[Settings], str | None]]
+type Rules[Settings] = Mapping[str, Callable[[Settings], str | None]]
 
 _MAX_LIKELY_USAGE = 10.0
 """1000%. A target above 100% is sensible for tasks that may use several times their reservation."""
@@ -25,7 +23,7 @@ _MIN_LIKELY_BYTES = 1000
 _MIN_LIKELY_PREVIEW_SECONDS = 600.0
 
 
-def find(rules: Rules[Settings], settings: Settings) -> Iterator[FieldProblem]:
+def find[Settings](rules: Rules[Settings], settings: Settings) -> Iterator[FieldProblem]:
     """Yield the warnings that one of this module's tables has for the settings."""
     for key, rule in rules.items():
         if text := rule(settings):

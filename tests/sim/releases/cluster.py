@@ -6,7 +6,7 @@ from collections.abc import AsyncIterator, Callable, Coroutine, Sequence
 from contextlib import aclosing, suppress
 from dataclasses import dataclass, replace
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 from manager.control.streams import AgentStreams
 from manager.core.controller import Controller, Mutation
@@ -36,7 +36,6 @@ from tests.sim.releases.outside import Images, advance_container
 from tests.unit.leader import FACTS
 from tests.unit.manager.migrations.stores import UNSEALED
 
-T = TypeVar("T")
 WORKERS = ("releases", "git", "image updates", "notifications")
 """The leader's workers that take part in a release."""
 
@@ -125,7 +124,7 @@ class ReleaseCluster:
             raise Unavailable("the cluster has no leader")
         return self._leader[1]
 
-    async def on_leader(self, control: Handlers, work: Callable[[], Coroutine[Any, Any, T]]) -> T:
+    async def on_leader[T](self, control: Handlers, work: Callable[[], Coroutine[Any, Any, T]]) -> T:
         """Run a handler in the process of this leader. Raises Unavailable if the process dies."""
         if self._leader is not None and self._leader[1] is control:
             caller, handler = asyncio.current_task(), asyncio.ensure_future(work())

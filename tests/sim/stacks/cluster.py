@@ -5,7 +5,6 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
 from types import SimpleNamespace
-from typing import TypeVar
 
 from manager.control.authorization import Authorizer
 from manager.core.controller import Mutation
@@ -39,7 +38,6 @@ from tests.sim.stacks.rules import Rules
 from tests.sim.stacks.storage import Storage
 from tests.unit.leader import FACTS
 
-T = TypeVar("T")
 WORKERS = (
     "volume moves",
     "disk check",
@@ -126,7 +124,7 @@ class StackCluster(SimCluster):
         super().copied(volume, source, target)
         self.rules.data.copied(volume, source, target)
 
-    async def submit(self, mutation: Mutation[T]) -> T | None:
+    async def submit[T](self, mutation: Mutation[T]) -> T | None:
         """A storm writes past the control API, for a user who accepts everything."""
         with running(Command(RISK_NAMES)):
             return await super().submit(mutation)

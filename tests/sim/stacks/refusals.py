@@ -9,7 +9,6 @@ from contextlib import contextmanager
 from contextvars import ContextVar
 from dataclasses import dataclass, field
 from functools import partial
-from typing import TypeVar
 
 from manager import risks as manager_risks
 from manager.core.controller import Controller, Mutation
@@ -20,7 +19,6 @@ from pyswarm.objects import GitSource, Service, StackRevision, Task, Volume
 from pyswarm.status.risks import RISK_NAMES, name_refusing
 from tests.sim.invariants import Violated
 
-T = TypeVar("T")
 ACCEPTED_BY_UNDO = frozenset(
     {"data-discarded", "data-left-in-trash", "data-left-in-volume", "data-left-on-node"}
 )
@@ -57,10 +55,10 @@ class JudgedController(Controller):
         self._judge = judge
         self._last: tuple[Transaction, Command | None]
 
-    async def submit(self, mutation: Mutation[T]) -> T:
+    async def submit[T](self, mutation: Mutation[T]) -> T:
         return await super().submit(partial(self._run, mutation, _COMMAND.get()))
 
-    def _run(self, mutation: Mutation[T], command: Command | None, tx: Transaction) -> T:
+    def _run[T](self, mutation: Mutation[T], command: Command | None, tx: Transaction) -> T:
         self._last = tx, command
         return mutation(tx)
 

@@ -1,12 +1,9 @@
 """Reads the flags of an instruction, such as `--chown=app`."""
 
 from collections.abc import Callable, Sequence
-from typing import TypeVar
 
 from pyswarm.errors import Invalid
 from pyswarm.images.instructions import Instruction
-
-_Choice = TypeVar("_Choice", bound=str)
 
 
 class Flags:
@@ -55,7 +52,7 @@ def parse_boolean(name: str, text: str) -> bool:
     raise Invalid(f"{name} must be true or false")
 
 
-def parse_choice(name: str, text: str, choices: Sequence[_Choice]) -> _Choice:
+def parse_choice[Choice: str](name: str, text: str, choices: Sequence[Choice]) -> Choice:
     for choice in choices:
         if choice == text.lower():
             return choice

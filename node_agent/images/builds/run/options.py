@@ -6,7 +6,7 @@ import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from pathlib import Path
-from typing import Literal, TypeVar
+from typing import Literal
 
 from node_agent.images.builds.build_node import BuildNode
 from node_agent.images.builds.plan.steps import PROXY_VARIABLES, Run, SecretMount
@@ -17,8 +17,6 @@ from pyswarm.images.access import RegistryAccess
 from pyswarm.images.build_network import BuildNetwork, parse_joined_task
 from pyswarm.rules.validate import ULIMITS
 from pyswarm.specs import ContainerSpec, ResourceRequirements, Resources, Ulimit
-
-_Request = TypeVar("_Request", bound=BuildImage)
 
 _CONTROLLERS = {
     **dict.fromkeys(("cpu-period", "cpu-quota", "cpu-shares"), "cpu"),
@@ -110,7 +108,7 @@ def read_options(request: BuildImage, node: BuildNode, access: RegistryAccess) -
     )
 
 
-def with_host_gateway(request: _Request, address: str) -> _Request:
+def with_host_gateway[Request: BuildImage](request: Request, address: str) -> Request:
     """Return the request with `host-gateway` in its `extra_hosts` replaced by `address`.
 
     Use this for a build that does not run in the node's network, where 127.0.0.1 is not the host.
