@@ -1,19 +1,26 @@
 """A cluster backs itself up and is destroyed. An empty machine restores its volumes and its built image."""
 
+import json
 import subprocess
 from pathlib import Path
 
 import pytest
 
+from cli.machine.lab import isolation_flags
 from pyswarm.restic.repository import Repository
 from pyswarm.rules.volumes.backup_rules import data_location, data_secret
+from tests.databases import images
 from tests.e2e import backup_servers
 from tests.e2e.backup_lab import FIXTURES, PASSWORD, destroy_and_restore, lab
 from tests.e2e.cluster import busybox_context
 from tests.e2e.lab_cluster import LabCluster
+from tests.e2e.postgres_log import sql
+from tests.fixtures.record_destination import DATABASE_IMAGE
 
 pytestmark = [pytest.mark.e2e, pytest.mark.root, pytest.mark.timeout(600)]
 
+WITH_LOG = sorted(set(FIXTURES.glob("destination-*.tar.xz")) - {FIXTURES / "destination-0.5.0.tar.xz"})
+"""See tests/fixtures/record_destination.py."""
 STACK = """
 services:
   db:
@@ -78,3 +85,24 @@ def test_a_destination_that_0_5_0_wrote_restores_whole(tmp_path: Path) -> None:
         destroy_and_restore(swarm, to, secret)
         kinds = swarm.lab.machines[-1].pyswarm("exec", "shop_db.1", "cat", "/rows/kind", "/log/kind")
         assert kinds.split() == ["named", "anonymous"]
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize("archive", WITH_LOG, ids=lambda path: path.name.removesuffix(".tar.xz"))
+def test_a_recorded_destination_restores_to_a_second_between_two_commits(
+    archive: Path, tmp_path: Path
+) -> None:
+    subprocess.run(["tar", "-xf", archive, "-C", tmp_path], check=True)
+    after_order = json.loads((tmp_path / "times.json").read_text())
+    (secret := tmp_path / "restic.env").write_text(PASSWORD)
+    with lab(0) as swarm:
+        machine = swarm.first
+        swarm.init()
+        images.load(swarm, DATABASE_IMAGE)
+        swarm.cli("leave", "--force")  # the machine keeps the image
+
+        source = ("--from", str(tmp_path / "backups"), "--secret-file", str(secret), "--lost", "all")
+        place = ("--advertise-addr", machine.address, *isolation_flags(machine))
+        print(swarm.cli("restore", *source, "--at", after_order["b"], *place))
+        assert sql(machine, "SELECT name FROM orders ORDER BY name").split() == ["a", "b"]
+        assert swarm.cli("exec", "shop_app", "cat", "/uploads/logo") == "saved\n"

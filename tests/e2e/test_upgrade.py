@@ -4,12 +4,14 @@ import asyncio
 import json
 import os
 import signal
+import subprocess
 from collections.abc import Iterator
 from dataclasses import replace
 from pathlib import Path
 
 import pytest
 
+from cli.machine.lab import isolation_flags
 from manager.keys.identity import node_tls
 from manager.keys.sealer import Sealer
 from manager.startup.voting import etcd_config
@@ -25,6 +27,7 @@ pytestmark = [pytest.mark.e2e, pytest.mark.root]
 
 ROOT = Path(__file__).parents[2]
 RECORDED = sorted((ROOT / "tests/fixtures").glob("state-*.backup"))
+WITH_VOLUMES = [path for path in RECORDED if path.with_suffix(".volumes.tar.xz").exists()]
 
 
 @pytest.fixture(params=parameters(RECORDED, extended=RECORDED[1:]), ids=lambda path: path.stem)
@@ -64,6 +67,36 @@ def test_recorded_state_starts(swarm: LabCluster, request: pytest.FixtureRequest
     swarm.cli("service", "scale", "-d", "shop_web=1")
     swarm.wait_running("shop_web", 1)
     _newer_state_is_refused(swarm)
+
+
+@pytest.mark.parametrize(
+    "path", parameters(WITH_VOLUMES, extended=WITH_VOLUMES[:-1]), ids=lambda path: path.stem
+)
+def test_a_recorded_node_keeps_its_checkpoint_its_kept_volume_and_its_trash(path: Path) -> None:
+    """Each of them has a different text in the file `note`: see tests/fixtures/record_state.py."""
+    with LabCluster("g", 1, 0) as swarm:
+        machine = swarm.first
+        swarm.init()
+        swarm.build("busybox", busybox_context(swarm.directory))
+        swarm.cli("leave", "--force")  # the machine keeps the image
+        subprocess.run(["tar", "-xf", path.with_suffix(".volumes.tar.xz"), "-C", machine.state], check=True)
+        swarm.cli("restore", str(path), "--advertise-addr", machine.address, *isolation_flags(machine))
+
+        def read_note() -> str:
+            swarm.wait_running("notes_app", 1)
+            return swarm.cli("exec", "notes_app", "cat", "/data/note").strip()
+
+        assert read_note() == "live"
+        assert "Kept data: 1 checkpoint and 1 replaced volume" in swarm.cli("status", "notes")
+        swarm.cli("stack", "restore", "notes", "--undo", "--yes")
+        assert read_note() == "replaced"
+        swarm.cli("stack", "rollback", "--with-data", "--yes", "notes")
+        assert read_note() == "checkpoint"
+
+        (entry,) = swarm.cli("volume", "trash", "--format", "{{.ID}}").split()
+        swarm.cli("volume", "trash", "--restore", entry, "--name", "rescued")
+        swarm.cli("volume", "copy", "--yes", "rescued", "notes_data")
+        assert read_note() == "trashed"
 
 
 def _answers(address: str) -> bool:

@@ -95,8 +95,9 @@ async def open_recorded(path: Path) -> tuple[backup.Backup, list]:
 def expected_summary(path: Path, objects) -> dict:
     """Return what was recorded, with the first revision that a stack gets if it had none."""
     recorded = json.loads(path.with_suffix(".json").read_text())
-    (first_revision,) = summary(objects)["names"]["revision"]
-    recorded["names"].setdefault("revision", [first_revision])
+    if "revision" not in recorded["names"]:
+        (first_revision,) = summary(objects)["names"]["revision"]
+        recorded["names"]["revision"] = [first_revision]
     return recorded
 
 
