@@ -6,9 +6,8 @@ because a relayed piece and the frame of a direct transfer hold only a name and 
 import asyncio
 import time
 from collections.abc import AsyncGenerator, AsyncIterator, Callable, Generator
+from compression import zstd
 from contextlib import contextmanager, suppress
-
-import zstandard
 
 from pyswarm.errors import Invalid
 
@@ -43,7 +42,7 @@ class Compressor:
 
     def pack(self, name: str, data: bytes) -> Piece:
         """Return the piece to send, which is never larger. This blocks if the compressor `accepts` the data."""
-        packed = zstandard.compress(data, self.level) if self.level and self.accepts(data) else data
+        packed = zstd.compress(data, self.level) if self.level and self.accepts(data) else data
         return (name + ZSTD, packed) if len(packed) < len(data) else (name, data)
 
     @contextmanager
@@ -80,10 +79,10 @@ def unpack(name: str, data: bytes) -> Piece:
     """Return a piece as it was before `Compressor.pack`. Takes a few milliseconds at most. Raises Invalid."""
     if not name.endswith(ZSTD):
         return name, data
-    with suppress(zstandard.ZstdError):
-        # zstandard allocates the size that the frame declares, whatever limit it is given.
-        if 0 < zstandard.frame_content_size(data) <= MAX_PIECE:
-            return name.removesuffix(ZSTD), zstandard.ZstdDecompressor().decompress(
-                data, allow_extra_data=False
-            )
+    with suppress(zstd.ZstdError):
+        if 0 < (zstd.get_frame_info(data).decompressed_size or 0) <= MAX_PIECE:
+            frame = zstd.ZstdDecompressor()
+            unpacked = frame.decompress(data, MAX_PIECE + 1)  # a frame may hold more than it declares
+            if frame.eof and not frame.unused_data:
+                return name.removesuffix(ZSTD), unpacked
     raise Invalid(f"a compressed piece of the transfer is damaged, or has more than {MAX_PIECE >> 20} MiB")

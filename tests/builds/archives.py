@@ -7,9 +7,8 @@ import lzma
 import random
 import tarfile
 from collections.abc import Callable
+from compression import zstd
 from functools import partial
-
-import zstandard
 
 _FILE_SIZE = 96 * 1024
 """Three such files fill several blocks of each compression."""
@@ -21,7 +20,7 @@ COMPRESSIONS: dict[str, Callable[[bytes], bytes]] = {
     "gzip": partial(gzip.compress, compresslevel=0, mtime=0),
     "bzip2": partial(bz2.compress, compresslevel=1),
     "xz": partial(lzma.compress, preset=0),
-    "zstd": zstandard.ZstdCompressor(write_checksum=True).compress,
+    "zstd": partial(zstd.compress, options={zstd.CompressionParameter.checksum_flag: 1}),
 }
 
 

@@ -11,13 +11,13 @@ import subprocess
 import tarfile
 import tempfile
 from collections.abc import Callable, Sequence
+from compression import zstd
 from contextlib import suppress
 from pathlib import Path
 from threading import Event
 from typing import Any
 
 import pytest
-import zstandard
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
@@ -146,7 +146,7 @@ def test_only_new_directories_get_the_owner(root: Path, chown: str, uid: int, gi
     assert owner_and_mode(root / "etc/a") == owner_and_mode(root / "etc/a/b") == (uid, gid, 0o755)
 
 
-@pytest.mark.parametrize("compress", [bytes, gzip.compress, bz2.compress, lzma.compress, zstandard.compress])
+@pytest.mark.parametrize("compress", [bytes, gzip.compress, bz2.compress, lzma.compress, zstd.compress])
 def test_only_archives_are_unpacked(source: Path, root: Path, compress: Callable[[bytes], bytes]) -> None:
     content = os.urandom(10_001)
     packed = archive([("d/file", tarfile.REGTYPE, ""), ("same", tarfile.LNKTYPE, "d/file")], content)

@@ -5,13 +5,12 @@ import gzip
 import lzma
 import zlib
 from collections.abc import Generator
+from compression import zstd
 from contextlib import contextmanager
 from io import BufferedIOBase, BufferedReader
 from pathlib import Path
 from tarfile import BLOCKSIZE, HeaderError, ReadError, TarError, TarFile, TarInfo
 from typing import BinaryIO, Self
-
-import zstandard
 
 Stream = BufferedIOBase | BinaryIO
 MALFORMED = (
@@ -20,16 +19,12 @@ MALFORMED = (
     gzip.BadGzipFile,
     zlib.error,
     lzma.LZMAError,
-    zstandard.ZstdError,
+    zstd.ZstdError,
     ValueError,
     OverflowError,
 )
 """The errors that a damaged archive raises. bz2 raises a plain OSError."""
 _CHUNK = 1 << 18
-_ZSTD_CHUNK = 1 << 10
-"""This much input cannot expand to more than 32 MiB."""
-_SKIPPABLE_ZSTD_FRAME = b"\x2a\x4d\x18"
-"""The magic number of a frame with metadata, after its first byte."""
 
 
 class _CheckedHeader(TarInfo):
@@ -64,9 +59,7 @@ def read_archive(path: str | Path) -> Generator[tuple[TarFile, Stream]]:
     """Yield an archive and its decompressed stream. After the block, check the compression's checksum and end."""
     with _open(path) as (archive, stream):
         yield archive, stream
-        if isinstance(stream, zstandard.ZstdDecompressionReader):
-            _check_zstd_frames(path)
-        elif not isinstance(stream, BufferedReader):
+        if not isinstance(stream, BufferedReader):
             _read_to_end(stream)
 
 
@@ -88,8 +81,8 @@ def _decompressed(file: BufferedReader) -> Stream:
         return bz2.open(file)
     if start.startswith(b"\xfd7zXZ\x00"):
         return lzma.open(file, format=lzma.FORMAT_XZ)
-    if start.startswith(zstandard.FRAME_HEADER):
-        return zstandard.ZstdDecompressor().stream_reader(file, read_across_frames=True)
+    if start.startswith(b"\x28\xb5\x2f\xfd"):
+        return zstd.open(file)
     return file
 
 
@@ -97,25 +90,7 @@ def _read_to_end(stream: Stream) -> None:
     try:
         while stream.read(_CHUNK):
             pass
-    except gzip.BadGzipFile as error:
+    except (gzip.BadGzipFile, zstd.ZstdError) as error:
         # Other data may follow a complete stream, such as a signature. Only the message tells that case apart.
-        if not str(error).startswith("Not a gzipped file"):
+        if not any(text in str(error) for text in ("Not a gzipped file", "Unknown frame descriptor")):
             raise
-
-
-def _check_zstd_frames(path: str | Path) -> None:
-    """Decompress a file again, because zstandard's reader takes the end of the file for the end of a frame."""
-    with Path(path).open("rb") as file:
-        while _starts_zstd_frame(file):
-            frame = zstandard.ZstdDecompressor().decompressobj()
-            while not frame.eof:
-                if not (chunk := file.read(_ZSTD_CHUNK)):
-                    raise EOFError("unexpected end of data")
-                frame.decompress(chunk)
-            file.seek(file.tell() - len(frame.unused_data))
-
-
-def _starts_zstd_frame(file: BufferedReader) -> bool:
-    start = file.read(4)
-    file.seek(file.tell() - len(start))
-    return start == zstandard.FRAME_HEADER or start[1:] == _SKIPPABLE_ZSTD_FRAME

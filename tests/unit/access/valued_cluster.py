@@ -12,6 +12,7 @@ import re
 import time
 import zlib
 from collections.abc import Mapping
+from compression import zstd
 from contextlib import AsyncExitStack, suppress
 from dataclasses import replace
 from functools import cache
@@ -19,7 +20,6 @@ from itertools import count
 from pathlib import Path
 from urllib.parse import unquote
 
-import zstandard
 from click.testing import CliRunner
 
 from manager.leader.workers import workers
@@ -124,8 +124,8 @@ def list_texts(value):
 def decode(data):
     """Return a text together with whatever is compressed, URL-escaped or in base64 in it."""
     if isinstance(data, bytes):
-        for decompress in zlib.decompress, zstandard.ZstdDecompressor().decompressobj().decompress:
-            with suppress(zlib.error, zstandard.ZstdError):
+        for decompress in zlib.decompress, zstd.ZstdDecompressor().decompress:
+            with suppress(zlib.error, zstd.ZstdError):
                 data += decompress(data)
         data = data.decode("latin-1")
     inner = []

@@ -1,11 +1,11 @@
 """Bulk data is compressed to suit its link, and unpacking is bounded."""
 
 import random
+from compression import zstd
 from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
-import zstandard
 
 from node_agent.command_exchange import on
 from node_agent.commands.images.transfer import TransferCommands
@@ -52,10 +52,10 @@ def test_empty_incompressible_and_oversized_pieces_stay_as_they_are(data):
     "data",
     [
         b"",
-        zstandard.compress(bytes(MAX_PIECE + 1)),
-        zstandard.ZstdCompressor(write_content_size=False).compress(TEXT),
-        zstandard.compress(TEXT)[:-1],
-        zstandard.compress(TEXT) * 2,
+        zstd.compress(bytes(MAX_PIECE + 1)),
+        zstd.compress(TEXT, options={zstd.CompressionParameter.content_size_flag: 0}),
+        zstd.compress(TEXT)[:-1],
+        zstd.compress(TEXT) * 2,
     ],
     ids=["empty", "too large", "no size", "cut", "two frames"],
 )
