@@ -181,7 +181,7 @@ def render(name: str, existing: str) -> str:
 def compile_protos(source: Path, out: Path) -> None:
     files = sorted(str(p.relative_to(source)) for p in (source / "pyswarm").rglob("*.proto"))
     command = [sys.executable, "-m", "grpc_tools.protoc", f"-I{source}", f"--python_out={out}"]
-    subprocess.run([*command, f"--pyi_out={out}", *files], check=True)
+    subprocess.run([*command, *files], check=True)
     etcd = [
         *command[:3],
         f"-Imanager/store/etcd_pb={HERE / 'etcd'}",
