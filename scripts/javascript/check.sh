@@ -5,6 +5,17 @@ cd "$(dirname "$0")/../.."
 tools=scripts/javascript
 bin=.venv/javascript/node_modules/.bin
 
+# The web UI ships unchanged files of the xterm.js packages that package.json names.
+check_copy() {
+    local original=.venv/javascript/node_modules/@xterm/$1 copy=web/static/$2
+    cmp -s "$original" "$copy" || { echo "out of date, run: cp $original $copy" >&2; exit 1; }
+}
+check_copy xterm/lib/xterm.mjs xterm.js
+check_copy xterm/css/xterm.css xterm.css
+check_copy xterm/LICENSE xterm.LICENSE
+check_copy addon-fit/lib/addon-fit.mjs xterm-fit.js
+check_copy addon-fit/LICENSE xterm-fit.LICENSE
+
 checked_files() {
     find "$@" -name node_modules -prune -o \( -name '*.js' -o -name '*.mjs' \) -print | grep -vxFf $tools/exempt.txt
 }

@@ -1,4 +1,4 @@
-"""Serve the iframe that contains the web UI's terminal, and the files of xterm.js from the package that ships them.
+"""Serve the iframe that contains the web UI's terminal.
 
 The terminal needs an iframe because xterm.js inserts inline style sheets, which the main page's content security policy
 forbids. The iframe's policy allows them. The iframe also keeps typed keys from triggering the web UI's keyboard
@@ -6,12 +6,9 @@ shortcuts.
 """
 
 from collections.abc import Mapping
-from importlib.util import find_spec
-from pathlib import Path
 
 from aiohttp import web
 
-from pyswarm.errors import NotFound
 from web.assets import STATIC_DIR, sent
 from web.auth.csrf import POLICY
 from web.request import Call, Route
@@ -22,8 +19,6 @@ FRAMED: Mapping[str, str] = {
     ),
     "X-Frame-Options": "SAMEORIGIN",
 }
-LIBRARY = "trame_xterm"
-_FILES: Mapping[str, str] = {"library.js": "trame-xterm.umd.js", "library.css": "style.css"}
 
 
 async def page(call: Call) -> web.StreamResponse:
@@ -32,17 +27,4 @@ async def page(call: Call) -> web.StreamResponse:
     return response
 
 
-async def library(call: Call) -> web.StreamResponse:
-    """Serve xterm.js. Raises NotFound if its package is missing; the iframe then uses a line-based terminal."""
-    package = find_spec(LIBRARY)
-    if package is None or package.origin is None:
-        raise NotFound(
-            "the Python package for the web terminal is missing: install it with `pip install trame-xterm`"
-        )
-    return sent(call.request, Path(package.origin).parent / "module/serve" / _FILES[call.part("name")])
-
-
-ROUTES = (
-    Route("GET", "/terminal", page, needs="operator"),
-    Route("GET", "/terminal/{name:library.(?:js|css)}", library, needs="operator"),
-)
+ROUTES = (Route("GET", "/terminal", page, needs="operator"),)

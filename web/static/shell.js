@@ -14,12 +14,10 @@ customElements.define(
     #status = "";
     #ended = false;
     #connected = false;
-    #missing = false;
     #onMessage = ({ data, source, origin }) => {
       if (origin !== location.origin || source !== this.querySelector("iframe")?.contentWindow) return;
       if (data.leave) this.querySelector("select").focus();
       if (data.open) this.#connected = true;
-      if (data.missing) this.#missing = true;
       if (data.ended || data.closed) {
         this.#status ||= data.ended || data.closed;
         this.#ended = true;
@@ -88,7 +86,6 @@ customElements.define(
           h("label", { class: "grow" }, h("span", { class: "visually-hidden" }, "Command"), h("input", { name: "command", class: "mono", placeholder: "bash or sh", spellcheck: "false", autocomplete: "off" })),
           h("button", { class: "button", disabled: !open }, this.#ended ? "Reconnect" : "Run"),
         ),
-        this.#missing && h("p", { class: "notice" }, "xterm.js is missing, so this terminal is line-based. Install it on the machine that serves the web UI: pip install trame-xterm"),
         open
           ? h("iframe", { key: `${frame} ${this.#count}`, src: frame, title: "Terminal. Press Shift+Escape to leave it." })
           : h("p", { class: "none muted" }, "Choose a running container on any node to open a shell in it."),

@@ -1,8 +1,8 @@
 // The content of a shell's iframe: the terminal and its stream to the container.
 
 import { openSocket } from "./transport.js";
-import { plain } from "./logtext.js";
-import { terminal } from "./xterm.js";
+import { Terminal } from "./xterm.js";
+import { FitAddon } from "./xterm-fit.js";
 
 const query = new URLSearchParams(location.search);
 const container = document.getElementById("terminal");
@@ -12,7 +12,7 @@ const bytes = new TextEncoder();
 let screen = null;
 let stream = null;
 
-for (const name of ["--card", "--text", "--line", "--mono"]) document.documentElement.style.setProperty(name, token(name));
+for (const name of ["--card", "--text"]) document.documentElement.style.setProperty(name, token(name));
 
 const NAMES = ["black", "red", "green", "yellow", "blue", "magenta", "cyan", "white"];
 
@@ -49,50 +49,23 @@ function isForShell(event) {
   return !(event.key.toLowerCase() === "v" && event.ctrlKey && !event.altKey);
 }
 
-/** A line-based terminal, used when xterm.js is missing. */
-function lineTerminal() {
-  const output = document.createElement("pre");
-  const input = document.createElement("input");
-  const decoder = new TextDecoder();
-  input.setAttribute("aria-label", "Shell input");
-  input.placeholder = "Shell input";
-  input.onkeydown = (event) => {
-    if (event.key === "Enter") sendInput(`${input.value}\r`);
-    else if (event.key === "c" && event.ctrlKey && input.selectionStart === input.selectionEnd) sendInput("\x03");
-    else if (event.key === "d" && event.ctrlKey) sendInput("\x04");
-    else return;
-    event.preventDefault();
-    input.value = "";
-  };
-  container.className = "plain";
-  container.append(output, input);
-  postToParent({ missing: true });
-  return {
-    write(data, done) {
-      const text = decoder.decode(data, { stream: true }).replaceAll("\r\n", "\n");
-      output.append(text.split("\n").map(plain).join("\n"));
-      while (output.childNodes.length > 2_000) output.firstChild.remove();
-      output.scrollTop = output.scrollHeight;
-      done();
-    },
-    focus: () => input.focus(),
-  };
-}
-
-async function start() {
+function start() {
   let size = null;
   const resized = ({ rows, cols }) => {
     size = { rows, cols };
     stream?.send(size);
   };
   const options = { theme: theme(), fontFamily: token("--mono"), fontSize: 14, scrollback: 10_000, cursorBlink: true, minimumContrastRatio: 4.5 };
-  try {
-    screen = await terminal(container, options, { input: sendInput, binary: (data) => stream.send(Uint8Array.from(data, (each) => each.charCodeAt(0))), resize: resized });
-    screen.attachCustomKeyEventHandler(isForShell);
-    screen.fit();
-  } catch {
-    screen = lineTerminal();
-  }
+  screen = new Terminal(options);
+  const fitting = new FitAddon();
+  screen.loadAddon(fitting);
+  screen.onData(sendInput);
+  screen.onBinary((data) => stream.send(Uint8Array.from(data, (each) => each.charCodeAt(0))));
+  screen.onResize(resized);
+  screen.attachCustomKeyEventHandler(isForShell);
+  screen.open(container);
+  fitting.fit();
+  new ResizeObserver(() => fitting.fit()).observe(container);
   const parameters = new URLSearchParams({ command: frameElement?.closest("view-shell").takeCommand() ?? "" });
   stream = openSocket(`/api/shell/${encodeURIComponent(query.get("task"))}?${parameters}`, {
     opened() {

@@ -462,7 +462,6 @@ WEB = (
     Web("+ + ? + + - -", "GET /api/tasks/$task/last-lines"),
     Web("- + ? + + - -", "WS /api/shell/$task"),
     Web("- + + + + - -", "GET /terminal"),
-    Web("- + + + + - -", "GET /terminal/library.css"),
 
     Web("- + + + + - -", "POST /api/compose/check", COMPOSE),
     Web("- + + + + - -", "POST /api/compose/import", COMPOSE),

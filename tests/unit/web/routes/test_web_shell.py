@@ -2,14 +2,12 @@
 
 from pathlib import Path
 
-import pytest
 from aiohttp import WSMsgType
 
 from pyswarm.objects import Node, Service, Task, TaskState, TaskStatus
 from pyswarm.specs import NodeSpec, ServiceSpec
 from tests.unit.timing import DEADLINE
 from tests.unit.web_client import web_client_over
-from web.routes import terminal
 
 OBJECTS = (
     Node(id="n1", spec=NodeSpec()),
@@ -51,13 +49,3 @@ async def test_the_terminal_frame_can_be_embedded_only_by_the_web_ui(tmp_path: P
             policy = response.headers["Content-Security-Policy"]
         assert "frame-ancestors 'none'" in policy
         assert "unsafe" not in policy
-
-
-async def test_the_terminal_library_is_served_from_its_package_or_reported_missing(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    async with web_client_over(tmp_path, *OBJECTS) as ui:
-        assert "xterm" in await ui("GET", "/terminal/library.js")
-        assert ".xterm" in await ui("GET", "/terminal/library.css")
-        monkeypatch.setattr(terminal, "LIBRARY", "no_such_package")
-        assert "pip install" in (await ui("GET", "/terminal/library.js", status=404))["error"]
