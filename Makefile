@@ -123,12 +123,10 @@ static: .venv/installed-dev $(JS_TOOLS) site
 	$(BIN)/python scripts/generate_docs.py --check
 	$(BIN)/python -m tests.promises
 
-# Pin the newest versions of all dependencies in constraints.txt, for each supported Python and system.
-# Without the constraint, uv would hold cryptography back on every system, and not only on Intel Macs.
+# Pin the newest versions of all dependencies in constraints.txt, for each supported system
 constraints: .venv/installed-test
 	grep '^#' constraints.txt > .venv/constraints.txt
-	echo "cryptography>=49; sys_platform != 'darwin' or platform_machine != 'x86_64'" | \
-		$(BIN)/uv pip compile --universal --python-version 3.11 --extra dev --constraints - \
+	$(BIN)/uv pip compile --universal --python-version 3.15 --extra dev \
 		--no-header --no-annotate --no-emit-package pip pyproject.toml >> .venv/constraints.txt
 	mv .venv/constraints.txt constraints.txt
 

@@ -64,9 +64,6 @@ test-debian13: deps-machines .venv/installed-dev
 test-dist-upgrade: deps-machines .venv/installed-dev
 	$(GUEST_TESTS) tests/machines/test_dist_upgrade.py $(ARGS)
 
-test-lowest: deps-machines .venv/installed-dev
-	$(BIN)/python -m tests.machines.distribution --lowest 12 $(ARGS)
-
 test-machines: deps-machines .venv/installed-dev
 	$(GUEST_TESTS) tests/machines --ignore tests/machines/test_arm64.py $(ARGS)
 

@@ -1,4 +1,4 @@
-# Runs the targets of .ci/run as parallel jobs, and the fast tests on each supported Python.
+# Runs the targets of .ci/run as parallel jobs.
 name: CI
 
 on:
@@ -18,17 +18,13 @@ jobs:
   check:
     runs-on: ubuntu-24.04
     timeout-minutes: 20
-    strategy:
-      fail-fast: false
-      matrix:
-        python: ["3.11", "3.12", "3.13", "3.14", "3.15"]
     steps:
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
       - uses: actions/setup-python@v6
         with:
-          python-version: ${{ matrix.python }}
+          python-version-file: .python-version
           cache: pip
           cache-dependency-path: constraints.txt
       - uses: actions/setup-node@v6

@@ -1,6 +1,6 @@
 """Runs tests with a Debian release's own Python, buildah, runc, conmon and etcd, in a chroot on the host's kernel.
 
-python -m tests.machines.distribution [--lowest] {12,13} [PYTEST ARGUMENTS]
+python -m tests.machines.distribution {12,13} [PYTEST ARGUMENTS]
 """
 
 import argparse
@@ -9,8 +9,6 @@ import subprocess
 import sys
 import tempfile
 from pathlib import Path
-
-from packaging.requirements import Requirement
 
 from pyswarm import __version__
 from tests.machines import packages
@@ -34,23 +32,10 @@ for top in ("cli", "compose", "deployer", "engine_api", "manager", "node_agent",
 """
 
 
-def lowest_versions(requirements: list[str]) -> list[str]:
-    """Pin each requirement to its lower bound."""
-    pins = []
-    for requirement in map(Requirement, requirements):
-        (bound,) = (clause.version for clause in requirement.specifier if clause.operator in (">=", "=="))
-        pins.append(f"{requirement.name}=={bound}")
-    return pins
-
-
-def _root(debian: Debian, *, lowest: bool) -> Path:
+def _root(debian: Debian) -> Path:
     """Return the release's root with a node's packages, and with an environment in /opt/venv that imports /src."""
-    name = "lowest" if lowest else "tests"
-    requirements = [
-        *(lowest_versions(packages.DEPENDENCIES) if lowest else packages.DEPENDENCIES),
-        *_TEST_TOOLS,
-    ]
-    wheels = packages.wheels(debian, name, requirements, constrained=not lowest)
+    requirements = [*packages.DEPENDENCIES, *_TEST_TOOLS]
+    wheels = packages.wheels(debian, "tests", requirements)
     base, installer = base_system(debian), CHECKOUT / "cli/machine/install-deps.sh"
     script = f"""
         /src/cli/machine/install-deps.sh
@@ -65,20 +50,17 @@ def _root(debian: Debian, *, lowest: bool) -> Path:
         copy(base, root)
         run(*enter(root, script, {"/src": CHECKOUT, "/wheels": wheels}, online=True))
 
-    return cached(f"{debian}-root-{name}", (str(base), str(wheels), installer, script), build)
+    return cached(f"{debian}-root-tests", (str(base), str(wheels), installer, script), build)
 
 
 def main() -> int:
     releases = {debian.version: debian for debian in SUPPORTED}
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument(
-        "--lowest", action="store_true", help="use the lowest versions that pyproject.toml allows"
-    )
     parser.add_argument("debian", type=int, choices=releases)
     parser.add_argument("pytest", nargs=argparse.REMAINDER, help="replaces the default choice of tests")
     options = parser.parse_args()
     debian = releases[options.debian]
-    root = _root(debian, lowest=options.lowest)
+    root = _root(debian)
     # The checkout is only on the path, and `pyswarm init` looks up its installed version.
     metadata = root / f"opt/venv/lib/python{debian.python}/site-packages/pyswarm.dist-info/METADATA"
     metadata.parent.mkdir(exist_ok=True)

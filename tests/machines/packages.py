@@ -30,10 +30,9 @@ def wheels(
     purpose: str,
     requirements: Sequence[str],
     *,
-    constrained: bool = True,
     machine: str = "x86_64",
 ) -> Path:
-    """Return a directory with wheels for the release's Python, by default in the versions of constraints.txt.
+    """Return a directory with wheels for the release's Python, in the versions of constraints.txt.
 
     The host's pip fetches them, so that chroots and guests need neither a network nor pip's configuration.
     """
@@ -57,7 +56,7 @@ def wheels(
                 ),
                 f"--python-version={debian.python}",
                 f"--python-platform={machine}-manylinux_2_{_GLIBC_MINOR}",
-                *(("--constraints", CONSTRAINTS) if constrained else ()),
+                *("--constraints", CONSTRAINTS),
             ],
             input="\n".join(requirements),
             text=True,

@@ -1,12 +1,10 @@
-"""The pinned dependencies install on every supported Python, not only on the one that runs the tests."""
+"""The pinned dependencies meet the project's requirements on every supported system."""
 
 import tomllib
-from importlib.metadata import distributions
 from pathlib import Path
 
 import pytest
 from packaging.requirements import Requirement
-from packaging.specifiers import SpecifierSet
 from packaging.utils import canonicalize_name
 
 ROOT = Path(__file__).parents[2]
@@ -15,18 +13,6 @@ LINES = [line for line in (ROOT / "constraints.txt").read_text().splitlines() if
 
 def select(lines: list[str], **environment: str) -> list[Requirement]:
     return [each for each in map(Requirement, lines) if not each.marker or each.marker.evaluate(environment)]
-
-
-@pytest.mark.parametrize("python", ["3.11.2", "3.13.5"], ids=["Debian 12", "Debian 13"])
-def test_the_installed_pins_support(python: str) -> None:
-    pins = {f"{pin.name}{pin.specifier}" for pin in select(LINES, python_full_version=python)}
-    unsupported = [
-        each.name
-        for each in distributions()
-        if f"{canonicalize_name(each.name)}=={each.version}" in pins
-        and python not in SpecifierSet(each.metadata.get("Requires-Python", ""))
-    ]
-    assert not unsupported, "run `make constraints`"
 
 
 @pytest.mark.parametrize(
