@@ -53,7 +53,7 @@ $(JS_TOOLS): scripts/javascript/package-lock.json
 	@mkdir -p .venv/javascript && cp scripts/javascript/package*.json .venv/javascript
 	cd .venv/javascript && npm ci --engine-strict --ignore-scripts --no-audit --no-fund
 
-deb: ## Build a Debian package with pyswarm and its Python dependencies, for this machine's distribution (build/deb)
+deb: ## Build a Debian package with pyswarm, its Python and its libraries, for this machine's system (build/deb)
 	@packaging/deb.sh
 
 wheel: ## Build the wheel (build/wheel)
@@ -129,6 +129,10 @@ constraints: .venv/installed-test
 	$(BIN)/uv pip compile --universal --python-version 3.15 --extra dev \
 		--no-header --no-annotate --no-emit-package pip pyproject.toml >> .venv/constraints.txt
 	mv .venv/constraints.txt constraints.txt
+	$(MAKE) pins
+
+pins: .venv/installed-test ## Pin the newest Python and OpenSSL for nodes, and the libraries of constraints.txt
+	$(BIN)/python scripts/update_pins.py
 
 format: .venv/installed-dev ## Format the code
 	$(BIN)/ruff format $(SOURCES)
