@@ -1,46 +1,37 @@
 #!/usr/bin/env bash
-# Builds the Debian package of pyswarm, for this machine's distribution and Python: deb.sh [DIRECTORY]
-# Needs dpkg-deb, python3-venv and a package index for pip. The package depends on those that install-deps.sh lists.
-# Its Python dependencies are bundled in a virtual environment under /usr/lib/pyswarm.
+# Builds the Debian package of pyswarm, for this machine's distribution and CPU: deb.sh [DIRECTORY]
+# Needs dpkg-deb and python3-venv, and downloads the pinned files into $DOWNLOADS. The package contains a version
+# directory, as `pyswarm init ssh://` builds it on a server, and depends on the packages that install-deps.sh lists.
 set -eu
 cd "$(dirname "$0")/.."
-target=${1:-build/deb}
-python=${PYTHON:-/usr/bin/python3}
+target=$(realpath -m "${1:-build/deb}")
+downloads=$(realpath -m "${DOWNLOADS:-build/downloads}")
 home=/usr/lib/pyswarm
 mkdir -p "$target"
 stage=$(mktemp -d "$target/stage.XXXXXX")
 trap 'rm -rf "$stage"' EXIT
 chmod 755 "$stage"
+umask 022
+mkdir -p "$stage/root$home" "$stage/root/usr/bin" "$stage/root/usr/share/doc/pyswarm"
 
-"$python" -m venv "$stage/tools"
-"$python" -m venv --without-pip "$stage/root$home"
-"$stage/tools/bin/python" -m pip --python "$stage/root$home/bin/python" install -q --disable-pip-version-check \
-    --no-compile -c constraints.txt .
+"${PYTHON:-python3}" -m venv "$stage/tools"
+python=$stage/tools/bin/python
+rm -rf build/lib # setuptools would add the modules that an earlier build left there
+"$python" -m pip wheel -q --disable-pip-version-check --no-deps --ignore-requires-python -w "$stage" .
+wheel=$(echo "$stage"/pyswarm-*.whl)
+PYTHONPATH=$wheel "$python" -P -m pyswarm.bootstrap download "$downloads" > /dev/null
+PYTHONPATH=$wheel "$python" -P -m pyswarm.bootstrap build "$downloads" $home "$stage/root$home/package"
 
-version=$("$stage/root$home/bin/python" -c 'from importlib.metadata import version; print(version("pyswarm"))')
-
-# Keep only the Python packages. postinst adds a copy of the machine's Python, and the command.
-site=$(echo "$stage/root$home"/lib/python3*/site-packages)
-find "$stage/root$home" -name __pycache__ -prune -exec rm -r {} +
-rm -rf "$stage/root$home"/{bin,include,pyvenv.cfg} "$site"/*.dist-info/direct_url.json
-mkdir -p "$stage/root/usr/bin" "$stage/root/usr/share/doc/pyswarm"
-# Compile everything now. Otherwise the daemons' first start would do it, which takes a minute on a slow machine, and
-# commands of users other than root would do it on every run. The files are not checked against the sources'
-# modification times, which dpkg sets.
-here=$(realpath "$stage/root")
-"$python" -m compileall -q -j 0 --invalidation-mode unchecked-hash -s "$here" -p / -x '/tests/' \
-    "$here$home"/lib/python3*/site-packages
+version=$(basename "$wheel" | cut -d- -f2)
 ln -s ../lib/pyswarm/bin/pyswarm "$stage/root/usr/bin/pyswarm"
 cp LICENSE "$stage/root/usr/share/doc/pyswarm/copyright"
 cp -r docs "$stage/root/usr/share/doc/pyswarm/"
 
 . /etc/os-release
-depends=$(scripts/install-deps.sh --list | grep -v '^python3' | paste -sd, | sed 's/,/, /g')
-minor=$("$python" -c 'import sys; print(sys.version_info.minor)')
+depends=$(scripts/install-deps.sh --list | grep -vx python3-venv | paste -sd, | sed 's/,/, /g')
 architecture=$(dpkg --print-architecture)
 mkdir "$stage/root/DEBIAN"
 cp packaging/deb/* "$stage/root/DEBIAN/"
-sed -i "s/@PYTHON@/python3.$minor/" "$stage/root/DEBIAN"/*
 chmod 755 "$stage/root/DEBIAN"/*
 cat > "$stage/root/DEBIAN/control" <<EOF
 Package: pyswarm
@@ -48,7 +39,7 @@ Version: $version+$ID$VERSION_ID
 Architecture: $architecture
 Maintainer: the authors of pyswarm <pyswarm@localhost>
 Installed-Size: $(du -sk "$stage/root" | cut -f1)
-Depends: python3 (>= 3.$minor), $depends
+Depends: $depends
 Recommends: wireguard-go
 Section: admin
 Priority: optional

@@ -34,12 +34,13 @@ jobs:
           path: build/wheel/*.whl
 
   deb:
-    runs-on: ubuntu-24.04
+    runs-on: ${{ matrix.runner }}
     container: debian:${{ matrix.debian }}
     timeout-minutes: 30
     strategy:
       matrix:
         debian: [12, 13]
+        runner: [ubuntu-24.04, ubuntu-24.04-arm]
     env:
       DEBIAN_FRONTEND: noninteractive
     steps:
@@ -54,7 +55,7 @@ jobs:
           pyswarm --version
       - uses: actions/upload-artifact@v6
         with:
-          name: debian-${{ matrix.debian }}
+          name: debian-${{ matrix.debian }}-${{ runner.arch }}
           path: build/deb/*.deb
 
   draft:

@@ -592,6 +592,10 @@ _VERSION = """Client:
 Server:
  Manager:
   Version:          {{.Server.Version}}
+{{- if .Server.PythonVersion}}
+  Python version:   {{.Server.PythonVersion}}
+  OpenSSL version:  {{.Server.OpenSSLVersion}}
+{{- end}}
  etcd:
   Version:          {{.Server.RaftVersion}}
 {{- end}}"""
@@ -633,5 +637,7 @@ def _server(app: App) -> tuple[Mapping[str, Any] | None, PyswarmError | None]:
         "Version": found.version,
         "ApiVersion": "1.50",
         "RaftVersion": found.raft_version,
+        "PythonVersion": found.python_version,
+        "OpenSSLVersion": found.openssl_version,
         "Os": "linux",
     }, None

@@ -15,9 +15,10 @@ from cli.lazy import GoCommand
 from cli.machine import doctor_fix, privileges, tunnels
 from cli.output.peer_paths import overview
 from cli.output.wrap import paragraph
-from pyswarm.api.node_commands import Examine, Way
+from pyswarm.api.node_commands import DescribeProgram, Examine, Way
 from pyswarm.diagnosis import channels
 from pyswarm.errors import NotFound, PyswarmError
+from pyswarm.host import interpreter
 from pyswarm.host.tested_versions import UNTESTED
 from pyswarm.objects import Cluster, Finding, Node, NodeState
 from pyswarm.operations.backups.fetch_protection import fetch_protection
@@ -56,9 +57,9 @@ def doctor(names: tuple[str, ...], everywhere: bool, fix: bool) -> int:
     """Check this machine or the cluster's nodes for problems.
 
     Checks the kernel, cgroups, required programs, disk, memory, clock, certificate, DNS, etcd, quorum, backups, and the
-    ports and packets between nodes. Each problem comes with a fix. The exit code is 1 if there is any. A program that
-    is newer than the tested versions gets only a warning. With a remote context or --host, all nodes of that cluster
-    are checked instead of this machine.
+    ports and packets between nodes, and names each node's Python and OpenSSL. Each problem comes with a fix. The
+    exit code is 1 if there is any. A program that is newer than the tested versions gets only a warning. With a remote
+    context or --host, all nodes of that cluster are checked instead of this machine.
 
     With NODE or --all, --fix repairs those nodes' network interfaces, addresses and nftables rules. Otherwise it
     loads kernel modules, installs missing packages and starts the daemons on this machine."""
@@ -68,6 +69,7 @@ def doctor(names: tuple[str, ...], everywhere: bool, fix: bool) -> int:
     else:
         if fix:
             doctor_fix.fix_this_machine(app.state_dir)
+        click.echo(_runtime(socket.gethostname(), interpreter.PYTHON_VERSION, interpreter.OPENSSL_VERSION))
         own = _check_this_machine(app)
         paused, backups = asyncio.run(_ask_local_manager(app))
         report = {**own, **paused}
@@ -87,6 +89,19 @@ def doctor(names: tuple[str, ...], everywhere: bool, fix: bool) -> int:
             )
         )
     return int(any(report.values()))
+
+
+def _runtime(name: str, python: str, openssl: str) -> str:
+    return f"{name} runs Python {python} with OpenSSL {openssl}"
+
+
+async def _fetch_runtime(client: Client, node: Node) -> str | None:
+    """Return the line that names a node's Python, or None if it does not tell. Its findings then say why."""
+    with contextlib.suppress(PyswarmError):
+        program = await ask(client, DescribeProgram(), node=node.id)
+        if "python" in program and "openssl" in program:
+            return _runtime(node.hostname_or_id, program["python"], program["openssl"])
+    return None
 
 
 def _warn_of_untested(report: Report) -> Report:
@@ -176,6 +191,9 @@ async def _check_nodes(app: App, client: Client, names: Sequence[str], fix: bool
     chosen = [await client.get(Node, name) for name in names] or nodes
     if fix:
         await doctor_fix.repair_networks(client, chosen)
+    ready = (node for node in chosen if node.status.state == NodeState.READY)
+    for line in filter(None, await asyncio.gather(*(_fetch_runtime(client, node) for node in ready))):
+        click.echo(line)
     responses = await asyncio.gather(*(_check_node(app, client, node, nodes) for node in chosen))
     found = {node.hostname_or_id: each for node, each in zip(chosen, responses, strict=True)}
     if names:

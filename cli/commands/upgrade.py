@@ -67,9 +67,10 @@ async def upgrade(
 ) -> None:
     """Upgrade the cluster node by node: the other managers, then the workers, then the leader.
 
-    FILE is a Debian package or a wheel, and is sent to the nodes from this machine, with any Python packages
-    that they lack. VERSION is downloaded with apt or pip. Without either, or with only wheels of
-    dependencies, the nodes get the version of pyswarm that this machine has.
+    FILE is a Debian package or a wheel, and is sent to the nodes from this machine. For a wheel, each node
+    downloads Python and the libraries, and this machine sends those that it cannot get. VERSION is downloaded
+    with apt or pip. Without either, or with only wheels of dependencies, the nodes get the version of pyswarm
+    that this machine has.
 
     Containers keep running. Each node is checked before the next one starts, and is rolled back if the new
     version does not become healthy.

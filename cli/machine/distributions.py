@@ -2,7 +2,7 @@
 
 SUPPORTED = "Debian 12, Ubuntu 24.04 or a later release"
 _OLDEST = {"debian": 12, "raspbian": 12, "ubuntu": 24}
-"""The first major release with Python 3.11 and etcd 3.4."""
+"""The first major release with etcd 3.4, and with a Python that can run `pyswarm.bootstrap`."""
 _RPM = frozenset({"fedora", "rhel", "centos", "suse", "opensuse", "mariner", "azurelinux"})
 
 

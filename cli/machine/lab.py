@@ -103,6 +103,7 @@ class Machine:
             "PYSWARM_STATE_DIR": str(self.state),
             "PYSWARM_RUN_DIR": str(self.run),
             "PYSWARM_LAB_MACHINE": self.name,
+            "PYSWARM_LAB_HOME": str(self.directory / "installation"),  # upgrades leave the host's alone
             "PYSWARM_HOST": "",  # the caller's value names another cluster
         }
         with contextlib.suppress(FileNotFoundError):

@@ -1,17 +1,17 @@
 """Decides whether a server can become a node, given the properties that were read from it over SSH. Does no I/O."""
 
 import json
-import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 
 from cli.machine import distributions
+from pyswarm.bootstrap.pins import MACHINES
 from pyswarm.docker import human
 
-HOME = "/opt/pyswarm"
-MIN_FREE_BYTES = 1024**3
+_REPLACEABLE = ("/usr/lib/pyswarm/", "/opt/pyswarm/")
+"""Where a command is that leads to the new version after an installation (see `pyswarm.self_update.commands`)."""
+MIN_FREE_BYTES = 1536 * 1024**2
 """The free bytes that an installation requires. The packages and pyswarm take about half of this."""
-MIN_PYTHON = (3, 11)
 _FACT_PREFIX = "pyswarm-fact "
 
 
@@ -37,8 +37,6 @@ class Facts:
     """Why root may not run containers there; "" if it may."""
     machine: str = ""
     """The CPU architecture, as `uname -m` prints it."""
-    python: tuple[int, int] | None = None
-    """The Python version that is installed or that apt would install; None if apt has no package lists yet."""
     free: Mapping[str, int] = field(default_factory=dict[str, int])
     """Free bytes by directory."""
     listening: frozenset[int] = frozenset()
@@ -54,10 +52,6 @@ class Facts:
     version: str = ""
     broken: bool = False
     """Whether the installed pyswarm fails to run."""
-    installed_for: tuple[int, int] | None = None
-    """The Python version for which /opt/pyswarm was installed."""
-    occupied: bool = False
-    """Whether the installation directory, /opt/pyswarm, exists and holds something other than pyswarm."""
     member: Membership | None = None
     unreachable: Mapping[str, str] = field(default_factory=dict[str, str])
     """The connection error for each `host:port` of a manager that the server cannot reach."""
@@ -77,7 +71,6 @@ def parse(lines: Iterable[str]) -> Facts:
         has_apt=bool(last.get("apt")),
         missing_privilege=last.get("unprivileged", ""),
         machine=last.get("machine", ""),
-        python=_python_version(last.get("python", "")),
         free={directory: int(size) for size, directory in split("free") if size.isdecimal()},
         listening=frozenset(int(each.rpartition(":")[2], 16) for each in last.get("listening", "").split()),
         firewall=last.get("firewall", ""),
@@ -86,16 +79,9 @@ def parse(lines: Iterable[str]) -> Facts:
         program=last.get("program", ""),
         version=last.get("version", "").rpartition(" ")[2],
         broken="broken" in last,
-        installed_for=_python_version(last.get("installed-for", "")),
-        occupied="occupied" in last,
         member=_membership(last["node"]) if "node" in last else None,
         unreachable=dict(split("unreachable")),
     )
-
-
-def _python_version(text: str) -> tuple[int, int] | None:
-    numbers = re.search(r"(\d+)\.(\d+)", text)
-    return (int(numbers[1]), int(numbers[2])) if numbers else None
 
 
 def _first_word(text: str) -> tuple[str, str]:
@@ -113,11 +99,8 @@ def _membership(settings: str) -> Membership:
 
 
 def needs_install(facts: Facts, version: str) -> bool:
-    """Return whether pyswarm must be installed, or installed again after damage or a distribution upgrade."""
-    has_newer_python = bool(facts.installed_for and facts.python and facts.python > facts.installed_for)
-    return (
-        not facts.program or facts.broken or has_newer_python or facts.version != version_for(facts, version)
-    )
+    """Return whether pyswarm must be installed, or installed again after damage."""
+    return not facts.program or facts.broken or facts.version != version_for(facts, version)
 
 
 def version_for(facts: Facts, version: str) -> str:
@@ -147,15 +130,15 @@ def problems(facts: Facts, version: str, ports: Sequence[int]) -> Iterator[str]:
 
 
 def _installation_problems(facts: Facts, version: str) -> Iterator[str]:
-    if facts.python is not None and facts.python < MIN_PYTHON:
+    if facts.machine not in MACHINES:
         yield (
-            f"{facts.system} has Python {facts.python[0]}.{facts.python[1]}, and pyswarm needs 3.11: use "
-            f"{distributions.SUPPORTED}"
+            f"pyswarm brings its Python only for {' and '.join(MACHINES)}, not for {facts.machine}: install it there "
+            "with your own Python 3.15 and pip, and run this command again"
         )
-    is_elsewhere = facts.program and not facts.program.startswith(f"{HOME}/")
+    is_elsewhere = facts.program and not facts.program.startswith(_REPLACEABLE)
     if is_elsewhere and facts.broken:
         yield (
-            f"{facts.program} does not run: install it again for {facts.system} in the same way (apt, pip or pipx), "
+            f"{facts.program} does not run: install it again for {facts.system} in the same way (pip, pipx or uv), "
             "and run this command again. The node's state is kept"
         )
     elif is_elsewhere:
@@ -163,8 +146,6 @@ def _installation_problems(facts: Facts, version: str) -> Iterator[str]:
             f"the server has pyswarm {facts.version or 'of an unknown version'} in {facts.program}, and this client "
             f"is {version}: upgrade or uninstall the server's"
         )
-    if facts.occupied:
-        yield f"{HOME} exists and is not an installation of pyswarm: move it away"
     for directory, size in facts.free.items():
         if size < MIN_FREE_BYTES:
             yield f"{directory} has {human.binary_size(size)} free, and needs {human.binary_size(MIN_FREE_BYTES)}"

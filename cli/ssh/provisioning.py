@@ -30,13 +30,16 @@ from pyswarm.docker import human
 from pyswarm.errors import Conflict, Invalid, Unavailable
 from pyswarm.host.spooling import spool_directory
 from pyswarm.objects import Node
+from pyswarm.operations.upgrades.downloads import fetch_pinned
 from pyswarm.plumbing import hostport
 from pyswarm.rules.networks import node_addresses
+from pyswarm.self_update import own_wheel
 
 MAX_PARALLEL = 8
 """The maximum number of workers that are installed concurrently."""
 _ALL_ADDRESSES = ("", "0.0.0.0", "::")
 _STEP = "pyswarm-step "
+_MISSING = "pyswarm-missing "
 _NO_ROUTE = (
     "Network is unreachable",
     "Cannot assign requested address",
@@ -387,52 +390,66 @@ def _provision(
 
     If any servers fail, their errors are raised once all jobs have ended.
     """
-    with tempfile.TemporaryDirectory(dir=spool_directory()) as scratch:
-        wheels = payload.Wheels(Path(scratch))
-        files = [
-            wheels.files_for(job.facts) if checks.needs_install(job.facts, __version__) else {}
-            for job in jobs
-        ]
+    scratch = tempfile.TemporaryDirectory(dir=spool_directory())
+    needs_wheel = any(checks.needs_install(job.facts, __version__) for job in jobs)
+    wheel = own_wheel.pack(Path(scratch.name)) if needs_wheel else None
 
-    def perform(job: _Job, server_files: dict[str, bytes]) -> None:
-        address = job.server.address
-        archive = payload.archive(server_files, firewall.rules(job.facts, request.open_to, needed))
-        if server_files:
-            version = checks.version_for(job.facts, __version__)
-            action = "Sending" if job.facts.member is None else "Repairing"
-            progress(address, f"{action} pyswarm {version} ({human.binary_size(len(archive))})")
-
-        def show(line: str) -> None:
-            if _STEP in line:
-                progress(address, line.partition(_STEP)[2])
-
-        arguments = ("provision", job.server.login, job.title, *job.arguments)
-        try:
-            job.server.call(
-                *arguments, stdin=f"{job.stdin}\n".encode() + archive, state_dir=request.state_dir, show=show
-            )
-        except Unavailable as error:
-            raise Unavailable(
-                f"{error}.\nIf the installation has started, it continues on the server, and is undone if it fails. "
-                "You can run this command again now: it waits for that installation to end"
-            ) from None
-        if job.server.sudo:
-            connection.log_in_again(address)  # the new group applies only to a new login
+    def perform(job: _Job) -> None:
+        rules = firewall.rules(job.facts, request.open_to, needed)
+        _provision_server(job, rules, wheel, request.state_dir, progress)
         done(job)
 
     pool = ThreadPoolExecutor(concurrency)
     try:
-        errors = [
-            each.exception()
-            for each in [pool.submit(perform, *pair) for pair in zip(jobs, files, strict=True)]
-        ]
+        errors = [each.exception() for each in [pool.submit(perform, job) for job in jobs]]
     except KeyboardInterrupt:
         warn("\nInterrupted. Waiting for the running installations to finish or to be undone")
         raise
     finally:
         pool.shutdown(cancel_futures=True)
+        scratch.cleanup()
     if failed := [error for error in errors if error is not None]:
         raise BaseExceptionGroup("the installation failed on one or more servers", failed)
+
+
+def _provision_server(
+    job: _Job, rules: Sequence[firewall.Rule], wheel: Path | None, state_dir: str, progress: _Progress
+) -> None:
+    address = job.server.address
+    install, version = (
+        checks.needs_install(job.facts, __version__),
+        checks.version_for(job.facts, __version__),
+    )
+    archive = payload.first_archive(
+        rules, install=install, wheel=wheel if install and version == __version__ else None
+    )
+    if install:
+        action = "Sending" if job.facts.member is None else "Repairing"
+        progress(address, f"{action} pyswarm {version} ({human.binary_size(len(archive))})")
+
+    def respond(line: str) -> bytes | None:
+        if _STEP in line:
+            progress(address, line.partition(_STEP)[2])
+        if _MISSING not in line:
+            return None
+        pins = line.partition(_MISSING)[2].split(",")
+        progress(address, f"It cannot download {len(pins)} of the files, so this machine does")
+        downloads = payload.downloads_archive(fetch_pinned(pins))
+        progress(address, f"Sending those files ({human.binary_size(len(downloads))})")
+        return downloads
+
+    arguments = ("provision", job.server.login, job.title, *job.arguments)
+    try:
+        job.server.call(
+            *arguments, stdin=f"{job.stdin}\n".encode() + archive, state_dir=state_dir, show=respond
+        )
+    except Unavailable as error:
+        raise Unavailable(
+            f"{error}.\nIf the installation has started, it continues on the server, and is undone if it fails. "
+            "You can run this command again now: it waits for that installation to end"
+        ) from None
+    if job.server.sudo:
+        connection.log_in_again(address)  # the new group applies only to a new login
 
 
 def _advise_on_firewalls(jobs: Sequence[_Job], request: Request, needed: Sequence[firewall.Port]) -> None:

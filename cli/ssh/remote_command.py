@@ -17,8 +17,8 @@ if TYPE_CHECKING:
 _AS_ROOT = (
     'PATH=$PATH:/usr/local/bin:/opt/pyswarm/bin; program=$(command -v pyswarm) || { echo "Error: pyswarm is not '
     'installed on $(uname -n): install it with pyswarm init ssh://HOST or pyswarm node add" >&2; exit 1; }; '
-    '"$program" --version > /dev/null 2>&1 || { echo "Error: pyswarm does not run on $(uname -n), for example after a '
-    'distribution upgrade: repair it with pyswarm init ssh://HOST or pyswarm node add" >&2; exit 1; }; '
+    '"$program" --version > /dev/null 2>&1 || { echo "Error: pyswarm does not run on $(uname -n): '
+    'repair it with pyswarm init ssh://HOST or pyswarm node add" >&2; exit 1; }; '
     'set -- "$program" "$@"; '
     '[ "$(id -u)" = 0 ] || [ -t 0 ] || sudo -n "$program" --version > /dev/null 2>&1 || '
     'echo "If sudo needs a password, run this on a terminal, or use a login that needs none" >&2; '

@@ -1,11 +1,12 @@
 """Runs `server.sh` as root on a server: directly, or through sudo."""
 
 import contextlib
+import queue
 import re
 import socket
 import subprocess
 import threading
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import IO
@@ -68,9 +69,11 @@ class Server:
         return resolved[0] if len(set(resolved)) == 1 and not is_private_address(resolved[0]) else ""
 
     def call(
-        self, *arguments: str, stdin: bytes = b"", state_dir: str = "", show: Callable[[str], None]
+        self, *arguments: str, stdin: bytes = b"", state_dir: str = "", show: Callable[[str], bytes | None]
     ) -> None:
         """Run a shell function of the script `server.sh` on the server, and pass each line of its output to `show`.
+
+        The function reads `stdin`, and then what `show` returns. Its input ends only with its output.
 
         Raises Fatal with the function's error output if the function fails, and Unavailable if the SSH connection
         fails.
@@ -79,21 +82,24 @@ class Server:
         environment = ["env", f"PYSWARM_STATE_DIR={state_dir}"] if state_dir else []
         command = [*self.sudo, *environment, "bash", "-c", _LOAD, "bash", str(len(script)), *arguments]
         errors: list[bytes] = []
+        inputs: queue.SimpleQueue[bytes | None] = queue.SimpleQueue()
+        inputs.put(self.password + script + stdin)
         with connection.start(self.address, command, subprocess.PIPE, subprocess.PIPE) as process:
             assert process.stdin is not None and process.stdout is not None and process.stderr is not None
             pipes = (
-                threading.Thread(
-                    target=_feed, args=(process.stdin, self.password, script, stdin), daemon=True
-                ),
+                threading.Thread(target=_feed, args=(process.stdin, iter(inputs.get, None)), daemon=True),
                 threading.Thread(target=errors.extend, args=(process.stderr,), daemon=True),
             )
             try:
                 for pipe in pipes:
                     pipe.start()
                 for line in process.stdout:
-                    show(line.decode(errors="replace").rstrip("\n"))
+                    if answer := show(line.decode(errors="replace").rstrip("\n")):
+                        inputs.put(answer)
+                inputs.put(None)
                 process.wait()
             finally:
+                inputs.put(None)
                 process.terminate()
                 for pipe in pipes:
                     pipe.join()
@@ -115,9 +121,11 @@ def server_script() -> bytes:
     return b"%s\ncheck_privileges() (\n%s)\n" % (scripts.read(_SCRIPT), scripts.read(privileges.PROBE))
 
 
-def _feed(pipe: IO[bytes], *parts: bytes) -> None:
+def _feed(pipe: IO[bytes], parts: Iterable[bytes]) -> None:
     with contextlib.suppress(BrokenPipeError), pipe:  # the command has exited, and its exit code says why
-        pipe.writelines(parts)
+        for part in parts:
+            pipe.write(part)
+            pipe.flush()
 
 
 def log_in(address: Address, ask_password: AskPassword) -> Server:

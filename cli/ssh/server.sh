@@ -5,14 +5,14 @@ export LC_ALL=C PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bi
 unset LANGUAGE # ufw would translate its output despite LC_ALL
 umask 022
 cd /
-home=/opt/pyswarm
+home=/usr/lib/pyswarm
 state=${PYSWARM_STATE_DIR:-/var/lib/pyswarm}
 
 # Prints the path of the installed pyswarm, if there is one.
-installed() { command -v pyswarm || command -v $home/bin/pyswarm; }
+installed() { command -v pyswarm || command -v $home/bin/pyswarm || command -v /opt/pyswarm/bin/pyswarm; }
 
-# Prints the directory that describes the pyswarm in $home. Unlike the program, it needs no working Python.
-installed_metadata() { ls -dt $home/lib/python3*/site-packages/pyswarm-*.dist-info 2> /dev/null | head -n 1; }
+# Prints the wheel that the current version in $home was built from, if there is one. It needs no working Python.
+installed_wheel() { ls "$(readlink -m $home/bin/python/../..)"/pyswarm-*.whl 2> /dev/null; }
 
 # refuses_input PROGRAM: succeeds if the INPUT chain of iptables or ip6tables refuses all that it does not list.
 refuses_input() { "$1" -w -S INPUT 2> /dev/null | grep -qE '^-(P INPUT DROP|A INPUT -j (DROP|REJECT)( .*)?)$'; }
@@ -48,22 +48,19 @@ probe_firewall() {
 }
 
 probe_program() {
-    local program version metadata
+    local program version
     program=$(installed) || return 0
     program=$(readlink -f "$program")
     fact program "$program"
     version=$("$program" --version 2> /dev/null) || fact broken yes
     if [[ $program == $home/* ]]; then
-        metadata=$(installed_metadata)
-        fact installed-for "${metadata%/site-packages/*}"
-        [ -n "$version" ] || version=$(grep -s -m 1 '^Version:' "$metadata/METADATA")
+        [ -n "$version" ] || version=$(installed_wheel | sed 's/.*pyswarm-\([^-]*\)-.*/\1/')
         # The imports take seconds, and a connected agent has passed them.
-        [ -e "${PYSWARM_RUN_DIR:-/run/pyswarm}/session" ] || imports_daemons $home 2> /dev/null || fact broken yes
+        [ -e "${PYSWARM_RUN_DIR:-/run/pyswarm}/session" ] ||
+            $home/bin/python -m pyswarm.self_update check 2> /dev/null || fact broken yes
     fi
     fact version "$version"
 }
-
-imports_daemons() { "$1/bin/python" -c 'import manager.main, node_agent.main'; }
 
 # probe [HOST:PORT...]: prints facts about this machine, and whether it reaches the addresses. Changes nothing.
 probe() {
@@ -75,16 +72,13 @@ probe() {
     error=$(check_privileges 2>&1) || fact unprivileged "$error" # server.py appends that function
     fact apt "$(command -v apt-get)"
     fact machine "$(uname -m)"
-    # Without Python, apt knows which version it would install.
-    fact python "$(/usr/bin/python3 -V 2> /dev/null || apt-cache policy python3 2> /dev/null | grep Candidate)"
-    for place in /opt "$state"; do
+    for place in $home "$state"; do
         while [ ! -d "$place" ]; do place=$(dirname "$place"); done
         fact free "$(df --output=avail -B1 "$place" | tail -n 1) $place"
     done
     fact listening "$(cat /proc/net/tcp /proc/net/tcp6 2> /dev/null | awk '$4 == "0A" { printf "%s ", $2 }')"
     probe_firewall
     probe_program
-    [ ! -e $home ] || [ -e $home/pyvenv.cfg ] || fact occupied $home
     [ ! -e "$state/node.json" ] || fact node "$(tr -d '\n' < "$state/node.json")"
     for address in "$@"; do
         error=$(timeout 5 bash -c ': <> "/dev/tcp/${1//[][]/}/$2"' bash "${address%:*}" "${address##*:}" 2>&1)
@@ -102,7 +96,7 @@ step() { (echo "pyswarm-step $*") 2> /dev/null || true; }
 
 # Runs a command with its output in the log, so that it continues when the connection is lost. Exits if it fails.
 must() {
-    "$@" > "$work/log" 2>&1 9>&- || {
+    "$@" > "$work/log" 2>&1 8<&- 9>&- || {
         tail -n 25 "$work/log" >&2
         exit 1
     }
@@ -166,53 +160,38 @@ END
     [ $code = 0 ] || exit 1
 }
 
-# Packs the installed pyswarm as a wheel. The wheel in $home may be older, because `pyswarm upgrade` does not replace it.
-repack_installed() {
-    must env PYTHONPATH="$work" /usr/bin/python3 -c 'import importlib.metadata, pathlib, sys, packing
-packing.repack(importlib.metadata.Distribution.at(sys.argv[1]), pathlib.Path(sys.argv[2]))' "$(installed_metadata)" "$work"
+# receive DIRECTORY: unpacks the client's next archive, a line with its size and then the tar file (see payload.py).
+receive() {
+    local size
+    read -r -t 3600 -u 8 size || exit 1
+    head -c "$size" <&8 > "$work/archive"
+    [ "$(stat -c %s "$work/archive")" = "$size" ] || exit 1
+    must tar -x --no-same-owner -f "$work/archive" -C "$1"
 }
 
-# Builds a new installation, and replaces the existing one only once that has succeeded.
+# Builds a new version beside the existing ones, and switches to it once that has succeeded. Without a wheel from the
+# client, it is the installed version again.
 install_program() {
-    local new=$work/new
+    local wheel previous bootstrap
+    wheel=$(ls "$work"/pyswarm-*.whl 2> /dev/null || installed_wheel)
+    [ -n "$wheel" ] || { echo "cannot repair this version: install its Debian package" >&2 && exit 1; }
+    [ -e $home ] || on_failure rm -rf $home
+    step "Downloading Python and the libraries"
+    must /usr/bin/python3 -m venv "$work/tools"
+    bootstrap=(env PYTHONPATH="$wheel" "$work/tools/bin/python" -m pyswarm.bootstrap)
+    must sh -c 'exec "$@" > "$0"' "$work/missing" "${bootstrap[@]}" download $home/downloads
+    if [ -s "$work/missing" ]; then
+        echo "pyswarm-missing $(paste -sd, "$work/missing")"
+        receive $home/downloads
+    fi
     step "Installing pyswarm in $home"
-    [ ! -e "$work/packing.py" ] || repack_installed
-    build_environment "$new"
-    [ ! -e "$state/node.json" ] || must imports_daemons "$new"
-    grep -rlIZF "$new" "$new/bin" "$new/pyvenv.cfg" "$new"/lib/*/site-packages/pyswarm-*.dist-info |
-        xargs -0 sed -i "s|$new|$home|g" || exit 1
-    [ ! -e $home/bin/docker ] || must cp -p $home/bin/docker "$new/bin"
-    sync -f "$new"
-    if [ -e $home ]; then
-        must mv $home "$work/former"
-        on_failure mv "$work/former" $home
-    fi
-    on_failure rm -rf $home
-    must mv "$new" $home
+    must "${bootstrap[@]}" build $home/downloads $home "$work/new"
+    ! previous=$(readlink $home/bin/python) || on_failure ln -sfn "$previous" $home/bin/python
+    must "$work/new/bin/python" -m pyswarm.self_update activate
     link $home/bin/pyswarm /usr/local/bin/pyswarm
-    install_docker_shim
-    sync -f $home
-}
-
-# build_environment DIRECTORY: creates a virtual environment with pyswarm and its dependencies.
-build_environment() {
-    local wheel pip=("$1/bin/python" -m pip install -q --disable-pip-version-check --no-cache-dir --no-compile)
-    must /usr/bin/python3 -m venv "$1"
-    # The wheel stays, because the instructions for adding a node by hand name it.
-    must mv "$work"/pyswarm-*.whl "$1"
-    wheel=$(echo "$1"/pyswarm-*.whl)
-    pip+=(--only-binary :all: --find-links "$work")
-    # This attempt uses only the wheels that were sent, whatever the machine's pip.conf says.
-    if ! PIP_CONFIG_FILE=/dev/null "${pip[@]}" --no-index "$wheel" > /dev/null 2>&1 9>&-; then
-        step "Downloading the Python packages for this machine's Python and architecture"
-        if ! "${pip[@]}" --retries 2 --constraint "$work/constraints.txt" "$wheel" > /dev/null 2>&1 9>&-; then
-            # The client's versions may need a newer Python, or have no wheel for this one.
-            step "Trying the other versions of those packages that pyswarm supports"
-            must "${pip[@]}" --retries 2 "$wheel"
-        fi
-    fi
-    # Unlike pip, this uses all cores and skips the libraries' tests. Errors are ignored, as pip ignores them.
-    "$1/bin/python" -m compileall -q -j 0 -x /tests/ "$1/lib" > /dev/null 2>&1 9>&-
+    # `docker -H ssh://...` runs `docker system dial-stdio` here. The script defers to a Docker that is installed later.
+    command -v docker > /dev/null || link $home/bin/docker /usr/local/bin/docker
+    sync -f /usr/local/bin
 }
 
 # link TARGET NAME: creates a symbolic link, unless NAME exists.
@@ -220,13 +199,6 @@ link() {
     [ ! -e "$2" ] && [ ! -L "$2" ] || return 0
     must ln -s "$1" "$2"
     on_failure rm "$2"
-}
-
-# `docker -H ssh://...` runs `docker system dial-stdio` here. The shim defers to a Docker that is installed later.
-install_docker_shim() {
-    ! command -v docker > /dev/null || return 0
-    must install -m 755 "$work/docker" $home/bin/docker
-    link $home/bin/docker /usr/local/bin/docker
 }
 
 # Each line of the file `firewall` has three commands: one checks for a rule, one adds it, one deletes it.
@@ -251,7 +223,7 @@ grant_access() {
 }
 
 # provision LOGIN TITLE ARGUMENT...: installs what is missing, then runs `pyswarm ARGUMENT...`.
-# Standard input has one line for that command, then a tar archive of the files (see payload.py).
+# Standard input has one line for that command, then an archive of the files (see `receive`).
 # Nothing changes until all of it has arrived. From then on, this either succeeds or undoes its changes, even if the
 # connection is lost.
 provision() {
@@ -261,19 +233,20 @@ provision() {
     exec 9> /run/pyswarm-install.lock
     flock 9
     undo=()
-    rm -rf /opt/.pyswarm-install.* # left by a power cut
-    work=$(mktemp -d /opt/.pyswarm-install.XXXXXX) || exit 1
+    rm -rf /usr/lib/.pyswarm-install.* # left by a power cut
+    work=$(mktemp -d /usr/lib/.pyswarm-install.XXXXXX) || exit 1
     trap finish EXIT
     IFS= read -r input
-    must tar -x --no-same-owner -C "$work"
-    [ -e "$work/complete" ] || exit 1
+    exec 8<&0 < /dev/null # only `receive` reads the rest
+    receive "$work"
     install_packages
-    [ ! -e "$work/constraints.txt" ] || install_program
     program=$(installed)
+    [ ! -e "$work/install" ] || { install_program && program=$home/bin/pyswarm; }
     open_firewall
     grant_access "$login"
     [ -z "$title" ] || step "$title"
     PYSWARM_NO_PATHS=1 relay_warnings "$program" "$@" < <(printf '%s\n' "$input")
+    [ ! -e "$work/install" ] || must $home/bin/python -m pyswarm.self_update finish
 }
 
 # ------------------------------------------------------------------------------ backup

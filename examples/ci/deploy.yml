@@ -34,10 +34,14 @@ jobs:
     steps:
       - uses: actions/checkout@v5
 
+      - uses: actions/setup-python@v6
+        with:
+          python-version: "3.15"
+
       - name: Install pyswarm
         env:
           REPO: ${{ vars.PYSWARM_REPO }} # pyswarm's git URL with your cluster's version, as in URL@v0.11.0
-        run: pipx install "git+$REPO"
+        run: pipx install --python python3.15 "git+$REPO"
 
       - name: Import the context
         env:

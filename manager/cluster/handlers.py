@@ -33,6 +33,7 @@ from pyswarm.api import (
 )
 from pyswarm.docker.container_state import is_up
 from pyswarm.errors import Conflict, Invalid, PermissionDenied
+from pyswarm.host import interpreter
 from pyswarm.objects import Cluster, User
 from pyswarm.rules import validate
 from pyswarm.rules.backups.image_rules import service_images
@@ -76,6 +77,8 @@ class ClusterService:
             is_leader=True,
             version=self.manager.version,
             raft_version=self.manager.raft_version(),
+            python_version=interpreter.PYTHON_VERSION,
+            openssl_version=interpreter.OPENSSL_VERSION,
             managers=sum(node.role == "manager" for node in nodes),
             nodes=len(nodes),
             services=sum(not query.removed(service) for service in view.services()),

@@ -16,6 +16,7 @@ from manager.store import NOT_LEADING, Deposed
 from pyswarm.api import GetRequest, InfoResponse, ListRequest, NodeCommand
 from pyswarm.api.methods import AnyMethod, Duplex, ServerStream, Unary
 from pyswarm.errors import Outage, Unavailable
+from pyswarm.host import interpreter
 from pyswarm.plumbing.concurrency import Background, run_concurrently, until_cut, until_first, within
 from pyswarm.transport.leader_search import turn_to
 from pyswarm.transport.rpc import Peer, Servicer, Stub
@@ -267,6 +268,8 @@ class LeaderProxy:
             is_leader=False,
             version=info.version,
             raft_version=info.raft_version(),
+            python_version=interpreter.PYTHON_VERSION,
+            openssl_version=interpreter.OPENSSL_VERSION,
             state_dir=info.state_dir,
             run_dir=info.run_dir,
         )

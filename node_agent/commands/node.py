@@ -66,11 +66,10 @@ class NodeCommands:
         await self._upgrades.receive_package(request.name, request.digest, exchange.received())
         return {}
 
-    async def _upgrade(self, request: ask.Upgrade, exchange: Exchange) -> ask.Nothing:
+    async def _upgrade(self, request: ask.Upgrade, exchange: Exchange) -> ask.UpgradeNeeds:
         if request.dry:
-            await asyncio.to_thread(self._upgrades.check, request.packages)
-        else:
-            await asyncio.to_thread(self._upgrades.start, request.packages, request.patience)
+            return {"missing": await asyncio.to_thread(self._upgrades.prepare, request.packages)}
+        await asyncio.to_thread(self._upgrades.start, request.packages, request.patience)
         return {}
 
     async def _confirm_upgrade(self, request: ask.ConfirmUpgrade, exchange: Exchange) -> ask.Nothing:

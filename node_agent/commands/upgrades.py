@@ -3,28 +3,28 @@
 import asyncio
 import hashlib
 import json
+import os
 import shutil
 import subprocess
 import sys
-import time
 from collections.abc import AsyncIterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import asdict
-from importlib.metadata import PackageNotFoundError
 from pathlib import Path
 from typing import Any
 
 from node_agent.threads import entered, in_thread
-from pyswarm.errors import Conflict, Invalid, Unavailable
-from pyswarm.host import durable
+from pyswarm import __version__
+from pyswarm.bootstrap.pins import BootstrapError
+from pyswarm.errors import Conflict, Invalid
+from pyswarm.host import daemons, durable, interpreter
 from pyswarm.host.nodeconfig import NodeConfig
-from pyswarm.plumbing.clock import SystemClock
-from pyswarm.self_update import installing, packing, standalone
+from pyswarm.self_update import home, installing, packages
 
-_PACKAGE_LIFETIME = 86_400.0
 MAX_PACKAGE_SIZE = 1 << 30
-"""Maximum size of a package in bytes. Current packages are 20 to 50 MiB."""
-START_TIMEOUT = 30.0
+"""Maximum size of a package in bytes. The Debian package has about 100 MiB."""
+INSTALLER_TIMEOUT = 30.0
+"""Seconds that the installer gets to start, and to end after its confirmation."""
 
 
 class Upgrades:
@@ -43,11 +43,15 @@ class Upgrades:
         upgrade = asdict(self._progress())
         with suppress(OSError):
             upgrade["since"] = (self._directory / "progress.json").stat().st_mtime
-        try:
-            installed = packing.installed()
-        except PackageNotFoundError:  # pip removes the old version before it installs the new one
-            raise Unavailable("this node is installing another version of pyswarm: try again") from None
-        return {**asdict(installed), "upgrade": upgrade}
+        return {
+            "version": __version__,
+            "system": packages.own_system(),
+            "python": interpreter.PYTHON_VERSION,
+            "openssl": interpreter.OPENSSL_VERSION,
+            "kind": "wheel",
+            "place": sys.prefix,
+            "upgrade": upgrade,
+        }
 
     def _progress(self) -> installing.Progress:
         """Return the installer's progress. An installer that was killed, for example by a reboot, counts as failed."""
@@ -63,14 +67,14 @@ class Upgrades:
 
     async def receive_package(self, name: str, digest: str, pieces: AsyncIterator[bytes]) -> None:
         """Handle `node.take`: store an uploaded package if its digest matches."""
-        if Path(name).name != name or not name.endswith((".deb", ".whl")):
-            raise Invalid(f"invalid package name {name!r}: use a file name that ends in .deb or .whl")
+        if Path(name).name != name or not name.endswith((".deb", ".whl", ".conda")):
+            raise Invalid(f"invalid package name {name!r}: use a file name that ends in .deb, .whl or .conda")
         if (await in_thread(self._progress)).phase == "installing":  # the installer is reading the packages
             raise Conflict("this node is already being upgraded: wait for that upgrade to finish")
-        await in_thread(self._incoming.mkdir, parents=True, exist_ok=True, mode=0o700)
-        await asyncio.to_thread(self._remove_old_packages)
+        directory = self._incoming if packages.version_of(name) else home.DOWNLOADS
+        await in_thread(directory.mkdir, parents=True, exist_ok=True)
         found, size = hashlib.sha256(), 0
-        target = self._incoming / name
+        target = directory / name
         async with entered(lambda: target.open("wb")) as file:
             async for piece in pieces:
                 size += len(piece)
@@ -83,14 +87,17 @@ class Upgrades:
             if size > MAX_PACKAGE_SIZE:
                 raise Invalid(f"package {name} is larger than {MAX_PACKAGE_SIZE >> 20} MiB")
             raise Invalid(f"package {name} was damaged in transfer (checksum mismatch): try again")
-        await asyncio.to_thread(durable.sync_all, (target, self._incoming))
+        await asyncio.to_thread(durable.sync_all, (target, directory))
 
-    def check(self, names: Sequence[str]) -> None:
-        """Handle a dry run of `node.upgrade`: raise Invalid unless the uploaded packages can be installed."""
+    def prepare(self, names: Sequence[str]) -> Sequence[str]:
+        """Handle a dry run of `node.upgrade`: return the pins of the files that the client must still upload.
+
+        Raises Invalid if the package cannot be installed."""
+        package = self._package(names)
         try:
-            installing.check(packing.matching_packages(self._packages(names), packing.installed()))
-        except (installing.Failure, packing.Unpackable) as error:
-            raise Invalid(f"{', '.join(names)} cannot be installed: {error}") from None
+            return packages.prepare(package)
+        except BootstrapError as error:
+            raise Invalid(f"{package.name} cannot be installed: {error}") from None
 
     def start(self, names: Sequence[str], timeout: float) -> None:
         """Handle `node.upgrade`: start the installer as an independent process, and return once it is running. The
@@ -101,48 +108,44 @@ class Upgrades:
         job = installing.Job(
             state=self._config.state_dir,
             run=self._config.run_dir,
-            packages=tuple(self._packages(names)),
+            package=str(self._package(names)),
             patience=timeout,
         )
-        prepare(self._directory, job)
+        for name in ("good", "bad", "progress.json"):
+            (self._directory / name).unlink(missing_ok=True)
+        durable.write(self._directory / "job.json", json.dumps(asdict(job)).encode())
         systemd = self._config.service_manager == "systemd"
-        command = installing.installer_command(sys.executable, self._directory, systemd=systemd)
+        command = installing.installer_command(self._directory, systemd=systemd)
         with (self._directory / "log").open("ab") as log:
             self._worker = subprocess.Popen(
                 command, stdin=subprocess.DEVNULL, stdout=log, stderr=log, start_new_session=True, cwd="/"
             )
-        end = time.monotonic() + START_TIMEOUT
-        while installing.read(self._directory).phase == "none" and time.monotonic() < end:
-            time.sleep(0.05)
+        daemons.wait_for(lambda: installing.read(self._directory).phase != "none", INSTALLER_TIMEOUT)
 
     def confirm(self, *, healthy: bool, text: str) -> None:
         """Handle the `ConfirmUpgrade` command: tell the installer process to keep the new version if `healthy`, and
         otherwise to roll back."""
-        if installing.read(self._directory).phase == "trying":
-            durable.write(self._directory / ("good" if healthy else "bad"), text.encode())
+        installer = installing.holder(self._directory / "lock")
+        if not installer or installing.read(self._directory).phase != "trying":
+            return
+        process = Path(f"/proc/{installer}")
+        previous_python = Path(os.fsdecode((process / "cmdline").read_bytes().partition(b"\0")[0]))
+        durable.write(self._directory / ("good" if healthy else "bad"), text.encode())
+        if healthy:
+            daemons.wait_for(lambda: not (process / "exe").exists(), INSTALLER_TIMEOUT)
+            if installing.read(self._directory).phase == "done":  # it may have begun to roll back just before
+                self._clean_up(previous_python)
 
-    def _remove_old_packages(self) -> None:
-        """Delete the packages of earlier upgrades."""
-        for package in self._incoming.iterdir():
-            if package.stat().st_mtime < SystemClock().now() - _PACKAGE_LIFETIME:
-                package.unlink(missing_ok=True)
+    def _clean_up(self, previous_python: Path) -> None:
+        for directory in self._directory.glob("*/"):  # the uploaded packages
+            shutil.rmtree(directory)
+        if home.own_version() is not None:
+            installing.finish(previous_python)
 
-    def _packages(self, names: Sequence[str]) -> list[str]:
-        for name in names:
-            if not (self._incoming / name).is_file() or Path(name).name != name:
-                raise Invalid(
-                    f"package {name!r} has not been uploaded to this node: upload it before starting the "
-                    "upgrade"
-                )
-        if not names:
-            raise Invalid("the upgrade request lists no packages to install")
-        return [str(self._incoming / name) for name in names]
-
-
-def prepare(directory: Path, job: installing.Job) -> None:
-    """Write the upgrade job and the standalone installer that runs it."""
-    for name in ("good", "bad", "progress.json"):
-        (directory / name).unlink(missing_ok=True)
-    shutil.rmtree(directory / "former", ignore_errors=True)
-    standalone.bundle(directory / "program.pyz")
-    durable.write(directory / "job.json", json.dumps(asdict(job)).encode())
+    def _package(self, names: Sequence[str]) -> Path:
+        package = packages.choose((self._incoming / Path(name).name for name in names), packages.own_system())
+        if not package.is_file():
+            raise Invalid(
+                f"package {package.name!r} has not been uploaded to this node: upload it before starting the upgrade"
+            )
+        return package

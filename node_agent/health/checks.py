@@ -97,12 +97,6 @@ def packages(facts: MachineState) -> Iterator[Finding]:
             remedy="pyswarm setup",
             severe=True,
         )
-    if facts.outdated_python:
-        yield Finding(
-            check="packages",
-            text=f"pyswarm runs on its copy of {facts.outdated_python}, which the distribution no longer updates",
-            remedy="run `pyswarm node add ssh://HOST` again, or install the Debian package for the new distribution",
-        )
     for program, version in facts.programs.items():
         for fixed, reason in faults(program, _numbers(version)) if version else ():
             yield Finding(

@@ -17,7 +17,7 @@ from node_agent.health.store import Store, inspect_store
 from node_agent.network import firewalls
 from node_agent.network.host import lacks_ipv6_forwarding
 from pyswarm.errors import PyswarmError
-from pyswarm.host import interpreter, json_records, manager_findings
+from pyswarm.host import json_records, manager_findings
 from pyswarm.host.nodeconfig import DAMAGED_RECORDS, STATE_DIR, NodeConfig
 from pyswarm.objects import DiskShortage
 from pyswarm.transport import pki
@@ -72,8 +72,6 @@ class MachineState:
     controllers: frozenset[str] = frozenset({"cpu", "memory", "pids"})
     programs: Mapping[str, str] = field(default_factory=dict[str, str])
     """Maps each required program to its version, or to "" if it is not installed."""
-    outdated_python: str = ""
-    """The Python that pyswarm runs on, such as `python3.11`, if a distribution upgrade has replaced it."""
     disks: tuple[Disk, ...] = ()
     shortages: tuple[DiskShortage, ...] = ()
     """What the agent has last found on the other disks that tasks write to."""
@@ -120,7 +118,6 @@ def gather(
         missing_modules=_missing_links(),
         controllers=_controllers(),
         programs=programs,
-        outdated_python=interpreter.outdated(),
         clock_offset=now - managers_now,
         nameservers=nameservers,
         lacks_ipv6_forwarding=config is not None and lacks_ipv6_forwarding(),

@@ -26,7 +26,13 @@ _CODE = Path(__file__).resolve().parents[2]
 _VISIBLE_PATHS = (
     *("/usr", "/bin", "/sbin", "/lib", "/lib64"),
     *("/etc/ld.so.cache", "/etc/alternatives", "/etc/ssl/certs", "/etc/containers/policy.json"),
-    *(sys.base_prefix, sys.prefix, str(_CODE / "node_agent"), str(_CODE / "pyswarm")),
+    *(
+        sys.base_prefix,
+        sys.prefix,
+        str(Path(sys.executable).parent),
+        str(_CODE / "node_agent"),
+        str(_CODE / "pyswarm"),
+    ),
 )
 """The only host paths that the build can see, read-only: programs and trust settings such as CA certificates."""
 _DEVICES = ("null", "zero", "full", "random", "urandom", "tty")

@@ -490,6 +490,8 @@ class InfoResponse(Message):
     """The calling user; None for an administrator without a user record."""
     state_backup: StateBackup | None = None
     """None without a backup destination."""
+    python_version: str = ""
+    openssl_version: str = ""
 
     def require_cluster(self) -> Cluster:
         """Return `cluster`. Raises Unavailable until the first leader has written it."""

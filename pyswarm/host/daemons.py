@@ -12,7 +12,7 @@ from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 
 from pyswarm.errors import Fatal, PyswarmError, Unavailable
-from pyswarm.host import durable, interpreter, manager_findings, nodeconfig, startup, supervisor
+from pyswarm.host import durable, manager_findings, nodeconfig, startup, supervisor
 from pyswarm.host.deadline import IdleDeadline
 from pyswarm.host.nodeconfig import SOCKET_GROUP, NodeConfig, record_registration_problem
 from pyswarm.host.unit_files import UNIT_DIR, quote_argument, quote_path, systemd_runs
@@ -47,7 +47,6 @@ def is_shutting_down() -> bool:
 def start(config: NodeConfig) -> None:
     """Start the daemons, unless they are running."""
     _ensure_group()
-    interpreter.keep()
     (config.state / "log").mkdir(mode=0o700, exist_ok=True)
     if not supervisor.holder(config.run / "agent.lock"):
         record_registration_problem(config, None)  # clear the registration error of a previous agent
@@ -83,7 +82,6 @@ def units(config: NodeConfig) -> Mapping[str, str]:
 def _unit(config: NodeConfig, name: str) -> str:
     python, state = quote_argument(sys.executable), quote_argument(config.state_dir)
     after_stop = f"ExecStopPost=-{python} -m node_agent.after_stop {state}\n" if name == "agent" else ""
-    keep_python = f"ExecStartPre=-/bin/bash {interpreter.SCRIPT}\n" if interpreter.is_managed() else ""
     return f"""[Unit]
 Description=pyswarm {name}
 After=network-online.target{" remote-fs.target pyswarm-manager.service" if name == "agent" else ""}
@@ -92,7 +90,7 @@ RequiresMountsFor={quote_path(config.state_dir)}
 StartLimitIntervalSec=0
 
 [Service]
-{keep_python}ExecStartPre={python} -m pyswarm.host.tmpfs {quote_argument(config.run_dir)}
+ExecStartPre={python} -m pyswarm.host.tmpfs {quote_argument(config.run_dir)}
 ExecStart={python} -m {supervisor.MODULES[name]} {state}
 {after_stop}Restart=always
 RestartSec=100ms

@@ -1,7 +1,4 @@
-"""Watches a node's daemons while they start: whether they are working or crashing, and what they logged last.
-
-Uses only the standard library, because the upgrade installer bundles it (`pyswarm.self_update.standalone`).
-"""
+"""Watches a node's daemons while they start: whether they are working or crashing, and what they logged last."""
 
 import os
 import subprocess

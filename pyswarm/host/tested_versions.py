@@ -7,7 +7,7 @@ from pyswarm.objects import Finding
 
 SYSTEMS = ("CI", "Debian 12", "Debian 13", "`make test-newest`")
 TESTED: Mapping[str, tuple[str, str, str, str]] = {
-    "python": ("3.15.1", "3.11.2", "3.13.5", "3.14.10"),
+    "python": ("3.15.1", "3.15.1", "3.15.1", "3.15.1"),
     "etcd": ("3.4.23", "3.4.23", "3.5.16", "3.5.30"),
     "crun": ("1.8.1", "1.8.1", "1.21", "1.28"),
     "runc": ("1.1.5", "1.1.5", "1.1.15", "1.4.1"),

@@ -1,4 +1,4 @@
-"""The basics for writing systemd units. Uses only the standard library, because the upgrade installer bundles it."""
+"""The basics for writing systemd units."""
 
 from pathlib import Path
 

@@ -1,21 +1,30 @@
-"""The only entry point that an installer calls in the version that it has installed:
+"""The entry point for installers:
 
     python -m pyswarm.self_update check              fails unless the daemons can be imported
+    python -m pyswarm.self_update activate           makes this Python's directory the current version
     python -m pyswarm.self_update restart STATE_DIR  restarts the daemons; containers keep running
+    python -m pyswarm.self_update finish             cleans up once the daemons run the current version
 
-The installer belongs to the previous or the next release, so this module's name and arguments must not change."""
+An installer may belong to the previous or the next release, so this module's name and arguments must not change."""
 
 import importlib
 import sys
 from pathlib import Path
 
+from pyswarm.bootstrap.pins import BootstrapError
 from pyswarm.host import daemons, nodeconfig, supervisor, tmpfs
 from pyswarm.host.unit_files import UNIT_DIR
+from pyswarm.self_update import home, installing
 
 
 def check() -> None:
     for module in supervisor.MODULES.values():
         importlib.import_module(module)
+
+
+def activate() -> None:
+    check()  # after a power cut, no installer is left to switch back
+    home.switch_to(home.add_version(Path(sys.prefix)))
 
 
 def restart(state: Path) -> None:
@@ -30,11 +39,22 @@ def restart(state: Path) -> None:
     daemons.start(config)
 
 
-if __name__ == "__main__":
+def main() -> None:
     match sys.argv[1:]:
         case ["check"]:
             check()
+        case ["activate"]:
+            activate()
         case ["restart", state]:
             restart(Path(state))
+        case ["finish"]:
+            installing.finish()
         case _:
             raise SystemExit(__doc__)
+
+
+if __name__ == "__main__":
+    try:
+        main()
+    except BootstrapError as error:
+        raise SystemExit(str(error)) from None

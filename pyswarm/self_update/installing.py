@@ -1,43 +1,31 @@
-"""The installer: replaces this machine's pyswarm with another version, and rolls back unless the upgrade is
-confirmed in time.
+"""The installer: switches this node to another version, and back unless the upgrade is confirmed in time.
 
-It runs as its own process, independent of the daemons that it restarts: `python -I program.pyz DIRECTORY`. The
-directory holds the job (`job.json`) and its packages, and the installer writes its progress there
-(`progress.json`). The agent creates the file `good` to confirm the upgrade, or `bad` to reject it.
+It runs as its own process of the old version, independent of the daemons that it restarts:
+`python -m pyswarm.self_update.installing DIRECTORY`. The directory holds the job (`job.json`), and the installer writes
+its progress there (`progress.json`). The agent creates the file `good` to confirm the upgrade, or `bad` to reject it.
 """
 
 import json
 import os
 import signal
-import subprocess
 import sys
 import time
-from collections.abc import Sequence
-from contextlib import suppress
 from dataclasses import asdict, dataclass
-from importlib import metadata
 from pathlib import Path
 from typing import Literal
 
+from pyswarm.bootstrap import programs
+from pyswarm.bootstrap.pins import BootstrapError
 from pyswarm.host import durable, json_records, startup
 from pyswarm.host.deadline import IdleDeadline
 from pyswarm.host.supervisor import hold, holder
-from pyswarm.self_update import dpkg_recovery, packing, staging
+from pyswarm.self_update import commands, home, packages
 
 RECONNECT_TIMEOUT = 180.0
 """Seconds within which the upgraded agent must reconnect to a manager. The upgrade must be confirmed within
 twice this time.
 """
-LOCK = 120
-"""Seconds that apt waits for another apt process to release the package lock."""
-_QUIET = {"DEBIAN_FRONTEND": "noninteractive", "PIP_ROOT_USER_ACTION": "ignore", "PYSWARM_NO_RESTART": "1"}
-"""PYSWARM_NO_RESTART keeps the Debian package from restarting the daemons itself."""
-_APT = ("apt-get", "install", "-y", "--no-remove", "--allow-downgrades", "--reinstall")
-_PIP = ("-m", "pip", "install", "-q", "--disable-pip-version-check", "--no-index")
-"""pip runs without an index, because nodes need not be able to reach one."""
 Phase = Literal["none", "installing", "trying", "done", "taken back", "failed"]
-
-_ENTRY_POINT = ("-m", "pyswarm.self_update")
 
 
 @dataclass(frozen=True, slots=True)
@@ -45,9 +33,8 @@ class Job:
     state: str
     """The node's state directory."""
     run: str
-    packages: tuple[str, ...]
-    """The uploaded package files. This machine installs the ones that match its system (see
-    `packing.matching_packages`)."""
+    package: str
+    """The path of the wheel or Debian package."""
     patience: float = RECONNECT_TIMEOUT
 
 
@@ -56,10 +43,6 @@ class Progress:
     phase: Phase = "none"
     text: str = ""
     """Why the upgrade failed or was rolled back."""
-
-
-class Failure(Exception):
-    pass
 
 
 def read(directory: Path) -> Progress:
@@ -71,139 +54,66 @@ def note(directory: Path, phase: Phase, text: str = "") -> None:
     durable.write(directory / "progress.json", json.dumps(asdict(Progress(phase, text))).encode())
 
 
-def installer_command(python: str, directory: Path, *, systemd: bool) -> list[str]:
+def installer_command(directory: Path, *, systemd: bool) -> list[str]:
     """Return the command that runs the installer. Under systemd, the installer runs in a separate unit, so that it
     keeps running when the agent's unit is stopped."""
     unit = ["systemd-run", "--quiet", "--collect", "--unit=pyswarm-upgrade"] if systemd else []
-    return [*unit, python, "-I", str(directory / "program.pyz"), str(directory)]
-
-
-def read_job(directory: Path) -> Job:
-    raw = json.loads((directory / "job.json").read_text())
-    return Job(raw["state"], raw["run"], tuple(raw["packages"]), raw["patience"])
+    return [*unit, sys.executable, "-m", "pyswarm.self_update.installing", str(directory)]
 
 
 def perform(directory: Path) -> None:
-    """Run the upgrade job in `directory`, and record its progress there.
-
-    The job replaces the pyswarm installation that this interpreter belongs to.
-    """
-    job, installed = read_job(directory), packing.installed()
+    """Run the upgrade job in `directory`, and record its progress there."""
+    job = Job(**json.loads((directory / "job.json").read_text()))
     note(directory, "installing")
     try:
-        packages = packing.matching_packages(job.packages, installed)
-        check(packages)
-        previous = _pack_previous(installed, packages, directory)
-    except (Failure, packing.Unpackable) as error:
-        note(directory, "taken back", str(error))  # nothing was changed yet
+        packages.install(Path(job.package))
+    except BootstrapError as error:
+        _switch_back()  # apt may fail after the switch. The daemons still run the old version
+        note(directory, "taken back", str(error))
         return
     try:
-        _restart(install(packages), job)
+        _restart(home.PYTHON, job)
         note(directory, "trying")
         _wait_until_confirmed(job, directory)
-    except Failure as error:
-        note(directory, *_roll_back(job, previous, str(error)))
+    except BootstrapError as error:
+        note(directory, *_roll_back(job, str(error)))
         return
     note(directory, "done")
 
 
-def _pack_previous(installed: packing.Installed, packages: Sequence[str], directory: Path) -> Sequence[str]:
-    """Pack pyswarm and the dependencies that the upgrade replaces, for a rollback, and return the package files.
-
-    Returns an empty list if the new version (`packages`) is a Debian package and the installed one is not. No copy is
-    needed then, because the Debian package is installed next to the current installation and leaves it intact.
-    """
-    if installed.kind != "deb" and packages[0].endswith(".deb"):
-        return []
-    target = directory / "former"
-    target.mkdir(exist_ok=True)
-    previous = {packing.pack(installed.kind, target)}
-    if installed.kind != "deb":
-        report = directory / "report.json"  # also names what pip takes from `find-links`
-        _run(sys.executable, *_PIP, "--dry-run", "--report", str(report), *packages)
-        names = {entry["metadata"]["name"] for entry in json.loads(report.read_bytes())["install"]}
-        for name in names.union(Path(file).name.partition("-")[0] for file in packages) - {"pyswarm"}:
-            # A dependency that is new, incomplete or not from pip has no wheel to go back to.
-            with suppress(metadata.PackageNotFoundError, FileNotFoundError, packing.Unpackable):
-                previous.add(packing.repack(metadata.distribution(name), target))
-    durable.sync_all((*previous, target, directory))
-    return sorted(map(str, previous))
+def finish(previous_python: Path | None = None) -> None:
+    """Clean up after an upgrade that will not be rolled back. `previous_python` ran the node before it."""
+    if "PYSWARM_LAB_MACHINE" not in os.environ:  # a lab shares its commands with the machine that it runs on
+        commands.redirect(commands.USUAL_ENVIRONMENT)
+        if previous_python is not None:
+            commands.redirect(previous_python.parents[1])
+    home.remove_unused_versions()
+    home.remove_unused_downloads()
 
 
-def _roll_back(job: Job, previous: Sequence[str], reason: str) -> tuple[Phase, str]:
+def _switch_back() -> None:
+    """Make this process's version the current one. A node on the user's own Python does not run through the link."""
+    if version := home.own_version():
+        home.switch_to(version)
+
+
+def _roll_back(job: Job, reason: str) -> tuple[Phase, str]:
     try:
-        if previous:
-            install(previous, is_rollback=True)
-        _restart(sys.executable, job)
-    except Failure as error:
+        _switch_back()
+        _restart(Path(sys.executable), job)
+    except BootstrapError as error:
         return "failed", f"{reason}; and the previous version no longer starts: {error}"
     return "taken back", reason
 
 
-# ------------------------------------------------------------------------------ its steps
-
-
-def check(packages: Sequence[str]) -> None:
-    """Raise Failure unless every dependency of the packages is either installed already or is one of the packages.
-    Changes nothing.
-    """
-    if packages[0].endswith(".deb"):
-        _run(*_APT, "--simulate", *packages)
-    else:
-        _run(sys.executable, *_PIP, "--dry-run", *packages)
-
-
-def install(packages: Sequence[str], *, is_rollback: bool = False) -> str:
-    """Install the packages, and return the interpreter that has the new version."""
-    try:
-        if packages[0].endswith(".deb"):
-            _install_deb(packages)
-            return f"{packing.PACKAGED}/bin/python"
-        _install_wheels(packages, is_rollback=is_rollback)
-    except (OSError, subprocess.CalledProcessError) as error:  # a full disk, for example
-        raise Failure(str(error)) from error
-    return sys.executable
-
-
-def _install_deb(packages: Sequence[str]) -> None:
-    with dpkg_recovery.finishing_at_boot(packages[0]):
-        _run(*_APT, "-o", f"DPkg::Lock::Timeout={LOCK}", *packages)
-        _run("sync", "--file-system", packing.PACKAGED)  # dpkg syncs only the files that it unpacks
-
-
-def _install_wheels(wheels: Sequence[str], *, is_rollback: bool) -> None:
-    real = staging.current()
-    try:
-        with staging.replacing(real) as copy:
-            _run_pip(copy, wheels, is_rollback=is_rollback)
-            _enter(str(copy.python), "check")  # after a power cut, no installer is left to roll back
-    except staging.Unsupported as reason:
-        sys.stderr.write(f"installing in place, because {reason}\n")
-        _run_pip(real, wheels, is_rollback=is_rollback)
-        _run("sync", "--file-system", sys.prefix)  # pip does not sync what it installs
-
-
-def _run_pip(target: staging.Environment, wheels: Sequence[str], *, is_rollback: bool) -> None:
-    origin = packing.origin()
-    _run(str(target.python), *_PIP, "--force-reinstall", "--no-deps", *wheels)
-    if not is_rollback:  # `check` also accepts dependencies from this machine's `find-links`
-        _run(str(target.python), *_PIP, *wheels)
-    packing.keep_origin(origin, target.site_packages)
-
-
-def _enter(python: str, *arguments: str) -> None:
-    """Call the entry point (see `__main__.py`) of the version that `python` has."""
-    _run(python, *_ENTRY_POINT, *arguments)
-
-
-def _restart(python: str, job: Job) -> None:
+def _restart(python: Path, job: Job) -> None:
     # No daemon is stopped for a version that does not import. After a manual install, that may be the previous one too.
-    _enter(python, "check")
-    _enter(python, "restart", job.state)
+    programs.run(python, "-m", "pyswarm.self_update", "check")
+    programs.run(python, "-m", "pyswarm.self_update", "restart", job.state)
 
 
 def _wait_until_confirmed(job: Job, directory: Path) -> None:
-    """Wait until `pyswarm upgrade` confirms that the newly installed version works. Raises Failure if:
+    """Wait until `pyswarm upgrade` confirms that the newly installed version works. Raises BootstrapError if:
 
     - the upgrade is rejected;
     - a daemon keeps crashing;
@@ -219,7 +129,7 @@ def _wait_until_confirmed(job: Job, directory: Path) -> None:
     disconnected: IdleDeadline | None = None
     while not (directory / "good").exists():
         if (directory / "bad").exists():
-            raise Failure((directory / "bad").read_text())
+            raise BootstrapError((directory / "bad").read_text())
         if (run / "session").exists() and holder(run / "agent.lock"):
             disconnected = None
         elif disconnected is None:
@@ -237,34 +147,11 @@ def _wait_until_confirmed(job: Job, directory: Path) -> None:
         else:
             time.sleep(0.1)
             continue
-        raise Failure(f"{problem}\n{startup.recent_logs(state, systemd=systemd, lines=2)}")
-
-
-def _run(*command: str) -> str:
-    """Run a command, and return its output. Raises Failure with the last lines of its output."""
-    done = subprocess.run(
-        command,
-        stdin=subprocess.DEVNULL,
-        capture_output=True,
-        text=True,
-        check=False,
-        env={**os.environ, **_QUIET},
-        cwd="/",
-    )
-    if done.returncode:
-        lines = (done.stderr.strip() or done.stdout.strip()).splitlines()
-        raise Failure("\n".join(lines[-4:]) or f"{command[0]} exited with code {done.returncode}")
-    return done.stdout
+        raise BootstrapError(f"{problem}\n{startup.recent_logs(state, systemd=systemd, lines=2)}")
 
 
 def main() -> None:
     directory = Path(sys.argv[1])
-    if sys.argv[2:] == ["check"]:
-        try:
-            check(packing.matching_packages(read_job(directory).packages, packing.installed()))
-        except (Failure, packing.Unpackable) as error:
-            raise SystemExit(str(error)) from None
-        return
     signal.signal(signal.SIGHUP, signal.SIG_IGN)
     if hold(directory / "lock") is None:
         return  # another installer is running
@@ -273,3 +160,7 @@ def main() -> None:
     except Exception as error:
         note(directory, "failed", f"{type(error).__name__}: {error}")
         raise
+
+
+if __name__ == "__main__":
+    main()

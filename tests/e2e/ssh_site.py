@@ -1,20 +1,24 @@
 """A laptop and servers without pyswarm, on a network of their own.
 
 Each server boots systemd on an overlay of this machine's root, so an installation changes nothing here. The laptop runs
-the command line as `nobody`, and its firewall lets it reach only the ports in `OPEN_PORTS`."""
+the command line as `nobody`, on Python 3.15, and its firewall lets it reach only the ports in `OPEN_PORTS`. No
+machine reaches a package index, but the laptop has the pinned files in its cache."""
 
 import shlex
 import shutil
 import subprocess
+import sysconfig
 import tempfile
 from collections.abc import Sequence
 from functools import partial
 from pathlib import Path
 
-from tests import ssh_connections
+from rattler import Channel
+
+from pyswarm.bootstrap.pins import CHANNEL, MACHINES
+from tests import pinned, ssh_connections
 from tests.e2e.cluster import until
 from tests.e2e.systemd_machine import SystemdMachine
-from tests.routines import downloads
 
 PASSWORD = "correct horse $battery"
 """The password of the user `ann`, who may use sudo on every server."""
@@ -28,7 +32,7 @@ name=$1 host_key=$2 user_key=$3 password=$4
 hostname "$name"
 echo "$name" > /etc/hostname
 echo "127.0.0.1 localhost $name" > /etc/hosts
-rm -rf /opt/pyswarm /etc/pip.conf /etc/xdg/pip /run/nologin /usr/local/bin/pyswarm /usr/bin/pyswarm
+rm -rf /usr/lib/pyswarm /opt/pyswarm /etc/pip.conf /etc/xdg/pip /run/nologin /usr/local/bin/pyswarm /usr/bin/pyswarm
 rm -f /usr/local/bin/docker* /usr/bin/docker*
 echo 'echo Welcome' > /root/.bashrc
 useradd --create-home --shell /bin/sh --groups sudo ann
@@ -93,6 +97,26 @@ class Site:
         _call(*self._enter(), "ip", "link", "del", f"port{number}")
         self.servers[number - 1].cut_power()
 
+    def give_mirrors(self, server: SystemdMachine, *, conda_forge: bool) -> None:
+        """Give a server stand-ins for PyPI and, if wanted, for conda-forge."""
+        mirror = self.share / "mirror"
+        pinned.copy_files(mirror / MACHINES[pinned.MACHINE])
+        write = ("sh", "-c", 'mkdir -p "${1%/*}" && echo "$0" > "$1"')
+        wheels = f"[global]\nno-index = true\nfind-links = {mirror}/{MACHINES[pinned.MACHINE]}"
+        server.run(*write, wheels, "/root/.config/pip/pip.conf")
+        if conda_forge:
+            serve = (
+                "/usr/bin/python3",
+                "-m",
+                "http.server",
+                "--bind=127.0.0.1",
+                f"--directory={mirror}",
+                "8000",
+            )
+            server.run("systemd-run", *serve)
+            settings = f'[mirrors]\n"{Channel(CHANNEL).base_url}" = ["http://127.0.0.1:8000/"]'
+            server.run(*write, settings, "/etc/rattler/config.toml")
+
     def close(self) -> None:
         self.cut_connections()
         for server in self.servers:
@@ -120,9 +144,11 @@ class Site:
             + f"Host stranger\n HostName {address_of(1)}\n HostKeyAlias stranger\n"
             + f"Host *\n IdentityFile {self.home}/key\n UserKnownHostsFile {self.home}/known_hosts\n"
         )
+        pinned.fill_cache(self.home)
         _call("chown", "-R", str(NOBODY), self.home)
         # `nobody` may have no access to the directories above the checkout and the environment.
-        for name, source in (("src", _CHECKOUT), ("lib", downloads.libraries())):
+        sources = {"src": _CHECKOUT, "lib": sysconfig.get_path("purelib"), "python": pinned.python()}
+        for name, source in sources.items():
             (self.directory / name).mkdir()
             _call(*self._enter(), "mount", "--bind", "-o", "ro", source, self.directory / name)
         firewall = (
@@ -165,13 +191,17 @@ class Site:
         if command[0] == "sudo":
             user, command = (), command[1:]
         environment = (
-            *(f"HOME={self.home}", f"XDG_RUNTIME_DIR={self.home}", f"PATH={self.home}:/usr/bin:/bin"),
+            *(
+                f"HOME={self.home}",
+                f"XDG_RUNTIME_DIR={self.home}",
+                f"PATH={self.home}:{self.directory}/python/bin:/usr/bin:/bin",
+            ),
             f"PYSWARM_SSH=ssh -F {self.home}/config",
             f"PYTHONPATH={self.directory}/src:{self.directory}/lib",
             f"PYTHONPYCACHEPREFIX={self.home}/bytecode",
         )
         if command[0] == "pyswarm":
-            command = ("/usr/bin/python3", "-S", "-m", "cli.main", *command[1:])
+            command = ("python3", "-S", "-m", "cli.main", *command[1:])
         return subprocess.Popen(
             [*self._enter(), *user, "env", "-i", "-C", cwd or self.home, *environment, *command],
             stdin=subprocess.PIPE,
@@ -220,7 +250,7 @@ class Site:
 def traces(server: SystemdMachine) -> Sequence[str]:
     """Return all that an installation changes on a server."""
     script = (
-        "ls -A /opt /usr/local/bin /etc/systemd/system /var/lib/pyswarm; id ann; getent group pyswarm; "
+        "ls -A /usr/lib /usr/local/bin /etc/systemd/system /var/lib/pyswarm; id ann; getent group pyswarm; "
         "dpkg-query -W -f '${db:Status-Status} ${Package}\n'"
     )
     return server.run("sh", "-c", script).splitlines()

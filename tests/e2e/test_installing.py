@@ -1,15 +1,17 @@
 """Installs pyswarm from a Debian package, and from a wheel that pip builds from a git repository. Each installation
 creates a cluster, runs a service and leaves nothing behind."""
 
+import shutil
 import subprocess
 import sys
 import sysconfig
 from contextlib import closing
-from importlib.metadata import version
 from pathlib import Path
 
 import pytest
 
+from pyswarm import __version__
+from tests.e2e import releases
 from tests.e2e.cluster import SLEEPER, Cluster, busybox_context, until
 from tests.e2e.demo_flags import init_flags
 from tests.e2e.systemd_machine import SystemdMachine
@@ -29,16 +31,17 @@ def run(*command: str | Path, **more: object) -> str:
 
 @pytest.mark.extended
 def test_a_debian_package_installs_runs_and_uninstalls(tmp_path: Path) -> None:
-    package = Path(run(ROOT / "packaging" / "deb.sh", tmp_path / "deb").strip().splitlines()[-1])
+    package = releases.current_package()
     with closing(SystemdMachine(tmp_path / "machine")) as machine:
         machine.boot()
         disk = machine.directory / "state"
-        package.rename(disk / "p.deb")
+        shutil.copy(package, disk / package.name)
+        installed = f"/var/lib/pyswarm/{package.name}"
         busybox_context(tmp_path).rename(disk / "image")
-        machine.run("dpkg", "--force-unsafe-io", "-i", "/var/lib/pyswarm/p.deb")
+        machine.run("dpkg", "--force-unsafe-io", "-i", installed)
         assert machine.run("getent", "group", "pyswarm")
         output = machine.run("pyswarm", "init", "--advertise-addr", "127.0.0.1")
-        assert f"apt install ./pyswarm_{version('pyswarm')}*.deb" in output, (
+        assert f"apt install ./pyswarm_{__version__}*.deb" in output, (
             "the output explains how to install the next machine"
         )
         assert "pyswarm node add ssh://" in output and " | pyswarm join --token - " in output
@@ -47,16 +50,19 @@ def test_a_debian_package_installs_runs_and_uninstalls(tmp_path: Path) -> None:
         machine.run("pyswarm", "service", "create", "--name", "s", "bb", *SLEEPER)
 
         container = machine.run("pyswarm", "ps", "-q", "--no-trunc")
-        output = machine.run(
-            "pyswarm", "upgrade", "--force"
-        )  # an upgrade to the installed version, repacked from dpkg's file lists
-        assert f"upgraded to {version('pyswarm')} in" in output
+        current = machine.run("readlink", f"{PACKAGED}/bin/python")
+        releases.with_crashing_agent(package, disk / "broken")
+        upgrade = f"pyswarm upgrade --force /var/lib/pyswarm/broken/{package.name} 2>&1"
+        assert "was rolled back" in machine.run("sh", "-c", upgrade, ok=False)
+        assert machine.run("readlink", f"{PACKAGED}/bin/python") == current
+        output = machine.run("pyswarm", "upgrade", "--force", installed)
+        assert f"upgraded to {__version__} in" in output
         assert machine.run("pyswarm", "ps", "-q", "--no-trunc") == container, "the container keeps running"
 
         machine.run("dpkg", "-r", "pyswarm")
         assert machine.run("pgrep", "-f", PACKAGED, ok=False) == "", "all pyswarm processes have exited"
         assert machine.run("pgrep", "-x", "conmon", ok=False) == ""
-        machine.run("dpkg", "--force-unsafe-io", "-i", "/var/lib/pyswarm/p.deb")
+        machine.run("dpkg", "--force-unsafe-io", "-i", installed)
         until(
             lambda: "1/1" in machine.run("pyswarm", "service", "ls", ok=False),
             "the node and its service are running again",

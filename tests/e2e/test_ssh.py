@@ -1,17 +1,17 @@
 """From a laptop without root to a page that two servers serve, with nothing but SSH."""
 
+import re
 import shutil
-import sys
 from collections.abc import Iterator
 from contextlib import closing
 
 import pytest
 
 from pyswarm import __version__
+from tests import pinned
 from tests.compose.differ import oracle
 from tests.e2e.cluster import busybox_context, until
 from tests.e2e.ssh_site import PASSWORD, Site, address_of, traces
-from tests.routines import downloads
 
 pytestmark = [pytest.mark.e2e, pytest.mark.root, pytest.mark.extended, pytest.mark.timeout(900)]
 
@@ -77,13 +77,15 @@ def test_three_commands_lead_from_an_ssh_key_to_a_served_page(site: Site) -> Non
     assert first.run("readlink", "/var/run/docker.sock") == "/run/pyswarm/docker.sock\n"
 
 
-def test_a_client_installs_its_library_versions_on_a_server_with_another_python() -> None:
+@pytest.mark.parametrize("reaches_conda_forge", [False, True])
+def test_a_server_downloads_what_it_can_and_the_client_sends_the_rest(reaches_conda_forge):
     with closing(Site()) as site:
         site.start(servers=1)
         (server,) = site.servers
-        shutil.copytree(downloads.wheels(), site.share / "wheels")  # in place of a package index
-        settings = f"[global]\nno-index = true\nfind-links = {site.share}/wheels"
-        server.run("sh", "-c", 'mkdir -p ~/.config/pip && echo "$0" > ~/.config/pip/pip.conf', settings)
-        output = site.run("sudo", sys.executable, "-E", "-m", "cli.main", "init", "ssh://root@server1")
-        assert "Trying the other versions" not in output
+        site.give_mirrors(server, conda_forge=reaches_conda_forge)
+        output = site.pyswarm("init ssh://root@server1")
+        packages = sum(file.suffix == ".conda" for file in pinned.files())
+        assert re.findall(r"cannot download (\d+)", output) == (
+            [] if reaches_conda_forge else [str(packages)]
+        )
         assert "Ready" in server.run("/usr/local/bin/pyswarm", "node", "ls")

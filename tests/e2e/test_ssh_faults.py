@@ -6,6 +6,7 @@ from contextlib import closing
 import pytest
 
 from pyswarm import __version__
+from tests.e2e import versions
 from tests.e2e.cluster import until
 from tests.e2e.ssh_site import PASSWORD, Site, address_of, traces
 from tests.e2e.systemd_machine import SystemdMachine
@@ -77,7 +78,15 @@ def test_another_package_installation_is_awaited_and_not_undone(site: Site) -> N
 
 @pytest.mark.parametrize(
     "step",
-    ["Checked", "Sending", "Installing packages", "Installing pyswarm", "Adding ann", "Creating the cluster"],
+    [
+        "Checked",
+        "Sending",
+        "Installing packages",
+        "Sending those",
+        "Installing pyswarm",
+        "Adding ann",
+        "Creating the",
+    ],
 )
 def test_init_continues_after_a_cut_connection(site: Site, step: str) -> None:
     site.start(servers=1)
@@ -86,7 +95,7 @@ def test_init_continues_after_a_cut_connection(site: Site, step: str) -> None:
     site.cut_at(step, init)
     site.pyswarm(init, input=PASSWORD)
     until(lambda: site.pyswarm("node ls --format {{.Status}}") == "Ready\n", "the node is ready")
-    assert ".pyswarm-install" not in site.servers[0].run("ls", "-A", "/opt")
+    assert ".pyswarm-install" not in site.servers[0].run("ls", "-A", "/usr/lib")
 
 
 def test_managers_are_added_once_and_the_context_fails_over_to_them(site: Site) -> None:
@@ -133,16 +142,6 @@ def test_managers_are_added_once_and_the_context_fails_over_to_them(site: Site) 
 
 
 OTHER_VERSION = f"{__version__}.9"
-_BREAK_ANOTHER_VERSION = rf"""
-set -e
-cd /opt/pyswarm/lib/python3*/site-packages
-sed -i 's/^__version__ = .*/__version__ = "{OTHER_VERSION}"/' pyswarm/__init__.py
-sed -i 's/^Version: .*/Version: {OTHER_VERSION}/' pyswarm-*.dist-info/METADATA
-mv pyswarm-*.dist-info pyswarm-{OTHER_VERSION}.dist-info
-sed -i 's/^pyswarm-.*\.dist-info/pyswarm-{OTHER_VERSION}.dist-info/' pyswarm-{OTHER_VERSION}.dist-info/RECORD
-mv /opt/pyswarm/lib/python3* /opt/pyswarm/lib/python3.10
-"""
-"""Leaves a node that was upgraded after its installation, and whose packages are for a Python that is gone."""
 
 
 def test_init_repairs_a_node_in_the_nodes_own_version(site: Site) -> None:
@@ -151,7 +150,8 @@ def test_init_repairs_a_node_in_the_nodes_own_version(site: Site) -> None:
     server.run("mkdir", "-p", "/etc/needrestart/conf.d")
     site.pyswarm("init ssh://root@server1")
     site.pyswarm("config create kept -", input="text")
-    server.run("bash", "-c", _BREAK_ANOTHER_VERSION)
+    site.pyswarm(f"upgrade {versions.current_wheel(site.share, OTHER_VERSION)}")
+    server.run("sh", "-c", "rm -r /usr/lib/pyswarm/versions/*/lib/python3.15/site-packages/click")
     assert "repair it with pyswarm init" in site.pyswarm("-H ssh://root@server1 start", code=1)
 
     assert f"Repairing pyswarm {OTHER_VERSION}" in site.pyswarm("init ssh://root@server1")
@@ -160,7 +160,6 @@ def test_init_repairs_a_node_in_the_nodes_own_version(site: Site) -> None:
         "the node runs its version",
     )
     assert "kept" in site.pyswarm("config ls")
-    assert "/opt/pyswarm/lib" in server.run("/opt/pyswarm/bin/pip", "--version")
     server.run("test", "-x", "/usr/local/bin/docker")
     assert "Repairing" not in site.pyswarm("node add ssh://root@server1")
 

@@ -1,11 +1,8 @@
-"""Each documented way to install pyswarm upgrades the previous release to versions with new dependencies."""
+"""Each documented way to install pyswarm upgrades a cluster to versions with new dependencies."""
 
-import os
-import re
 import shlex
 import shutil
 import subprocess
-import sys
 from collections.abc import Iterator
 from contextlib import closing
 from pathlib import Path
@@ -14,10 +11,13 @@ import pytest
 from uv import find_uv_bin
 
 from pyswarm import __version__
+from pyswarm.self_update import own_wheel
+from tests import pinned
 from tests.e2e import versions
+from tests.e2e.releases import CRASHING_AGENT
 from tests.e2e.ssh_site import NOBODY, Site
 from tests.e2e.versions import ROOT
-from tests.machines.packages import CONSTRAINTS, DEPENDENCIES
+from tests.routines import downloads
 
 pytestmark = [pytest.mark.e2e, pytest.mark.root, pytest.mark.extended, pytest.mark.timeout(900)]
 
@@ -38,36 +38,28 @@ def call(*command: str | Path) -> None:
     subprocess.run(command, check=True)
 
 
-def write_first_release(source: Path) -> None:
-    """Write a project with the previous release's code."""
-    source.mkdir()
-    call("tar", "-xf", versions.PREVIOUS_CODE, "-C", source)
-    others = ("docs", "packaging", "scripts", "LICENSE", "README.md", "pyproject.toml")
-    call("cp", "-r", CONSTRAINTS, *(ROOT / name for name in others), source)
-
-
-def write_next_release(source: Path, version: str, new_dependency: str) -> None:
-    """Replace the project's code with this checkout's."""
-    for marker in [*source.glob("*/__init__.py")]:
-        shutil.rmtree(marker.parent)
-    call("cp", "-r", *(ROOT / package for package in versions.PACKAGES), source)
-    module = source / "pyswarm/__init__.py"
-    module.write_text(re.sub(r"(?m)^__version__ = .*", f'__version__ = "{version}"', module.read_text()))
-    project = (ROOT / "pyproject.toml").read_text()
-    (source / "pyproject.toml").write_text(
-        project.replace("\ndependencies = [", f'\ndependencies = ["{new_dependency}",')
+def write_release(source: Path, version: str, library: Path | None = None) -> None:
+    """Write a project with this checkout's code. It may depend on one more library."""
+    source.mkdir(exist_ok=True)
+    call(
+        "cp",
+        "-r",
+        *(ROOT / name for name in (*versions.PACKAGES, "LICENSE", "README.md", "pyproject.toml")),
+        source,
     )
+    module = source / "pyswarm/__init__.py"
+    module.write_text(module.read_text().replace(__version__, version))
+    if library is not None:
+        project, name = source / "pyproject.toml", library.name.partition("-")[0]
+        project.write_text(project.read_text().replace("\ndependencies = [", f'\ndependencies = ["{name}",'))
+        with (source / f"pyswarm/bootstrap/{pinned.MACHINE}.txt").open("a") as pins:
+            print(versions.pin_of(library), file=pins)
 
 
 @pytest.fixture(scope="module")
 def wheels(tmp_path_factory: pytest.TempPathFactory) -> Path:
     """All dependencies, in place of a package index. The servers do not get this directory."""
-    directory = tmp_path_factory.mktemp("wheels")
-    download = (sys.executable, "-m", "pip", "--python", "/usr/bin/python3", "download", "--quiet")
-    call(*download, "--constraint", CONSTRAINTS, "--dest", directory, "setuptools", *DEPENDENCIES)
-    for name in ("first_library", "second_library"):
-        versions.library_wheel(directory, name)
-    return directory
+    return Path(shutil.copytree(downloads.wheels(), tmp_path_factory.mktemp("index") / "wheels"))
 
 
 @pytest.fixture
@@ -109,43 +101,42 @@ class Laptop:
 @pytest.mark.parametrize("installer", INSTALLERS)
 def test_a_client_upgrades_its_cluster_over_ssh(site: Site, wheels: Path, installer: str) -> None:
     install, upgrade_client = INSTALLERS[installer]
+    first, second = (versions.library_wheel(wheels, name) for name in ("first_library", "second_library"))
     laptop, (server,) = Laptop(site, wheels), site.servers
-    write_first_release(laptop.source)
-    laptop.publish(versions.PREVIOUS_RELEASE)
+    write_release(laptop.source, __version__)
+    laptop.publish(__version__)
     laptop.run(install)
     laptop.run("pyswarm init ssh://root@server1")
 
-    write_next_release(laptop.source, SECOND, "first_library")
+    write_release(laptop.source, SECOND, first)
     laptop.publish(SECOND)
     laptop.run(upgrade_client)
-    # The client has this release's dependencies, so it needs no index.
-    assert f"server1: upgraded to {SECOND}" in laptop.run("env -u PIP_FIND_LINKS pyswarm upgrade")
-    server.run("/opt/pyswarm/bin/python", "-c", "import first_library")
+    assert f"server1: upgraded to {SECOND}" in laptop.run("pyswarm upgrade")
+    server.run("/usr/lib/pyswarm/bin/python", "-c", "import first_library")
 
     assert f"pathspec 'v{THIRD}' did not match" in laptop.run(f"pyswarm upgrade {THIRD}", code=1)
-    write_next_release(laptop.source, THIRD, "second_library")
+    write_release(laptop.source, THIRD, second)
     laptop.publish(THIRD)
     assert f"server1: upgraded to {THIRD}" in laptop.run(f"pyswarm upgrade {THIRD}")
-    server.run("/opt/pyswarm/bin/python", "-c", "import second_library")
+    server.run("/usr/lib/pyswarm/bin/python", "-c", "import second_library")
+    assert "first_library" not in server.run("ls", "/usr/lib/pyswarm/downloads")
 
 
-def test_a_debian_package_upgrades_its_cluster(site: Site, wheels: Path, tmp_path: Path) -> None:
-    source, (server,) = tmp_path / "source", site.servers
+def test_a_node_on_the_users_python_moves_to_its_own(site: Site) -> None:
+    (server,) = site.servers
+    pinned.copy_files(site.share / "wheels")
+    python = shutil.copytree(pinned.python(), site.share / "python", symlinks=True) / "bin/python"
+    server.run(str(python), "-m", "venv", "/root/env")
+    wheel = own_wheel.pack(site.share)
+    server.run("/root/env/bin/pip", "install", "--no-index", f"--find-links={site.share}/wheels", str(wheel))
+    server.run("/root/env/bin/pyswarm", "init", "--advertise-addr", "127.0.0.1")
+    assert "/root/env/bin/python" in server.unit("pyswarm-agent.service", "ExecStart")
 
-    def build_package() -> str:
-        """Build the package on the server's disk, and return its path there."""
-        offline = {**os.environ, "PIP_NO_INDEX": "1", "PIP_FIND_LINKS": str(wheels)}
-        output = subprocess.check_output([source / "packaging/deb.sh", tmp_path], env=offline, text=True)
-        shutil.rmtree(source / "build")  # setuptools would add its modules to the next package
-        package = Path(output.splitlines()[-1])
-        shutil.move(package, server.directory / "state")
-        return f"/var/lib/pyswarm/{package.name}"
+    broken = versions.current_wheel(site.share, SECOND, node_agent__main=CRASHING_AGENT)
+    assert "was rolled back" in site.pyswarm(f"-H ssh://root@server1 upgrade {broken}", code=1)
+    assert "/root/env/bin/python" in server.unit("pyswarm-agent.service", "ExecStart")
 
-    write_first_release(source)
-    server.run("dpkg", "--force-unsafe-io", "-i", build_package())
-    server.run("pyswarm", "init", "--advertise-addr", "127.0.0.1")
-
-    write_next_release(source, SECOND, "first_library")
-    assert f"server1: upgraded to {SECOND}" in server.run("pyswarm", "upgrade", build_package())
-    server.run("/usr/lib/pyswarm/bin/python", "-c", "import first_library, pip")
-    assert f"{SECOND} can be installed" in server.run("pyswarm", "upgrade", "--force", "--check")
+    site.pyswarm(f"-H ssh://root@server1 upgrade {versions.current_wheel(site.share, THIRD)}")
+    server.run("/root/env/bin/pyswarm", "start", "--restart")
+    assert "/usr/lib/pyswarm/bin/python" in server.unit("pyswarm-agent.service", "ExecStart")
+    assert THIRD in server.run("/root/env/bin/pyswarm", "--version")

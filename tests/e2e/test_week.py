@@ -7,6 +7,7 @@ import pytest
 
 from pyswarm import __version__
 from pyswarm.objects import NodeState
+from tests import pinned
 from tests.e2e import versions
 from tests.e2e.cluster import until
 from tests.e2e.lab_cluster import LabCluster, fetch
@@ -39,10 +40,10 @@ def test_a_version_that_does_not_start_is_rolled_back(swarm: LabCluster) -> None
     broken = "import sys\nif __name__ == '__main__':\n    sys.exit('it is broken')\n"
     version = f"{__version__}.99"
     versions.current_wheel(swarm.directory / "wheels", version, node_agent__main=broken)
-    own = str(
-        swarm.first.directory / "env/bin/python"
-    )  # it downloads the version from the machine's original installation source
-    done = swarm.first.exec(own, "-P", "-m", "cli.main", "upgrade", version, timeout=300)
+    pinned.fill_cache(swarm.directory)
+    # This command downloads the version from where the machine's pyswarm was installed from.
+    own = ("env", f"HOME={swarm.directory}", str(swarm.first.directory / "env/bin/python"), "-P")
+    done = swarm.first.exec(*own, "-m", "cli.main", "upgrade", version, timeout=300)
     assert done.returncode == 1
     assert f"did not become healthy with {version}, and was rolled back" in done.stderr
     assert "it is broken" in done.stderr

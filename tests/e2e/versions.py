@@ -1,5 +1,6 @@
 """Gives each lab machine its own pyswarm installation, from wheels of any version."""
 
+import hashlib
 import shutil
 import subprocess
 import sys
@@ -11,6 +12,7 @@ from pathlib import Path
 
 from cli.machine.lab import Machine
 from pyswarm import __version__
+from pyswarm.bootstrap.pins import Pin
 from pyswarm.protocol import PROTOCOL, release_of
 
 ROOT = Path(__file__).parents[2]
@@ -48,6 +50,10 @@ def current_wheel(directory: Path, version: str = "", **changed: str) -> Path:
 def library_wheel(directory: Path, name: str) -> Path:
     """A package with one empty module."""
     return build_wheel(directory, "1.0", {f"{name}.py": b""}, project=name)
+
+
+def pin_of(file: Path) -> Pin:
+    return Pin(hashlib.sha256(file.read_bytes()).hexdigest(), file.name)
 
 
 def build_wheel(

@@ -1,147 +1,129 @@
-"""The upgrade's installer and the real pip, on a disk that loses power together with all that was not synced."""
+"""A real version directory is built, switched to and left again, on a disk that loses all that was not synced."""
 
+import json
 import os
 import signal
 import subprocess
-from collections.abc import Iterator
-from pathlib import Path
+import sys
 
 import pytest
 
-from cli.machine.lab_hardware import Disk, call
+from cli.machine.lab_hardware import Disk
 from pyswarm.host import durable
-from pyswarm.self_update import standalone
+from tests import pinned
 from tests.e2e import versions
 
-pytestmark = pytest.mark.root
+pytestmark = [pytest.mark.root, pytest.mark.timeout(900)]
 
 KILL_SWITCH = """
 import fnmatch, os, signal, sys
 
 def kill_at(event, arguments):
-    if event == wanted_event and fnmatch.fnmatch(str(arguments[0]), pattern):
+    if event == wanted_event and fnmatch.fnmatch(str(arguments[:2]), pattern):
         os.killpg(0, signal.SIGKILL)
 
 wanted_event, _, pattern = os.environ.get("KILL_AT", "").partition(" ")
 sys.addaudithook(kill_at)
 """
-"""Every Python process of the environment loads this, to kill the installer and pip at one audit event."""
-INSTALL = """
-import sys
-program, direction, *wheels = sys.argv[1:]
-sys.path.insert(0, program)
-from pyswarm.self_update import installing
-installing.install(wheels, is_rollback=direction == "rollback")
-"""
-COMMAND = """
-import importlib.metadata, library, manager.main, node_agent.main
-
-def main():
-    modules = (library, manager.main, node_agent.main)
-    print(*{importlib.metadata.version("pyswarm"), *(module.VERSION for module in modules)})
+"""Kills an installer at one audit event."""
+INSTALL = "import pathlib, sys; from pyswarm.self_update import packages; packages.install(pathlib.Path(sys.argv[1]))"
+ACTIVATE = KILL_SWITCH + "from pyswarm.self_update.__main__ import activate; activate()"
+DESCRIBE = """
+import json, ssl, sys, zoneinfo
+import click, manager.main, node_agent.main
+print(json.dumps({"prefix": sys.prefix, "cas": len(ssl.create_default_context().get_ca_certs()),
+    "zones": zoneinfo.TZPATH[0], "click": click.__file__}))
 """
 
 
-class Installation:
-    """An environment with version 1 of a tiny pyswarm, and of a library that comes from pip's `find-links`."""
+class Machine:
+    def __init__(self, disk):
+        self.disk, self.home = disk, disk.mount_point / "pyswarm"
+        self.python = self.home / "bin/python"
 
-    def __init__(self, disk: Disk, scratch: Path) -> None:
-        self._disk, self._scratch = disk, scratch
-        self.prefix = disk.mount_point / "env"
-        standalone.bundle(scratch / "program.pyz")
-        versions.create_environment(self.prefix, self.release("1")[0])
-        call(f"{self.prefix}/bin/python", "-m", "pip", "install", "--no-index", str(self.release("1")[1]))
-        (site,) = self.prefix.glob("lib/*/site-packages")
-        (site / "kill_switch.py").write_text(KILL_SWITCH)
-        (site / "kill_switch.pth").write_text("import kill_switch\n")
-        call("sync", "--file-system", str(self.prefix))
-
-    def release(self, version: str, extra_code: str = "") -> tuple[Path, Path]:
-        module = f"VERSION = {version!r}\n{extra_code}".encode()
-        files = {
-            "manager/main.py": module,
-            "node_agent/main.py": module,
-            "pyswarm/__init__.py": f"__version__ = {version!r}".encode(),
-            "pyswarm/self_update/__main__.py": b"import manager.main, node_agent.main",
-            "command.py": COMMAND.encode(),
-            f"pyswarm-{version}.dist-info/entry_points.txt": b"[console_scripts]\npyswarm = command:main\n",
-        }
-        return (
-            versions.build_wheel(self._scratch, version, files, needs=f"library=={version}"),
-            versions.build_wheel(self._scratch, version, {"library.py": module}, project="library"),
+    def run(self, *command, **variables):
+        variables = {"PATH": os.environ["PATH"], "PYSWARM_LAB_HOME": str(self.home), **variables}
+        return subprocess.run(
+            command, env=variables, cwd="/", capture_output=True, text=True, start_new_session=True
         )
 
-    def install(self, *wheels: Path, direction: str = "upgrade", kill_at: str = "") -> int:
-        command = [
-            self.prefix / "bin/python",
-            "-Ic",
-            INSTALL,
-            self._scratch / "program.pyz",
-            direction,
-            *wheels,
-        ]
-        variables = {**os.environ, "KILL_AT": kill_at, "PIP_FIND_LINKS": str(self._scratch)}
-        return subprocess.run(command, env=variables, start_new_session=True, check=False).returncode
+    def describe(self, **variables):
+        done = self.run(self.python, "-c", DESCRIBE, **variables)
+        assert done.returncode == 0, done.stderr
+        return json.loads(done.stdout)
 
-    def version_after_power_cut(self) -> str:
+    def cut_power(self):
         # The worst case: another program's sync commits the new files' names, but not their data.
-        durable.write(self._disk.mount_point / "unrelated", b"data")
-        self._disk.cut_power()
-        self._disk.unmount()
-        self._disk.mount()
-        return call(f"{self.prefix}/bin/pyswarm").strip()
+        durable.write(self.disk.mount_point / "unrelated", b"data")
+        self.disk.cut_power()
+        self.disk.unmount()
+        self.disk.mount()
+
+    def versions(self):
+        return [str(path) for path in (self.home / "versions").iterdir()]
 
 
-@pytest.fixture
-def installation(tmp_path: Path) -> Iterator[Installation]:
-    disk = Disk(tmp_path / "image", tmp_path / "disk")
-    disk.create(16 << 20)
+@pytest.fixture(scope="module")
+def machine(tmp_path_factory):
+    directory = tmp_path_factory.mktemp("installation")
+    disk = Disk(directory / "image", directory / "disk")
+    disk.create(1536 << 20)
     try:
-        yield Installation(disk, tmp_path)
+        made = Machine(disk)
+        pinned.copy_files(made.home / "downloads")
+        done = made.run(sys.executable, "-c", INSTALL, versions.current_wheel(directory, "99.0"))
+        assert done.returncode == 0, done.stderr
+        made.cut_power()
+        yield made
     finally:
         disk.unmount()
 
 
+def test_the_command_runs_the_version_with_the_systems_certificates_and_time_zones(machine):
+    assert machine.run(machine.home / "bin/pyswarm", "--version").stdout.split()[-1] == "99.0"
+    described = machine.describe()
+    assert described["prefix"] in machine.versions()
+    assert described["cas"] > 0 and os.path.realpath(described["zones"]) == "/usr/share/zoneinfo"
+
+
+def test_a_users_own_packages_do_not_replace_the_pinned_ones(machine, tmp_path):
+    packages = tmp_path / ".local/lib/python3.15/site-packages"
+    packages.mkdir(parents=True)
+    (packages / "click.py").touch()
+    assert machine.describe(HOME=str(tmp_path))["click"].startswith(str(machine.home))
+
+
+@pytest.mark.parametrize(
+    ("kill_at", "is_switched"),
+    [
+        ("subprocess.Popen *sync*", False),
+        ("os.rename *.python.new*", False),
+        ("os.rename */bin/.pyswarm.*", True),
+    ],
+)
+def test_each_power_cut_leaves_a_whole_version(machine, kill_at, is_switched):
+    before = machine.describe()["prefix"]
+    assert machine.run(machine.python, "-c", ACTIVATE, KILL_AT=kill_at).returncode == -signal.SIGKILL
+    machine.cut_power()
+    assert (machine.describe()["prefix"] != before) == is_switched
+
+
+def test_a_version_is_deleted_only_when_nothing_runs_on_it(machine):
+    clean_up = (machine.python, "-c", "from pyswarm.self_update import home; home.remove_unused_versions()")
+    old = machine.describe()["prefix"]
+    with subprocess.Popen([machine.python, "-c", "input()"], stdin=subprocess.PIPE, text=True) as daemon:
+        machine.run(machine.python, "-c", ACTIVATE)
+        new = machine.describe()["prefix"]
+        machine.run(*clean_up)
+        assert sorted(machine.versions()) == sorted([old, new])
+        daemon.communicate("\n")
+    machine.run(*clean_up)
+    assert machine.versions() == [new]
+
+
 @pytest.mark.extended
-@pytest.mark.parametrize("direction", ["upgrade", "rollback"])
-def test_each_power_cut_leaves_a_whole_version(installation: Installation, direction: str) -> None:
-    wheels = installation.release("2")
-    for kill_at, expected in (
-        ("os.rename */pyswarm-1.dist-info*", "1"),  # pip removes the old version
-        ("open */site-packages/node_agent/main.py", "1"),  # pip has written half of the new one
-        ("subprocess.Popen sync", "1"),
-        ("open */env/lib/python3.??", "2"),  # just after the exchange
-        ("os.rename */env/bin/.pyswarm.*", "2"),
-    ):
-        assert installation.install(*wheels, direction=direction, kill_at=kill_at) == -signal.SIGKILL, kill_at
-        assert installation.version_after_power_cut() == expected, kill_at
-
-
-def test_a_repeated_installation_finishes(installation: Installation) -> None:
-    wheel, _ = installation.release("2")
-    assert installation.install(wheel, kill_at="open */site-packages/node_agent/main.py") == -signal.SIGKILL
-    assert installation.version_after_power_cut() == "1"
-    assert installation.install(wheel) == 0
-    assert installation.version_after_power_cut() == "2"
-    assert not (installation.prefix / ".pyswarm-upgrade").exists()
-
-
-@pytest.mark.extended
-def test_a_version_that_does_not_import_is_never_in_place(installation: Installation) -> None:
-    assert installation.install(*installation.release("2", "import missing_module")) == 1
-    assert installation.version_after_power_cut() == "1"
-
-
-@pytest.mark.extended
-def test_an_environment_in_an_image_layer_is_upgraded_in_place(
-    installation: Installation, capfd: pytest.CaptureFixture[str]
-) -> None:
-    prefix = installation.prefix
-    upper, work = prefix.with_name("upper"), prefix.with_name("work")
-    upper.mkdir()
-    work.mkdir()
-    options = f"lowerdir={prefix},upperdir={upper},workdir={work},redirect_dir=off"
-    call("mount", "-t", "overlay", "-o", options, "overlay", str(prefix))
-    assert installation.install(*installation.release("2")) == 0
-    assert "installing in place" in capfd.readouterr().err
-    assert call(f"{prefix}/bin/pyswarm") == "2\n"
+def test_a_version_that_does_not_import_is_never_current(machine, tmp_path):
+    before = machine.describe()["prefix"]
+    wheel = versions.current_wheel(tmp_path, "100.0", manager__main="import missing_module")
+    assert "missing_module" in machine.run(machine.python, "-c", INSTALL, wheel).stderr
+    assert machine.describe()["prefix"] == before and not (machine.home / "unfinished").exists()

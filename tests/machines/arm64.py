@@ -4,7 +4,7 @@ import shutil
 import tempfile
 from pathlib import Path
 
-from pyswarm.self_update import packing
+from pyswarm.self_update import own_wheel
 from tests.machines import images, packages
 from tests.machines.debian import CHECKOUT, DEBIAN_13, HERE, MIRROR, base_system, cached, copy, enter, run
 from tests.machines.guest import Guest
@@ -100,7 +100,7 @@ def bare_server() -> images.Image:
         copy(system, root)
         copy(wheels, root / "wheels")
         with tempfile.TemporaryDirectory() as scratch:
-            packing.own_wheel(Path(scratch))
+            own_wheel.pack(Path(scratch))
             mounts = {"/run/target": root, "/run/tests": HERE, "/run/wheel": Path(scratch)}
             run(*enter(base_system(DEBIAN_13), _CONFIGURE, mounts))
         run("env", "-C", root, "bash", "-euo", "pipefail", "-c", _MAKE_INITRD)

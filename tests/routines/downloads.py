@@ -33,8 +33,8 @@ _BUILDAH = (
     *("unshare", "--mount", "buildah", "--storage-driver=overlay"),
     *(f"--root={CACHE}/buildah", f"--runroot={CACHE}/buildah-run"),
 )
-_PYTHON = "/usr/bin/python3"
-"""The laptop, the servers and the images all have this machine's distribution, and thus this Python."""
+_IMAGES_PYTHON = "/usr/bin/python3"
+"""The images have this machine's distribution, and thus this Python."""
 
 
 def wheels() -> Path:
@@ -44,32 +44,19 @@ def wheels() -> Path:
     requirements = [*project["build-system"]["requires"], *project["project"]["dependencies"]]
 
     def download(directory: Path) -> None:
-        _download_wheels(directory, "--constraint", constraints, *requirements)
+        _download_wheels(sys.executable, directory, "--constraint", constraints, *requirements)
 
-    return _cached("wheels", [pyproject, constraints], download)
-
-
-def libraries() -> Path:
-    """Return the site-packages of an environment for the distribution's Python, with the checkout and pipx."""
-    constraints = ROOT / "constraints.txt"
-
-    def install(environment: Path) -> None:
-        _call(_PYTHON, "-m", "venv", "--without-pip", environment)
-        pip = (sys.executable, "-m", "pip", "--python", environment / "bin/python")
-        _call(*pip, "install", "--no-compile", "--constraint", constraints, "--editable", ROOT, "pipx")
-
-    sources = [ROOT / "pyproject.toml", ROOT / "pyswarm/__init__.py", constraints]
-    return next(_cached("libraries", sources, install).glob("lib/*/site-packages"))
+    return cached("wheels", [pyproject, constraints], download)
 
 
 def image(reference: str) -> Path:
     """Return a directory with the image's `manifest.json`, and its blobs under their SHA-256 digests."""
     if reference in databases.IMAGES:
         archive = databases.archive(reference)  # its name has the digest of its sources
-        return _cached(archive.stem, [], partial(_unpack, archive))
+        return cached(archive.stem, [], partial(_unpack, archive))
     context = _CONTEXTS[reference]
     sources = [*context.iterdir(), _REQUIREMENTS, ROOT / "examples/base/rootfs.sh"]
-    return _cached(context.name, sources, partial(_build, context))
+    return cached(context.name, sources, partial(_build, context))
 
 
 def first_release(name: str) -> Path:
@@ -77,7 +64,7 @@ def first_release(name: str) -> Path:
     return image(next(reference for reference in _CONTEXTS if reference.startswith(f"{name}:")))
 
 
-def _cached(name: str, sources: Iterable[Path], create: Callable[[Path], None]) -> Path:
+def cached(name: str, sources: Iterable[Path], create: Callable[[Path], None]) -> Path:
     digest = hashlib.sha256(b"".join(path.read_bytes() for path in sorted(sources)))
     target = CACHE / f"{name}-{digest.hexdigest()[:12]}"
     if not target.exists():
@@ -95,7 +82,7 @@ def _build(sources: Path, target: Path) -> None:
     if (context / "package.json").exists():
         _call("npm", "install", "--prefix", context, "--ignore-scripts", "--no-audit", "--no-fund")
     if sources == _IMAGES / "python":
-        _download_wheels(context / "wheels", "--requirement", _REQUIREMENTS)
+        _download_wheels(_IMAGES_PYTHON, context / "wheels", "--requirement", _REQUIREMENTS)
 
     build = (*_BUILDAH, "build", "--isolation=chroot", "--pull-never", "--format=docker")
     if "localhost/debian-base" not in _call(*_BUILDAH, "images"):
@@ -114,8 +101,8 @@ def _move_out(name: str, target: Path) -> None:
     _call(*_BUILDAH, "rmi", name)
 
 
-def _download_wheels(directory: Path, *requirements: str | Path) -> None:
-    _call(sys.executable, "-m", "pip", "--python", _PYTHON, "wheel", "--wheel-dir", directory, *requirements)
+def _download_wheels(python: str, directory: Path, *requirements: str | Path) -> None:
+    _call(sys.executable, "-m", "pip", "--python", python, "wheel", "--wheel-dir", directory, *requirements)
 
 
 def _call(*command: str | Path) -> str:

@@ -12,9 +12,10 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from pyswarm import __version__
+from tests import pinned
 from tests.e2e.example_stacks import ROOT
 from tests.e2e.ssh_site import NOBODY, Site, address_of
-from tests.e2e.versions import library_wheel
+from tests.e2e.versions import library_wheel, pin_of
 
 _HANG = 900
 """Seconds after which a command counts as hung."""
@@ -171,7 +172,9 @@ class Laptop:
     def release_pyswarm(self, dependency: str) -> str:
         """Commit a later version of pyswarm with one more dependency to `$REPO`, and return the version."""
         version = f"{__version__}.1"
-        library_wheel(self._index, dependency)
+        wheel = library_wheel(self._index, dependency)
+        pins = self._source / f"pyswarm/bootstrap/{pinned.MACHINE}.txt"
+        self.write(pins, f"{self.read(pins)}{pin_of(wheel)}\n")
         self.replace(self._source / "pyswarm/__init__.py", __version__, version)
         self.replace(
             self._source / "pyproject.toml", "\ndependencies = [", f'\ndependencies = ["{dependency}",'

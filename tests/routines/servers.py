@@ -169,7 +169,7 @@ def upgrade_pyswarm(team: Team) -> None:
         team.failed_steps.append(f"{lost} of {lookups.sent} name lookups got no answer")
     assert {node.description.engine_version for node in lab.state().nodes} == {version}
     for server in lab.servers:
-        assert lab.machine(server).run("find", "/opt/pyswarm/", "-name", "new_dependency.py")
+        assert lab.machine(server).run("find", "/usr/lib/pyswarm/versions", "-name", "new_dependency.py")
 
 
 def move_to_bigger_server(team: Team) -> None:
@@ -201,6 +201,6 @@ def uninstall(team: Team) -> None:
         team.follow("Uninstall", {"server2": server})
         machine = lab.machine(server)
         assert machine.run("ls", "-A", "/var/lib/pyswarm") == ""
-        assert "pyswarm" not in machine.run("ls", "-l", "/opt", "/usr/local/bin", "/etc/systemd/system")
+        assert "pyswarm" not in machine.run("ls", "-l", "/usr/lib", "/usr/local/bin", "/etc/systemd/system")
     lab.servers.clear()
     lab.managers.clear()

@@ -1,5 +1,6 @@
 """Node commands that upgrade pyswarm on the node."""
 
+from collections.abc import Sequence
 from typing import NotRequired, TypedDict
 
 from pyswarm.api.node_commands.request import NodeRequest, Nothing
@@ -17,11 +18,22 @@ class Outcome(TypedDict):
 class Program(TypedDict):
     """The installed pyswarm version and the outcome of the last upgrade."""
 
-    kind: str
     version: str
-    place: str
     system: str
+    """The system that a Debian package must be built for, such as `debian12_amd64`; "" without dpkg."""
+    python: NotRequired[str]
+    openssl: NotRequired[str]
+    """The versions that the daemons run on. 0.10.0 states neither."""
     upgrade: Outcome
+    kind: str
+    """Read only by 0.10.0."""
+    place: str
+    """Read only by 0.10.0."""
+
+
+class UpgradeNeeds(TypedDict):
+    missing: NotRequired[Sequence[str]]
+    """After a dry run, the pins (`pyswarm.bootstrap.pins`) of the files that the node could not download."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -31,7 +43,7 @@ class DescribeProgram(NodeRequest[Program]):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class TakePackage(NodeRequest[Nothing]):
-    """Store the pyswarm package that follows, for a later `Upgrade`, if it matches its digest."""
+    """Store the package or pinned file that follows, for a later `Upgrade`, if it matches its digest."""
 
     verb = "node.take"
     name: str
@@ -40,14 +52,14 @@ class TakePackage(NodeRequest[Nothing]):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Upgrade(NodeRequest[Nothing]):
+class Upgrade(NodeRequest[UpgradeNeeds]):
     """Replace the installed version with previously uploaded packages."""
 
     verb = "node.upgrade"
     packages: tuple[str, ...]
     """The names of the packages to install, as uploaded with `TakePackage`."""
     dry: bool = False
-    """Only check whether the packages could be installed."""
+    """Only check whether the package could be installed, and download what it needs."""
     patience: float = 180.0
     """Seconds within which the node must be back after the upgrade; otherwise it rolls back to its previous version."""
 

@@ -45,9 +45,7 @@ async def upgrade_cluster(
     upgraded: list[NodeUpgraded] = []
     with tempfile.TemporaryDirectory(dir=spool_directory()) as scratch:
         chosen = await asyncio.to_thread(packages.resolve, sources, Path(scratch))
-        run = Upgrade(
-            client, chosen, clock or SystemClock(), timeout=timeout, scratch=Path(scratch), on_event=on_event
-        )
+        run = Upgrade(client, chosen, clock or SystemClock(), timeout=timeout, on_event=on_event)
         steps = await run.plan(only, reinstall=reinstall)
         planned = [step.node for step in steps]
         on_event(UpgradePlanned(chosen.version, planned))

@@ -1,24 +1,16 @@
-"""Gets another version of pyswarm from the source of the installed one, and the dependencies that a node lacks."""
+"""Gets another version of pyswarm from the source of the installed one."""
 
-import shlex
 import subprocess
 import sys
-import tempfile
-from collections.abc import Iterator, Mapping, Sequence
-from importlib import metadata
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
-from packaging.requirements import InvalidRequirement, Requirement
-
 from pyswarm.errors import Invalid, NotFound
-from pyswarm.self_update import packing
+from pyswarm.self_update.origin import is_debian_package, pip_origin
+from pyswarm.self_update.own_wheel import checkout_project
 
 _PIP = (sys.executable, "-m", "pip", "--disable-pip-version-check", "-q", "--retries=2")
-_PYTHONS = ("3.11", "3.12", "3.13", "3.14", "3.15")
-_WHEEL_ARCHITECTURES = {"amd64": "x86_64", "arm64": "aarch64"}
-_GLIBC_MINORS = range(36, 16, -1)
-"""The glibc versions in manylinux tags: from that of Debian 12, the oldest supported release, to manylinux2014."""
 _NAME_A_SOURCE = (
     "If this server was installed over SSH, run the command on the machine that installed it. Otherwise pass the "
     "release's wheel, or set PIP_FIND_LINKS to the directory or page that lists your pyswarm wheels. Package indexes "
@@ -28,10 +20,10 @@ _NAME_A_SOURCE = (
 
 def fetch(version: str, scratch: Path) -> Sequence[Path]:
     """Download a version's packages into `scratch`. Raises NotFound with the package manager's error."""
-    installed, origin = packing.installed(), packing.origin()
-    if installed.kind == "deb":
+    if is_debian_package():
         return _debian(version, scratch)
-    if installed.kind == "checkout" or "dir_info" in origin:
+    origin = pip_origin()
+    if checkout_project() is not None or "dir_info" in origin:
         raise Invalid(
             f"pyswarm was installed from a checkout on this machine, so version {version} cannot be downloaded: "
             f"in the checkout, run `git checkout v{version} && make wheel`, and then "
@@ -82,54 +74,6 @@ def pip_candidates(version: str, origin: Mapping[str, Any]) -> Sequence[Sequence
     if "vcs_info" in origin:
         return [[f"{origin['vcs_info']['vcs']}+{url}@{tag}"] for tag in (f"v{version}", version)]
     return [["--no-index", "--find-links", url.rpartition("/")[0] + "/", f"pyswarm=={version}"]]
-
-
-def dependency(requirement: str, architecture: str, scratch: Path) -> Iterator[Path]:
-    """Yield wheels of `requirement` for a node's CPU architecture. Raises NotFound, with pip's errors, after the last.
-
-    The first is this machine's own copy, if it may fit, because that needs no package index. Then one is downloaded per
-    supported Python version, each only when the caller asks for it. Source packages are not used, because pip would
-    build them for this machine instead of for the node.
-    """
-    machine = _WHEEL_ARCHITECTURES.get(architecture, architecture)
-    if own_copy := _pack_installed(requirement, machine, scratch):
-        yield own_copy
-    tags = [*(f"manylinux_2_{minor}" for minor in _GLIBC_MINORS), "manylinux2014"]
-    download = [
-        "download",
-        "--no-deps",
-        "--only-binary=:all:",
-        *(f"--platform={tag}_{machine}" for tag in tags),
-    ]
-    first_error: Sequence[str] = ()
-    for python in dict.fromkeys((f"3.{sys.version_info.minor}", *_PYTHONS)):
-        directory = Path(tempfile.mkdtemp(dir=scratch))
-        error = _run(*_PIP, *download, f"--python-version={python}", f"--dest={directory}", requirement)
-        first_error = first_error or error
-        yield from directory.glob("*.whl")
-    cause = first_error or ["The node accepts none of the downloaded wheels"]
-    raise NotFound(
-        f"the node needs {requirement}, which could not be downloaded here:\n{_quote(*cause)}\n"
-        f"Set PIP_INDEX_URL to an index that has it. Or run `pip wheel -w wheels {shlex.quote(requirement)}` on a "
-        "Linux machine with the node's architecture and Python version, and pass `wheels/*` to `pyswarm upgrade` too"
-    )
-
-
-def _pack_installed(requirement: str, machine: str, scratch: Path) -> Path | None:
-    """Pack this machine's copy of a dependency. Returns None unless it meets the requirement and may fit the node."""
-    try:
-        wanted = Requirement(requirement)
-        installed = metadata.distribution(wanted.name)
-    except InvalidRequirement, metadata.PackageNotFoundError:
-        return None
-    may_fit = any(packing.fits(tag, machine) for tag in packing.tags(installed))
-    if not may_fit or installed.version not in wanted.specifier:
-        return None
-    try:
-        # Nodes are prepared in parallel, so each copy gets its own directory.
-        return packing.repack(installed, Path(tempfile.mkdtemp(dir=scratch)))
-    except packing.Unpackable, FileNotFoundError:
-        return None
 
 
 def _run(*command: str, cwd: Path | None = None) -> Sequence[str]:

@@ -9,18 +9,18 @@ from pathlib import Path
 from pyswarm.errors import Invalid, NoSuchObject
 from pyswarm.operations.upgrades import fetching
 from pyswarm.remote.node_client import CHUNK
-from pyswarm.self_update import packing
+from pyswarm.self_update import own_wheel
+from pyswarm.self_update.packages import version_of
 
 _VERSION = re.compile(r"\d+(\.\d+)*([a-z.+-][\w.+-]*)?")
-_DEB = re.compile(r"pyswarm_(?P<version>\d[^+_]*)\+[^_]+_[^_]+\.deb")
-_WHEEL = re.compile(r"pyswarm-(?P<version>[^-]+)-.*\.whl")
 _DEPENDENCY = re.compile(r"(?!pyswarm)\w[\w.]*-\d.*\.whl")
 
 
 @dataclass(frozen=True, slots=True)
 class Packages:
-    """The files of one upgrade: Debian packages for one or more distributions, or pyswarm's wheel with wheels of its
-    dependencies."""
+    """The files of one upgrade: Debian packages for one or more systems, or pyswarm's wheel.
+
+    Wheels of its dependencies spare this machine their download, if a node needs them."""
 
     version: str
     files: tuple[Path, ...]
@@ -41,7 +41,7 @@ def resolve(sources: Sequence[str], scratch: Path) -> Packages:
     if number is not None:
         files += fetching.fetch(number, scratch)
     elif all(_DEPENDENCY.fullmatch(file.name) for file in files):
-        files += _pack_own_version(scratch)
+        files.append(own_wheel.pack(scratch))
     versions = {version for file in files if (version := version_of(file.name))}
     if len(versions) != 1:
         problem = (
@@ -54,21 +54,6 @@ def resolve(sources: Sequence[str], scratch: Path) -> Packages:
             "with their original file names"
         )
     return Packages(versions.pop(), tuple(files))
-
-
-def _pack_own_version(scratch: Path) -> Sequence[Path]:
-    try:
-        # A Debian package fits only one system, but `init ssh://` installs a wheel on servers of any system.
-        wheel = packing.own_wheel(scratch)
-        return [packing.pack("deb", scratch), wheel] if packing.installed().kind == "deb" else [wheel]
-    except packing.Unpackable as error:
-        raise Invalid(str(error)) from None
-
-
-def version_of(name: str) -> str:
-    """Return the pyswarm version in a package's file name; "" for other packages. Does no I/O."""
-    found = _DEB.fullmatch(name) or _WHEEL.fullmatch(name)
-    return found["version"] if found else ""
 
 
 async def read_chunks(file: Path) -> AsyncIterator[bytes]:

@@ -2,7 +2,6 @@
 
 import asyncio
 import contextlib
-import dataclasses
 import hashlib
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
@@ -15,13 +14,13 @@ from pyswarm.api.node_commands import Upgrade as Install
 from pyswarm.errors import Conflict, Invalid, Locked, PermissionDenied, PyswarmError, Unavailable
 from pyswarm.objects import Node, NodeState, TaskState
 from pyswarm.operations.events import NodeUpgraded, NodeUpgrading, OnUpgradeEvent, UpgradeStage
-from pyswarm.operations.upgrades import fetching, wheels
+from pyswarm.operations.upgrades.downloads import fetch_pinned
 from pyswarm.operations.upgrades.packages import Packages, read_chunks
 from pyswarm.plumbing.clock import Clock
 from pyswarm.plumbing.concurrency import run_concurrently
 from pyswarm.protocol import mismatch, release_numbers
 from pyswarm.remote.node_client import ask
-from pyswarm.self_update import packing
+from pyswarm.self_update.packages import choose
 
 if TYPE_CHECKING:
     from pyswarm.client import Client
@@ -44,11 +43,11 @@ class UpgradeFailed(PyswarmError):
 
 @dataclass(frozen=True, slots=True)
 class Step:
-    """A node to upgrade, and the package files that have been uploaded to it."""
+    """A node to upgrade, and the package that has been uploaded to it."""
 
     node: Node
-    files: Sequence[Path]
-    """Empty if an interrupted command has installed them, and only the confirmation is missing."""
+    package: Path | None
+    """None if an interrupted command has installed it, and only the confirmation is missing."""
 
     @property
     def name(self) -> str:
@@ -120,18 +119,13 @@ class Upgrade:
         clock: Clock,
         *,
         timeout: float,
-        scratch: Path,
         on_event: OnUpgradeEvent,
     ) -> None:
-        """Set up the upgrade.
-
-        `timeout` is the number of seconds that each node has to become healthy. `scratch` is a directory for downloads.
-        """
+        """Set up the upgrade. `timeout` is the number of seconds that each node has to become healthy."""
         self._client = client
         self._packages = packages
         self._clock = clock
         self._timeout = timeout
-        self._scratch = scratch
         self._on_event = on_event
         self._upload_slots = asyncio.Semaphore(MAX_PARALLEL_UPLOADS)
         self._unlock_key: str | None = None
@@ -154,7 +148,9 @@ class Upgrade:
             node
             for node in upgrade_order(chosen)
             # After a power cut, a node may run the new version without having passed its checks.
-            if reinstall or node not in current or phases.get(node.id) == "failed"
+            if (reinstall and node not in unconfirmed)
+            or node not in current
+            or phases.get(node.id) == "failed"
         ]
         for node in nodes:
             if outdated and (problem := health_problem(node, nodes)) and (not only or node in outdated):
@@ -170,7 +166,9 @@ class Upgrade:
                 f"nothing was changed, because these nodes cannot install the packages:\n  {reasons}"
             )
         # Unconfirmed nodes come first, because they roll back when their time runs out.
-        return [Step(node, ()) for node in unconfirmed] + [step for step in results if isinstance(step, Step)]
+        return [Step(node, None) for node in unconfirmed] + [
+            step for step in results if isinstance(step, Step)
+        ]
 
     async def _survey_nodes(self, named: set[str]) -> tuple[Sequence[Node], Mapping[str, str]]:
         """Wait for the agents of the managers and the `named` nodes (by default, all), unless they are down.
@@ -209,43 +207,36 @@ class Upgrade:
             async with self._upload_slots:
                 self._on_event(NodeUpgrading(node, UpgradeStage.SENDING))
                 return await self._step(node)
-        except (PyswarmError, packing.Unpackable) as error:
+        except PyswarmError as error:
             return f"{node.hostname_or_id}: {error}"
 
     async def _step(self, node: Node) -> Step:
-        """Upload the new version's packages to a node, and check that the node can install them.
-
-        Only the packages that match the node's type of installation are sent, plus wheels for any missing dependencies.
-        """
+        """Upload the package that fits a node, and the pinned files that the node cannot download."""
         program = await ask(self._client, DescribeProgram(), node=node.id)
-        installed = packing.Installed(*(program[key.name] for key in dataclasses.fields(packing.Installed)))
-        names = packing.matching_packages(list(map(str, self._packages.files)), installed)
-        files = list(map(Path, names))
-        debs = [file for file in files if file.suffix != ".whl"]
-        architecture = node.description.platform.architecture
-        choice = wheels.WheelChoice(
-            [file for file in files if file.suffix == ".whl"],
-            lambda requirement: fetching.dependency(requirement, architecture, self._scratch),
-        )
-        sent: set[Path] = set()
-        while True:
-            step = Step(node, [*debs, *choice.files])
-            try:
-                await self._send_and_check(step, sent)
-            except Invalid as error:
-                if not await asyncio.to_thread(choice.revise, str(error)):
-                    raise
-            else:
-                return step
+        package = choose(self._packages.files, program["system"])
+        await self._send(node, package)
+        try:
+            missing = await self._prepare(node, package)
+        except Invalid as error:
+            if package.suffix == ".whl" and "python" not in program:  # 0.10.0
+                name = f"pyswarm_{self._packages.version}+{program['system']}.deb"
+                raise Invalid(
+                    f"{error}\nFrom {program['version']}, it needs the release's Debian package, which brings its own "
+                    f"Python: run `pyswarm upgrade ./{name}`"
+                ) from None
+            raise
+        for file in await asyncio.to_thread(fetch_pinned, missing, self._packages.files):
+            await self._send(node, file)
+        return Step(node, package)
 
-    async def _send_and_check(self, step: Step, sent: set[Path]) -> None:
-        for file in step.files:
-            if file not in sent:
-                request = TakePackage(name=file.name, digest=await asyncio.to_thread(_digest, file))
-                await ask(self._client, request, node=step.node.id, data=read_chunks(file))
-                sent.add(file)
-        names = tuple(file.name for file in step.files)
-        await ask(self._client, Install(packages=names, dry=True), node=step.node.id)
+    async def _prepare(self, node: Node, package: Path) -> Sequence[str]:
+        """Let a node check a package and download what that needs. Return the pins of the files that it still lacks."""
+        needs = await ask(self._client, Install(packages=(package.name,), dry=True), node=node.id)
+        return needs.get("missing", ())
+
+    async def _send(self, node: Node, file: Path) -> None:
+        request = TakePackage(name=file.name, digest=await asyncio.to_thread(_digest, file))
+        await ask(self._client, request, node=node.id, data=read_chunks(file))
 
     # ------------------------------------------------------------------------------ one node
 
@@ -254,8 +245,9 @@ class Upgrade:
         started_at = self._clock.monotonic()
         running = await self._running_tasks(step.node)
         self._on_event(NodeUpgrading(step.node, UpgradeStage.INSTALLING))
-        if names := tuple(file.name for file in step.files):
-            await ask(self._client, Install(packages=names, patience=self._timeout), node=step.node.id)
+        if step.package is not None:
+            request = Install(packages=(step.package.name,), patience=self._timeout)
+            await ask(self._client, request, node=step.node.id)
         if problem := await self._wait_healthy(step, running):
             outcome = await self._roll_back(step, problem)
             raise UpgradeFailed(
@@ -339,7 +331,8 @@ class Upgrade:
         elif phase == "failed":
             outcome = "could not be rolled back: run `pyswarm doctor` on it"
         else:
-            outcome = f"was rolled back to {step.node.description.engine_version if step.files else 'its old version'}"
+            previous = step.node.description.engine_version if step.package else "its old version"
+            outcome = f"was rolled back to {previous}"
         return f"{step.name} did not become healthy with {self._packages.version}, and {outcome}\n{text or problem}"
 
     async def _wait_settled(

@@ -10,7 +10,7 @@ import pytest
 
 from cli.machine import privileges, setup
 from cli.ssh import payload, server
-from pyswarm.self_update import packing
+from pyswarm.self_update import own_wheel
 
 ROOT = Path(__file__).parents[4]
 SCRIPTS = {
@@ -28,18 +28,17 @@ def converted(tmp_path, monkeypatch):
         (root / name).parent.mkdir(parents=True, exist_ok=True)
         (root / name).write_bytes(data.replace(b"\n", b"\r\n"))
         (root / name).chmod(0o755)
-    monkeypatch.setattr(packing, "_ROOT", root)
-    monkeypatch.setattr(payload, "__file__", str(root / "cli/ssh/payload.py"))
+    monkeypatch.setattr(own_wheel, "_ROOT", root)
     for module, name in ((server, "_SCRIPT"), (setup, "PROGRAM"), (privileges, "PROBE")):
         monkeypatch.setattr(module, name, root / getattr(module, name).relative_to(ROOT))
 
 
 def test_a_server_gets_scripts_with_lf(converted, tmp_path):
     subprocess.run(["bash", "-n"], input=server.server_script(), check=True)
-    with tarfile.open(fileobj=io.BytesIO(payload.archive({}, ()))) as archive:
+    _size, packed = payload.first_archive((), install=False, wheel=None).split(b"\n", 1)
+    with tarfile.open(fileobj=io.BytesIO(packed)) as archive:
         assert archive.extractfile("install-deps.sh").read() == SCRIPTS["cli/machine/install-deps.sh"]
-        assert archive.extractfile("docker").read() == SCRIPTS["cli/ssh/docker.sh"]
-    with zipfile.ZipFile(packing.own_wheel(tmp_path)) as wheel:
+    with zipfile.ZipFile(own_wheel.pack(tmp_path)) as wheel:
         assert {name: wheel.read(name) for name in SCRIPTS} == SCRIPTS
         assert all(wheel.getinfo(name).external_attr >> 16 & 0o111 for name in SCRIPTS)
 

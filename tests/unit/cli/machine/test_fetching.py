@@ -1,9 +1,6 @@
 """Downloading another version from the installation's source, with real package managers and local repositories."""
 
-import platform
-import socket
 import subprocess
-import sys
 import zipfile
 from hashlib import sha256
 from pathlib import Path
@@ -13,20 +10,18 @@ import pytest
 
 from pyswarm import __version__
 from pyswarm.errors import Invalid, NotFound
-from pyswarm.host.tested_versions import TESTED
 from pyswarm.operations.upgrades import fetching
-from pyswarm.operations.upgrades.packages import resolve, version_of
-from pyswarm.operations.upgrades.wheels import WheelChoice
-from pyswarm.self_update import installing, packing
-from pyswarm.self_update.packing import Installed
+from pyswarm.operations.upgrades.packages import resolve
+from pyswarm.self_update.packages import version_of
 
 GIT = {"url": "https://git.example.org/pyswarm", "vcs_info": {"vcs": "git", "commit_id": "c"}}
 
 
 def installed_from(monkeypatch: pytest.MonkeyPatch, kind: str, **origin: Any) -> None:
     """Set the source from which pyswarm appears to have been installed."""
-    monkeypatch.setattr(packing, "installed", lambda: Installed(kind, "1.0", "/x", "debian12_amd64"))  # type: ignore[arg-type]
-    monkeypatch.setattr(packing, "origin", lambda: origin)
+    monkeypatch.setattr(fetching, "is_debian_package", lambda: kind == "deb")
+    monkeypatch.setattr(fetching, "checkout_project", lambda: None)
+    monkeypatch.setattr(fetching, "pip_origin", lambda: origin)
 
 
 @pytest.mark.parametrize(
@@ -63,62 +58,6 @@ def wheel(index: Path, name: str, version: str, needs: str = "", tag: str = "py3
     return place / file
 
 
-def node_takes(choice: WheelChoice) -> list[str]:
-    """Revise the choice of wheels until this machine's pip, acting as a node's, accepts it."""
-    while True:
-        try:
-            installing.check([str(file) for file in choice.files])
-        except installing.Failure as error:
-            if not choice.revise(str(error)):
-                raise
-        else:
-            return [file.name for file in choice.files]
-
-
-def test_a_node_gets_the_wheels_for_its_architecture_and_the_dependencies_it_lacks(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    index, here = tmp_path / "index", platform.machine()
-    own, foreign = f"py3-none-manylinux2014_{here}", "py3-none-manylinux2014_s390x"
-    named = [
-        wheel(tmp_path, "pyswarm", "99.0", needs="made-up-named"),
-        *(wheel(tmp_path, "made-up-named", "1", "made-up-missing<2,>=1", tag) for tag in (foreign, own)),
-    ]
-    for version, tag in (("1.5", foreign), ("1.5", own), ("2.0", own)):
-        wheel(index, "made-up-missing", version, tag=tag)
-    monkeypatch.setenv("PIP_INDEX_URL", index.as_uri())
-    monkeypatch.setenv("PIP_CONFIG_FILE", "/dev/null")
-    choice = WheelChoice(named, lambda requirement: fetching.dependency(requirement, here, tmp_path))
-    assert node_takes(choice) == [named[0].name, named[2].name, f"made_up_missing-1.5-{own}.whl"]
-
-
-@pytest.mark.parametrize(
-    ("name", "versions", "is_downloaded"),
-    [("click", ">=8", False), ("click", ">=99", True), ("zstandard", "", True)],
-)
-def test_a_dependency_is_downloaded_only_if_the_clients_copy_does_not_fit(
-    tmp_path, monkeypatch, name: str, versions: str, is_downloaded: bool
-) -> None:
-    offered = wheel(tmp_path, name, "99")
-    monkeypatch.chdir(tmp_path)
-    monkeypatch.setenv("PIP_NO_INDEX", "1")
-    monkeypatch.setenv("PIP_FIND_LINKS", name)  # relative to the user's directory
-    first = next(fetching.dependency(name + versions, "s390x", tmp_path))
-    assert (first.name == offered.name) == is_downloaded
-
-
-def test_a_failed_download_of_a_dependency_names_its_cause(tmp_path, monkeypatch) -> None:
-    monkeypatch.setattr(fetching, "_PYTHONS", ())
-    monkeypatch.setenv("PIP_CONFIG_FILE", "/dev/null")
-    monkeypatch.setenv("no_proxy", "127.0.0.1")
-    monkeypatch.delenv("PIP_NO_INDEX", raising=False)
-    with socket.socket() as closed:
-        closed.bind(("127.0.0.1", 0))
-        monkeypatch.setenv("PIP_INDEX_URL", f"http://127.0.0.1:{closed.getsockname()[1]}/")
-        with pytest.raises(NotFound, match=r"(?s)Connection refused.*`pip wheel -w wheels 'made-up>=1'`"):
-            next(fetching.dependency("made-up>=1", "amd64", tmp_path))
-
-
 @pytest.mark.needs("git")
 def test_a_failed_clone_names_its_cause(tmp_path, monkeypatch) -> None:
     installed_from(monkeypatch, "wheel", url=(tmp_path / "gone").as_uri(), vcs_info={"vcs": "git"})
@@ -135,20 +74,6 @@ def test_dependencies_can_be_passed_without_a_wheel_of_pyswarm(
     packages = resolve([*arguments, str(extra)], tmp_path)
     assert packages.version == version
     assert [file.name for file in packages.files] == [extra.name, f"pyswarm-{version}-py3-none-any.whl"]
-
-
-def test_dependencies_are_downloaded_for_every_tested_python(tmp_path, monkeypatch) -> None:
-    arguments = []
-    monkeypatch.setattr(fetching, "_run", lambda *command: arguments.extend(command))
-    with pytest.raises(NotFound):
-        next(fetching.dependency("made-up", "amd64", tmp_path))
-    for version in TESTED["python"]:
-        assert f"--python-version={version.rpartition('.')[0]}" in arguments
-
-
-def test_pyswarm_is_never_downloaded_as_a_dependency() -> None:
-    error = "ERROR: No matching distribution found for PySwarm>=0.6"
-    assert not WheelChoice([], lambda requirement: pytest.fail(requirement)).revise(error)
 
 
 def test_pip_downloads_a_version_only_from_a_named_source(
@@ -217,15 +142,3 @@ def test_an_installation_from_a_folder_does_not_query_an_index(
     installed_from(monkeypatch, "wheel", url="file:///src/pyswarm", dir_info={})
     with pytest.raises(Invalid, match="make wheel"):
         resolve(["2.0"], tmp_path)
-
-
-def test_the_installer_keeps_the_dependencies_that_it_replaces(tmp_path, monkeypatch) -> None:
-    sent = [
-        wheel(tmp_path, "pyswarm", "99", "joserfc>=99"),
-        wheel(tmp_path, "click", "99"),
-        wheel(tmp_path, "new", "1"),
-    ]
-    monkeypatch.setenv("PIP_FIND_LINKS", str(wheel(tmp_path, "joserfc", "99").parent))
-    kept = installing._pack_previous(Installed("wheel", "1.0", "/x", ""), [*map(str, sent)], tmp_path)
-    assert sorted(Path(file).name.partition("-")[0] for file in kept) == ["click", "joserfc", "pyswarm"]
-    installing._run(sys.executable, *installing._PIP, "--dry-run", "--force-reinstall", "--no-deps", *kept)

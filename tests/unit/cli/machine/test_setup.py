@@ -7,39 +7,32 @@ import pytest
 
 from cli.machine import initializing, setup, source
 from cli.main import run
-from pyswarm.self_update.packing import PACKAGED
 
 GIT = {"url": "https://git.example.org/pyswarm", "vcs_info": {"vcs": "git", "commit_id": "c"}}
 
 
 @pytest.mark.parametrize(
-    ("prefix", "origin", "way"),
+    ("origin", "way"),
     [
-        (PACKAGED, {}, "apt install ./pyswarm_1.0*.deb"),
-        ("/venv", {}, "pip install ./pyswarm-1.0-*.whl &&"),
-        ("/venv", GIT, "pip install git+https://git.example.org/pyswarm &&"),
+        ({}, "pip install ./pyswarm-1.0-*.whl &&"),
+        (GIT, "pip install git+https://git.example.org/pyswarm &&"),
         (
-            "/venv",
             {"url": "file:///tmp/pyswarm-1.0-py3-none-any.whl"},
             "copy /tmp/pyswarm-1.0-py3-none-any.whl there",
         ),
-        ("/venv", {"url": "file:///tmp/pyswarm-0.9-py3-none-any.whl"}, "pip install ./pyswarm-1.0-*.whl &&"),
+        ({"url": "file:///tmp/pyswarm-0.9-py3-none-any.whl"}, "pip install ./pyswarm-1.0-*.whl &&"),
         (
-            "/venv",
             {"url": "https://example.org/pyswarm-0.9-py3-none-any.whl"},
             "pip install ./pyswarm-1.0-*.whl &&",
         ),
         (
-            "/venv",
             {"url": "file:///src/pyswarm", "dir_info": {"editable": True}},
             "run `make deb` in /src/pyswarm,",
         ),
     ],
 )
-def test_the_install_hint_matches_this_machines_installation(
-    prefix: str, origin: dict[str, object], way: str
-) -> None:
-    assert way in source.install_hint("1.0", prefix, origin)
+def test_the_install_hint_matches_this_machines_installation(origin: dict[str, object], way: str) -> None:
+    assert way in source.install_hint("1.0", origin)
 
 
 @pytest.mark.parametrize(
@@ -51,7 +44,7 @@ def test_the_packaging_library_does_not_make_an_installation_a_checkout(
     (tmp_path / "packaging").mkdir()
     (tmp_path / beside).touch()
     monkeypatch.setattr(source, "__file__", str(tmp_path / "cli/machine/source.py"))
-    monkeypatch.setattr(source.packing, "origin", lambda: GIT)
+    monkeypatch.setattr(source, "pip_origin", lambda: GIT)
     assert way in source.install_command()
 
 

@@ -32,7 +32,7 @@ def test_the_probe_of_a_server_leads_to_the_refusal(tmp_path, release, refusal):
     probed = subprocess.run(
         ["bash", "-c", script], env={"PYSWARM_STATE_DIR": str(tmp_path)}, capture_output=True, text=True
     )
-    facts = replace(checks.parse(probed.stdout.splitlines()), free={}, occupied=False, python=(3, 11))
+    facts = replace(checks.parse(probed.stdout.splitlines()), free={})
     problems = [*checks.problems(facts, "1.0", ())]
     assert [problem[: len(refusal)] for problem in problems] == ([refusal] if refusal else [])
     node = replace(facts, member=checks.Membership("c", "n", "worker"))

@@ -14,7 +14,7 @@ from node_agent.commands.upgrades import Upgrades
 from node_agent.volumes.copies import mark_generation, stored_data
 from pyswarm.api import NodeCommand, NodeReply
 from pyswarm.api.node_commands import ConfirmUpgrade
-from pyswarm.errors import Conflict, Locked, Unavailable
+from pyswarm.errors import Conflict, Locked
 from pyswarm.objects import Generation, ManagerStatus, Node, NodeDescription, NodeState, NodeStatus, Task
 from pyswarm.operations.events import ignore
 from pyswarm.operations.upgrades.packages import Packages
@@ -58,7 +58,7 @@ class UnconfirmedManager:
 
 
 async def repeat_upgrade(manager: UnconfirmedManager, *, locked: bool = False) -> None:
-    run = Upgrade(manager, Packages("0.10.0", ()), SystemClock(), timeout=30, scratch=Path(), on_event=ignore)
+    run = Upgrade(manager, Packages("0.10.0", ()), SystemClock(), timeout=30, on_event=ignore)
     (step,) = await run.plan((), reinstall=False)
     manager.locked = locked
     await run.upgrade_node(step)
@@ -75,8 +75,8 @@ def test_a_repeated_upgrade_confirms_the_node(locked: bool) -> None:
 async def test_a_repeated_upgrade_includes_a_node_whose_installer_died(phase, count, monkeypatch) -> None:
     manager = UnconfirmedManager("done")
     manager.phase = phase
-    run = Upgrade(manager, Packages("0.10.0", ()), SystemClock(), timeout=30, scratch=Path(), on_event=ignore)
-    monkeypatch.setattr(run, "_step", AsyncMock(side_effect=lambda node: Step(node, ())))
+    run = Upgrade(manager, Packages("0.10.0", ()), SystemClock(), timeout=30, on_event=ignore)
+    monkeypatch.setattr(run, "_step", AsyncMock(side_effect=lambda node: Step(node, None)))
     assert len(await run.plan((), reinstall=False)) == count
 
 
@@ -111,13 +111,6 @@ def test_a_node_takes_no_package_while_it_installs(tmp_path: Path, monkeypatch: 
         asyncio.run(Upgrades(SimpleNamespace(state=tmp_path)).receive_package("a.whl", "", upload()))
 
 
-def test_a_node_is_unavailable_between_the_old_package_and_the_new(tmp_path, monkeypatch) -> None:
-    upgrades = Upgrades(SimpleNamespace(state=tmp_path))
-    with monkeypatch.context() as patch, pytest.raises(Unavailable, match="installing another version"):
-        patch.setattr("sys.path", [])
-        upgrades.describe()
-
-
 def test_a_late_confirmation_is_no_success() -> None:
     with pytest.raises(UpgradeFailed, match="rolled back to its old version"):
         asyncio.run(repeat_upgrade(UnconfirmedManager("taken back")))
@@ -135,10 +128,10 @@ def test_a_generation_does_not_cover_data_that_an_older_release_swapped_in(tmp_p
 
 
 def test_a_rollback_stops_no_daemon_for_a_version_that_cannot_start(tmp_path, monkeypatch):
-    """After a manual `pip install`, the copy for the rollback is the broken version itself."""
+    """After a manual `pip install`, the version to go back to is the broken one itself."""
     (tmp_path / "manager.py").write_text("raise ImportError('a broken release')")
     monkeypatch.setenv("PYTHONPATH", str(tmp_path))
-    phase, reason = installing._roll_back(SimpleNamespace(state=str(tmp_path)), [], "it failed")
+    phase, reason = installing._roll_back(SimpleNamespace(state=str(tmp_path)), "it failed")
     assert (
         phase == "failed" and "a broken release" in reason
     )  # a restart would have failed for lack of a node

@@ -2,6 +2,7 @@
 
 import dataclasses
 import io
+from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
@@ -9,9 +10,9 @@ import pytest
 from cli.output.status_line import StatusLine
 from pyswarm.errors import Invalid, NotFound
 from pyswarm.objects import ManagerStatus, Node, NodeDescription, NodeState, NodeStatus
-from pyswarm.operations.upgrades.packages import resolve, version_of
+from pyswarm.operations.upgrades.packages import resolve
 from pyswarm.operations.upgrades.rolling import downgrade_warning, health_problem, upgrade_order
-from pyswarm.self_update.packing import Installed, Unpackable, matching_packages
+from pyswarm.self_update.packages import choose, version_of
 
 
 def node(name: str, manager: str = "", state: NodeState = NodeState.READY) -> Node:
@@ -40,37 +41,26 @@ def test_no_node_is_upgraded_while_the_cluster_is_unhealthy() -> None:
     assert "down" in health_problem(node("w1", state=NodeState.DOWN), healthy)
 
 
+WHEEL = "a/pyswarm-1.2-py3-none-any.whl"
+DEBIAN_12, DEBIAN_13 = "pyswarm_1.2+debian12_amd64.deb", "pyswarm_1.2+debian13_amd64.deb"
+
+
 @pytest.mark.parametrize(
-    ("kind", "system", "files", "found"),
+    ("system", "files", "chosen"),
     [
-        ("wheel", "debian12_amd64", ["a/pyswarm-1.2-py3-none-any.whl"], ["a/pyswarm-1.2-py3-none-any.whl"]),
-        ("wheel", "", ["pyswarm-1.2-py3-none-any.whl", "h2-1-py3-none-any.whl"], None),
-        (
-            "deb",
-            "debian12_amd64",
-            ["p_1+debian13_amd64.deb", "p_1+debian12_amd64.deb"],
-            ["p_1+debian12_amd64.deb"],
-        ),
-        ("checkout", "debian12_amd64", ["p_1+debian12_amd64.deb"], ["p_1+debian12_amd64.deb"]),
-        (
-            "deb",
-            "debian12_amd64",
-            ["p_1+debian12_arm64.deb"],
-            "none of the packages matches the node's system",
-        ),
-        ("deb", "debian12_amd64", ["p.whl"], "a wheel cannot replace"),
-        ("checkout", "debian12_amd64", ["p.whl"], "update /src with git"),
+        ("debian12_amd64", [WHEEL], WHEEL),
+        ("", ["h2-1-py3-none-any.whl", DEBIAN_12, WHEEL], WHEEL),
+        ("debian12_amd64", [WHEEL, DEBIAN_13, DEBIAN_12], DEBIAN_12),
+        ("debian12_arm64", [DEBIAN_12, WHEEL], WHEEL),
     ],
 )
-def test_a_node_gets_the_packages_that_fit_it(
-    kind: str, system: str, files: list[str], found: list[str] | str | None
-) -> None:
-    here = Installed(kind, "1.0", "/src", system)  # type: ignore[arg-type]  # a Literal, from the table
-    if isinstance(found, str):
-        with pytest.raises(Unpackable, match=found):
-            matching_packages(files, here)
-    else:
-        assert matching_packages(files, here) == (found or files)
+def test_a_node_gets_the_package_that_fits_it(system, files, chosen):
+    assert choose(map(Path, files), system) == Path(chosen)
+
+
+def test_a_package_for_another_system_is_refused():
+    with pytest.raises(Invalid, match=r"matches the node's system \(debian12_arm64\)"):
+        choose([Path(DEBIAN_12)], "debian12_arm64")
 
 
 def test_the_version_is_read_from_a_package_name() -> None:
@@ -80,8 +70,6 @@ def test_the_version_is_read_from_a_package_name() -> None:
 
 
 def test_a_file_that_is_not_a_package_is_refused(tmp_path: object) -> None:
-    from pathlib import Path
-
     place = Path(str(tmp_path))
     for name in ("pyswarm-1.0-py3-none-any.whl", "pyswarm-2.0-py3-none-any.whl", "notes.txt"):
         (place / name).touch()

@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 
 from cli.app import App
-from cli.ssh import checks, firewall, payload, provisioning, server
+from cli.ssh import checks, firewall, provisioning, server
 from cli.ssh.checks import Facts, Membership
 from deployer.file_watch import PolledTree
 from manager.sockets.engine import link_default_socket, unlink_default_socket
@@ -23,7 +23,7 @@ from pyswarm.contexts.ssh import address, connection
 from pyswarm.contexts.ssh.address import Address
 from pyswarm.errors import Invalid
 from pyswarm.rules.containers.signals import signal_number
-from pyswarm.self_update import packing
+from pyswarm.self_update import own_wheel
 from tests.unit.cli_manager import CliManager
 
 
@@ -92,7 +92,6 @@ Welcome!
 pyswarm-fact system debian 13
 pyswarm-fact apt /usr/bin/apt-get
 pyswarm-fact machine aarch64
-pyswarm-fact python   Candidate: 3.13.5-1
 pyswarm-fact free  9000000000 /opt
 pyswarm-fact listening 00000000:0016 00000000000000000000000000000000:0050
 pyswarm-fact firewall
@@ -102,7 +101,7 @@ FRESH = checks.parse(PROBED.splitlines())
 
 
 def test_facts_are_read_from_the_probe() -> None:
-    assert (FRESH.system, FRESH.python, FRESH.listening) == ("debian 13", (3, 13), {22, 80})
+    assert (FRESH.system, FRESH.machine, FRESH.listening) == ("debian 13", "aarch64", {22, 80})
     assert FRESH.unreachable == {"10.0.0.1:2377": "Connection refused"}
     assert not list(checks.problems(FRESH, "1.0", [2377]))
 
@@ -111,15 +110,14 @@ def test_facts_are_read_from_the_probe() -> None:
     ("facts", "problem"),
     [
         (replace(FRESH, has_apt=False), "has no apt"),
-        (replace(FRESH, python=(3, 10)), "has Python 3.10"),
+        (replace(FRESH, machine="riscv64"), "not for riscv64"),
         (replace(FRESH, free={"/opt": 10**8}), "/opt has 95.37MiB free"),
         (replace(FRESH, listening=frozenset({2377})), "listens on port 2377"),
         (
-            replace(FRESH, program="/usr/lib/pyswarm/bin/pyswarm", broken=True),
+            replace(FRESH, program="/root/.local/bin/pyswarm", broken=True),
             "install it again for debian 13",
         ),
-        (replace(FRESH, occupied=True), "is not an installation"),
-        (replace(FRESH, program="/usr/lib/pyswarm/bin/pyswarm", version="0.2.0"), "server has pyswarm 0.2.0"),
+        (replace(FRESH, program="/root/.local/bin/pyswarm", version="0.2.0"), "server has pyswarm 0.2.0"),
     ],
 )
 def test_each_check_names_its_problem(facts: Facts, problem: str) -> None:
@@ -150,22 +148,11 @@ def test_a_node_keeps_its_version_and_its_ports() -> None:
     assert not list(checks.problems(node, "1.0", [2377]))
 
 
-@pytest.mark.parametrize("fact", ["broken yes", "installed-for /opt/pyswarm/lib/python3.11"])
-def test_a_node_is_repaired_in_its_own_version(fact: str) -> None:
-    lines = (fact, "program /opt/pyswarm/bin/pyswarm", "version Version: 0.3.0", "node {}")
+def test_a_node_is_repaired_in_its_own_version() -> None:
+    lines = ("broken yes", "program /usr/lib/pyswarm/bin/pyswarm", "version 0.3.0", "node {}")
     node = checks.parse([*PROBED.splitlines(), *(f"pyswarm-fact {line}" for line in lines)])
     assert checks.needs_install(node, "1.0") and checks.version_for(node, "1.0") == "0.3.0"
     assert not list(checks.problems(node, "1.0", [22]))
-
-
-@pytest.mark.extended
-def test_an_intel_mac_does_not_pass_on_its_old_cryptography(
-    monkeypatch: pytest.MonkeyPatch, tmp_path: Path
-) -> None:
-    monkeypatch.setattr("platform.system", lambda: "Darwin")
-    monkeypatch.setattr("platform.machine", lambda: "x86_64")
-    pins = payload.Wheels(tmp_path).files_for(FRESH)["constraints.txt"]
-    assert b"grpcio==" in pins and b"cryptography" not in pins and b"pyopenssl" not in pins
 
 
 def test_firewall_rules_admit_only_the_given_sources_except_to_wireguard() -> None:
@@ -264,43 +251,14 @@ def test_stray_and_damaged_files_do_not_break_the_other_contexts(
     assert context_store.names() == ["default"]
 
 
-@pytest.mark.parametrize(
-    ("tag", "sent"),
-    [
-        ("py3-none-any", True),
-        ("cp313-cp313-manylinux_2_17_aarch64", True),
-        ("cp311-abi3-manylinux2014_aarch64", True),
-        ("cp311-cp311-manylinux_2_17_aarch64", False),
-        ("cp313-cp313-manylinux_2_17_x86_64", False),
-        ("cp313-cp313-macosx_11_0_arm64", False),
-        ("cp313-cp313-linux_aarch64", False),
-    ],
-)
-def test_only_wheels_that_fit_the_server_are_sent(tag: str, sent: bool) -> None:
-    assert packing.fits(tag, FRESH.machine, FRESH.python) == sent
-
-
-def test_another_architecture_gets_pyswarm_and_the_versions_to_download(tmp_path: Path) -> None:
-    files = payload.Wheels(tmp_path).files_for(replace(FRESH, machine="riscv64"))
-    assert all(name.endswith("-none-any.whl") for name in files.keys() - {"constraints.txt"})
-    pinned = {line.partition("==")[0] for line in files["constraints.txt"].decode().splitlines()}
-    assert {"grpcio", "pydantic-core"} <= pinned and not {"pytest", "pip"} & pinned
-    with zipfile.ZipFile(tmp_path / f"pyswarm-{__version__}-py3-none-any.whl") as wheel:
+def test_a_checkout_is_packed_with_its_scripts_pins_and_requirements(tmp_path: Path) -> None:
+    with zipfile.ZipFile(own_wheel.pack(tmp_path)) as wheel:
         assert wheel.getinfo("cli/machine/install-deps.sh").external_attr >> 16 & 0o100
+        assert "pyswarm/bootstrap/aarch64.txt" in wheel.namelist()
         assert not any(name.startswith("tests/") for name in wheel.namelist())
         described = wheel.read(f"pyswarm-{__version__}.dist-info/METADATA").decode()
-    assert all(f"Requires-Dist: {each}\n" in described for each in packing.requirements())
-
-
-def test_a_version_that_the_servers_python_cannot_install_is_not_pinned(tmp_path: Path, monkeypatch) -> None:
-    for name, python in (("new", ">=3.12"), ("patched", ">=3.11.5"), ("old", ">=3.11")):
-        (tmp_path / f"{name}-1.dist-info").mkdir()
-        (tmp_path / f"{name}-1.dist-info/METADATA").write_text(f"Version: 1\nRequires-Python: {python}\n")
-    monkeypatch.syspath_prepend(tmp_path)
-    monkeypatch.setattr(packing, "requirements", lambda: ["new", "patched", "old"])
-    wheels = payload.Wheels(tmp_path)
-    assert wheels.files_for(replace(FRESH, python=(3, 11)))["constraints.txt"] == b"old==1\n"
-    assert len(wheels.files_for(FRESH)["constraints.txt"].split()) == 3
+    requirements = own_wheel.checkout_project()["project"]["dependencies"]
+    assert all(f"Requires-Dist: {each}\n" in described for each in requirements)
 
 
 def test_dockers_default_socket_is_linked_only_if_it_is_free(tmp_path: Path) -> None:

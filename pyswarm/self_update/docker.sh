@@ -13,7 +13,7 @@ if [ "$*" != "system dial-stdio" ]; then
     echo "Docker is not installed. This command only serves \`docker -H ssh://...\`; on this machine, use pyswarm." >&2
     exit 127
 fi
-exec /opt/pyswarm/bin/python -I -c '
+exec /usr/lib/pyswarm/bin/python -I -c '
 import sys
 from pyswarm.contexts.ssh import relay
 try:

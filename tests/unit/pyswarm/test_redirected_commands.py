@@ -1,0 +1,31 @@
+"""The command of an environment whose node has moved to a version that pyswarm brings."""
+
+import json
+
+import pytest
+
+from pyswarm.self_update import commands, home
+
+
+@pytest.fixture
+def environment(tmp_path, monkeypatch):
+    monkeypatch.setattr(home, "HOME", tmp_path / "home")
+    monkeypatch.setattr(home, "ORIGIN", tmp_path / "origin.json")
+    (tmp_path / "env/bin").mkdir(parents=True)
+    (tmp_path / "env/bin/pyswarm").write_text("old")
+    return tmp_path / "env"
+
+
+def test_it_leads_to_the_new_version_which_remembers_the_origin(environment):
+    packages = environment / "lib/python3.15/site-packages"
+    for name in ("pyswarm", "pyswarm-1.0.dist-info"):
+        (packages / name).mkdir(parents=True)
+    (packages / "pyswarm-1.0.dist-info/direct_url.json").write_text('{"url": "git"}')
+    commands.redirect(environment)
+    assert [path.readlink() for path in (environment / "bin").iterdir()] == [home.HOME / "bin/pyswarm"]
+    assert json.loads(home.ORIGIN.read_text()) == {"url": "git"}
+
+
+def test_that_of_a_checkout_stays(environment):
+    commands.redirect(environment)
+    assert (environment / "bin/pyswarm").read_text() == "old"
