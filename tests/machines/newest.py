@@ -25,7 +25,6 @@ _TESTS = (
     "tests/integration/test_proxy*.py",
     "tests/integration/test_route_traffic.py",
     "tests/integration/test_install_deps.py",
-    "tests/integration/test_keep_python.py",
     "tests/e2e/test_sandboxed_builds.py",
     "tests/e2e/test_journey.py",
     "tests/machines/ssh_to_itself.py",

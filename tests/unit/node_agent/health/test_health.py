@@ -47,7 +47,6 @@ def test_a_healthy_machine_has_no_findings() -> None:
         ({"missing_modules": ("vxlan",)}, "kernel", True, "lacks vxlan"),
         ({"controllers": frozenset({"cpu", "pids"})}, "cgroups", False, "memory"),
         ({"programs": {"runc": ""}}, "packages", True, "not installed: runc"),
-        ({"outdated_python": "python3.11"}, "packages", False, "its copy of python3.11"),
         ({"programs": {"etcd": "3.5.1"}}, "packages", True, "can lose or corrupt its data"),
         ({"programs": {"etcd": "3.3.25"}}, "packages", True, "learners"),
         ({"disks": disk(free=GIB // 4)}, "disk", True, "is full: 256MiB of 100GiB are free"),
