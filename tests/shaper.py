@@ -74,14 +74,20 @@ def shape_link(lab: Lab, machine: Machine, shape: Shape) -> None:
     """Set a machine's shape, which is in force on return. The lab's new connections then use cubic."""
     if not _control_path(machine.link).exists():
         _use_cubic(lab)
-        start = f"from tests.shaper import start_forwarder; start_forwarder({machine.link!r}, {lab.bridge!r})"
+    shape_interface(machine.link, lab.bridge, shape)
+
+
+def shape_interface(link: str, bridge: str, shape: Shape) -> None:
+    """Set the shape of any port of a bridge in this thread's network namespace."""
+    if not _control_path(link).exists():
+        start = f"from tests.shaper import start_forwarder; start_forwarder({link!r}, {bridge!r})"
         subprocess.run([sys.executable, "-c", start], cwd=Path(__file__).parents[1], check=True)
-    _call_forwarder(machine, shape)
+    _call_forwarder(link, shape)
 
 
 def read_counters(machine: Machine) -> dict[str, Counters]:
     """Return the counters of a shaped machine, for "up" and "down"."""
-    return _call_forwarder(machine, None)
+    return _call_forwarder(machine.link, None)
 
 
 def read_worst_lateness(lab: Lab) -> float:
@@ -105,11 +111,11 @@ def _control_path(link: str) -> Path:
     return Path(f"/run/pyswarm-shaper-{socket.if_nametoindex(link)}")
 
 
-def _call_forwarder(machine: Machine, shape: Shape | None) -> dict[str, Counters]:
+def _call_forwarder(link: str, shape: Shape | None) -> dict[str, Counters]:
     with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as client:
         client.settimeout(30)
         client.bind("")
-        client.sendto(json.dumps(shape and asdict(shape)).encode(), str(_control_path(machine.link)))
+        client.sendto(json.dumps(shape and asdict(shape)).encode(), str(_control_path(link)))
         return {name: Counters(**values) for name, values in json.loads(client.recv(4096)).items()}
 
 
@@ -164,7 +170,7 @@ def start_forwarder(link: str, lab_bridge: str) -> None:
     bridge = f"shape{index}"
     with contextlib.ExitStack() as stack:
         # A bridge without a set address takes one from its ports, and the machines have cached the present one.
-        address = Path(f"/sys/class/net/{lab_bridge}/address").read_text().strip()
+        address = json.loads(call("ip", "-json", "link", "show", lab_bridge))[0]["address"]
         call("ip", "link", "set", lab_bridge, "address", address)
         # That address may be this link's, whose new bridge would then keep the frames for the host.
         call("ip", "link", "set", link, "address", f"02:{os.urandom(5).hex(':')}")

@@ -28,15 +28,35 @@ def _unpack_previous(directory):
     return source
 
 
-def previous_client():
+def previous_client(python=DEBIANS_PYTHON):
     """Return a virtual environment with the previous release."""
 
     def install(environment):
         source = _unpack_previous(environment)
-        _call(DEBIANS_PYTHON, "-m", "venv", environment)
+        _call(python, "-m", "venv", environment)
         _call(environment / "bin/pip", "install", "--constraint", source / "constraints.txt", source)
 
-    return cached("previous-client", [PREVIOUS_CODE], install)
+    return cached(f"previous-client-{Path(python).resolve().name}", [PREVIOUS_CODE], install)
+
+
+def previous_wheels():
+    """Return a directory with the previous release's dependencies, for Debian's Python."""
+
+    def download(directory):
+        source, python = _unpack_previous(directory), previous_client() / "bin/python"
+        _call(
+            python,
+            "-m",
+            "pip",
+            "download",
+            "--constraint",
+            source / "constraints.txt",
+            "--dest",
+            directory,
+            source,
+        )
+
+    return cached("previous-wheels", [PREVIOUS_CODE], download)
 
 
 def previous_package():

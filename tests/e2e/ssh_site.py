@@ -43,6 +43,7 @@ printf '%s\n' 'HostKey /etc/ssh/test_key' 'AuthorizedKeysFile /etc/ssh/test_auth
     'PasswordAuthentication no' 'StrictModes no' > /etc/ssh/test_config
 """
 _START_SSHD = "mkdir -p /run/sshd && /usr/sbin/sshd -f /etc/ssh/test_config"
+_WRITE = ("sh", "-c", 'mkdir -p "${1%/*}" && echo "$0" > "$1"')
 
 
 def _call(*command: str | Path) -> None:
@@ -97,25 +98,22 @@ class Site:
         _call(*self._enter(), "ip", "link", "del", f"port{number}")
         self.servers[number - 1].cut_power()
 
+    def give_index(self, server: SystemdMachine, wheels: Path) -> None:
+        """Give a server a copy of a directory of wheels, as a stand-in for PyPI."""
+        index = shutil.copytree(wheels, self.share / f"index-{server.directory.name}")
+        server.run(*_WRITE, f"[global]\nno-index = true\nfind-links = {index}", "/root/.config/pip/pip.conf")
+
     def give_mirrors(self, server: SystemdMachine, *, conda_forge: bool) -> None:
-        """Give a server stand-ins for PyPI and, if wanted, for conda-forge."""
+        """Give a server stand-ins for PyPI and, if wanted, for conda-forge, with the pinned files."""
         mirror = self.share / "mirror"
         pinned.copy_files(mirror / MACHINES[pinned.MACHINE])
-        write = ("sh", "-c", 'mkdir -p "${1%/*}" && echo "$0" > "$1"')
-        wheels = f"[global]\nno-index = true\nfind-links = {mirror}/{MACHINES[pinned.MACHINE]}"
-        server.run(*write, wheels, "/root/.config/pip/pip.conf")
+        self.give_index(server, mirror / MACHINES[pinned.MACHINE])
         if conda_forge:
-            serve = (
-                "/usr/bin/python3",
-                "-m",
-                "http.server",
-                "--bind=127.0.0.1",
-                f"--directory={mirror}",
-                "8000",
+            server.run(
+                "systemd-run", "python3", "-m", "http.server", "--bind=127.0.0.1", f"--directory={mirror}"
             )
-            server.run("systemd-run", *serve)
             settings = f'[mirrors]\n"{Channel(CHANNEL).base_url}" = ["http://127.0.0.1:8000/"]'
-            server.run(*write, settings, "/etc/rattler/config.toml")
+            server.run(*_WRITE, settings, "/etc/rattler/config.toml")
 
     def close(self) -> None:
         self.cut_connections()

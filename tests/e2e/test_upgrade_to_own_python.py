@@ -150,27 +150,27 @@ def test_one_command_upgrades_it_under_traffic(installation):
 
 
 MOMENTS = {
-    "dpkg unpacks": "ls -d /usr/lib/pyswarm/package/lib/python3.15/site-packages/botocore*",
-    "the version is copied": "ls /usr/lib/pyswarm/versions/*/bin",
-    "the daemons have restarted": "grep trying /var/lib/pyswarm/program/progress.json",
+    "unpacking": "ls -d /usr/lib/pyswarm/package/lib/python3.15/site-packages/botocore*",
+    "activating": "ls /usr/lib/pyswarm/versions/*/bin",
+    "unconfirmed": "grep trying /var/lib/pyswarm/program/progress.json",
 }
 
 
+@pytest.mark.parametrize("moment", MOMENTS)
 @pytest.mark.parametrize("installation", ["ssh", "package"])
-def test_a_power_cut_leaves_a_whole_version(installation):
-    for moment, condition in MOMENTS.items():
-        with old_cluster(installation, servers=1) as cluster:
-            site, (server,) = cluster.site, cluster.site.servers
-            with site.popen(*cluster.command(f"upgrade {cluster.package}")) as command:
-                server.run("sh", "-c", f"until {condition}; do sleep 0.02; done")
-                site.cut_power(1)
-                command.kill()
-            site.cut_connections()
-            site.power_on(1)
-            cluster.wait_for_data()
-            assert cluster.pythons() in ({"python3.11"}, {"python3.15"}), moment
+def test_a_power_cut_leaves_a_whole_version(installation, moment):
+    with old_cluster(installation, servers=1) as cluster:
+        site, (server,) = cluster.site, cluster.site.servers
+        with site.popen(*cluster.command(f"upgrade {cluster.package}")) as command:
+            server.run("sh", "-c", f"until {MOMENTS[moment]}; do sleep 0.02; done")
+            site.cut_power(1)
+            command.kill()
+        site.cut_connections()
+        site.power_on(1)
+        cluster.wait_for_data()
+        assert cluster.pythons() in ({"python3.11"}, {"python3.15"})
 
-            cluster.pyswarm(f"upgrade {cluster.package}")
-            assert (cluster.versions(), cluster.pythons()) == ({__version__}, {"python3.15"}), moment
-            assert server.run("dpkg", "--audit", "pyswarm") == ""
-            cluster.wait_for_data()
+        cluster.pyswarm(f"upgrade {cluster.package}")
+        assert (cluster.versions(), cluster.pythons()) == ({__version__}, {"python3.15"})
+        assert server.run("dpkg", "--audit", "pyswarm") == ""
+        cluster.wait_for_data()
