@@ -51,5 +51,5 @@ EOF
 (cd "$stage/root" && find usr -type f -print0 | sort -z | xargs -0 md5sum) > "$stage/root/DEBIAN/md5sums"
 chmod 644 "$stage/root/DEBIAN/control" "$stage/root/DEBIAN/md5sums"
 package=$target/pyswarm_$version+$ID${VERSION_ID}_$architecture.deb
-dpkg-deb --build --root-owner-group -Zxz -z1 "$stage/root" "$package" > /dev/null
+dpkg-deb --build --root-owner-group -Zzstd -z9 "$stage/root" "$package" > /dev/null
 echo "$package"

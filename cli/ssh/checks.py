@@ -11,7 +11,7 @@ from pyswarm.docker import human
 _REPLACEABLE = ("/usr/lib/pyswarm/", "/opt/pyswarm/")
 """Where a command is that leads to the new version after an installation (see `pyswarm.self_update.commands`)."""
 MIN_FREE_BYTES = 1536 * 1024**2
-"""The free bytes that an installation requires. The packages and pyswarm take about half of this."""
+"""The free bytes that an installation requires. The system packages and pyswarm keep about two thirds of this."""
 _FACT_PREFIX = "pyswarm-fact "
 
 

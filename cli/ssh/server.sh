@@ -194,10 +194,10 @@ install_program() {
     sync -f /usr/local/bin
 }
 
-# link TARGET NAME: creates a symbolic link, unless NAME exists.
+# link TARGET NAME: creates a symbolic link, unless NAME exists. A link to a deleted installation is replaced.
 link() {
-    [ ! -e "$2" ] && [ ! -L "$2" ] || return 0
-    must ln -s "$1" "$2"
+    [ ! -e "$2" ] || return 0
+    must ln -sfn "$1" "$2"
     on_failure rm "$2"
 }
 

@@ -69,7 +69,9 @@ def test_a_debian_package_installs_runs_and_uninstalls(tmp_path: Path) -> None:
         )
 
         machine.run("pyswarm", "leave", "--force", "--purge")
+        machine.run("ln", "-s", f"{PACKAGED}/bin/docker", "/usr/local/bin/shim")  # as over SSH
         machine.run("dpkg", "-P", "pyswarm")
+        assert "shim" not in machine.run("ls", "/usr/local/bin").split()
         assert list(disk.iterdir()) == []
         assert machine.run("ls", "-d", PACKAGED, ok=False) == ""
 

@@ -82,6 +82,7 @@ def test_a_server_downloads_what_it_can_and_the_client_sends_the_rest(reaches_co
     with closing(Site()) as site:
         site.start(servers=1)
         (server,) = site.servers
+        server.run("ln", "-s", "/opt/pyswarm/bin/pyswarm", "/usr/local/bin")  # left by a deleted installation
         site.give_mirrors(server, conda_forge=reaches_conda_forge)
         output = site.pyswarm("init ssh://root@server1")
         packages = sum(file.suffix == ".conda" for file in pinned.files())
