@@ -69,7 +69,6 @@ def test_recorded_state_starts(swarm: LabCluster, request: pytest.FixtureRequest
     _newer_state_is_refused(swarm)
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("path", WITH_VOLUMES, ids=lambda path: path.stem)
 def test_a_recorded_node_keeps_its_checkpoint_its_kept_volume_and_its_trash(path: Path) -> None:
     """Each of them has a different text in the file `note`: see tests/fixtures/record_state.py."""

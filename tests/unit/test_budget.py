@@ -10,7 +10,7 @@ from tests import durations
 ROOT = Path(__file__).parents[2]
 WORKERS = 3
 """On two cores."""
-MINUTES = {"test": 3.5, "test-long": 30}
+MINUTES = {"test": 3.5, "test-long": 38}
 """What the recorded modules may take."""
 
 

@@ -116,7 +116,8 @@ def test_the_previous_command_reports_a_failure_after_its_files_were_replaced(pr
         "pyswarm.host.tmpfs",  # the units, after a power cut during an upgrade
         "pyswarm.host.supervisor",  # an old daemon whose supervisor has exited
         "pyswarm.self_update.__main__",  # the installer
-        "pyswarm.contexts.ssh.relay",  # /opt/pyswarm/bin/docker
+        "pyswarm.bootstrap.__main__",  # the installer and `server.sh`
+        "pyswarm.contexts.ssh.relay",  # the `docker` script
         "cli.main",  # the `pyswarm` script
     ],
 )
