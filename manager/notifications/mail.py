@@ -21,6 +21,7 @@ from apprise.plugins.email import NotifyEmail, SecureMailMode
 from apprise.utils.parse import is_email
 
 from manager.notifications.outcome import Outcome
+from pyswarm.transport.tls_trust import create_client_context
 
 TIME_LIMIT = 30.0
 """Seconds after which the remaining recipients wait for the next attempt. The manager ends a process that takes much
@@ -152,7 +153,7 @@ class Mail(NotifyEmail):
 
     @cached_property
     def _tls(self) -> ssl.SSLContext:
-        context = ssl.create_default_context()
+        context = create_client_context()
         if not self.verify_certificate:
             context.check_hostname = False
             context.verify_mode = ssl.CERT_NONE

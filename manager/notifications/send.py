@@ -22,6 +22,7 @@ from manager.notifications.mail import Mail, read_options
 from manager.notifications.outcome import Outcome
 from manager.notifications.quoting import quote
 from pyswarm.errors import Invalid
+from pyswarm.transport.requests_trust import trust_system_cas
 
 _ASSET = apprise.AppriseAsset(
     app_id="pyswarm", app_desc="pyswarm", image_url_mask="", image_url_logo="", image_path_mask=False
@@ -195,6 +196,7 @@ def send(
 
 
 if __name__ == "__main__":
+    trust_system_cas()
     request = json.load(sys.stdin)
     try:
         answer = asdict(send(**request)) if "message" in request else {"service": identify(**request)}

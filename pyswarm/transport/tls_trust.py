@@ -1,9 +1,9 @@
-"""Creates TLS contexts that trust the same CAs on every version of Python."""
+"""Creates TLS contexts that trust the CAs that curl and the system's other programs do."""
 
 import ssl
 
 VERIFY_FLAGS = ssl.VERIFY_X509_TRUSTED_FIRST | ssl.VERIFY_X509_PARTIAL_CHAIN
-"""From 3.13, Python's defaults accept an intermediate CA, but refuse a root from a plain `openssl req -x509`."""
+"""Python's defaults accept an intermediate CA, but refuse a root from a plain `openssl req -x509`."""
 
 
 def create_client_context(*, cafile: str | None = None, cadata: str | None = None) -> ssl.SSLContext:

@@ -17,6 +17,7 @@ from manager.domains.dns_records.process.errors import Refused, describe
 from manager.domains.dns_records.process.retry_after import gate
 from manager.domains.dns_records.zone import Record
 from pyswarm.plumbing.clock import SystemClock
+from pyswarm.transport.requests_trust import trust_system_cas
 
 
 class Session:
@@ -69,6 +70,7 @@ def _check_deadline(adapter: Adapter, deadline: float) -> None:
 
 
 def main() -> None:
+    trust_system_cas()
     answers = os.fdopen(os.dup(1), "w")
     os.dup2(2, 1)  # some providers print
     session, writing = Session(), threading.Lock()
