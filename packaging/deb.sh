@@ -32,6 +32,7 @@ depends=$(scripts/install-deps.sh --list | grep -vx python3-venv | paste -sd, | 
 architecture=$(dpkg --print-architecture)
 mkdir "$stage/root/DEBIAN"
 cp packaging/deb/* "$stage/root/DEBIAN/"
+sed -i "s/@VERSION@/$version/" "$stage/root/DEBIAN/postinst"
 chmod 755 "$stage/root/DEBIAN"/*
 cat > "$stage/root/DEBIAN/control" <<EOF
 Package: pyswarm

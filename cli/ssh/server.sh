@@ -9,7 +9,7 @@ home=/usr/lib/pyswarm
 state=${PYSWARM_STATE_DIR:-/var/lib/pyswarm}
 
 # Prints the path of the installed pyswarm, if there is one.
-installed() { command -v pyswarm || command -v $home/bin/pyswarm || command -v /opt/pyswarm/bin/pyswarm; }
+installed() { command -v pyswarm || command -v /opt/pyswarm/bin/pyswarm || command -v $home/bin/pyswarm; }
 
 # Prints the wheel that the current version in $home was built from, if there is one. It needs no working Python.
 installed_wheel() { ls "$(readlink -m $home/bin/python/../..)"/pyswarm-*.whl 2> /dev/null; }
@@ -55,9 +55,7 @@ probe_program() {
     version=$("$program" --version 2> /dev/null) || fact broken yes
     if [[ $program == $home/* ]]; then
         [ -n "$version" ] || version=$(installed_wheel | sed 's/.*pyswarm-\([^-]*\)-.*/\1/')
-        # The imports take seconds, and a connected agent has passed them.
-        [ -e "${PYSWARM_RUN_DIR:-/run/pyswarm}/session" ] ||
-            $home/bin/python -m pyswarm.self_update check 2> /dev/null || fact broken yes
+        $home/bin/python -m pyswarm.self_update check 2> /dev/null || fact broken yes
     fi
     fact version "$version"
 }
@@ -181,6 +179,7 @@ install_program() {
     bootstrap=(env PYTHONPATH="$wheel" "$work/tools/bin/python" -m pyswarm.bootstrap)
     must sh -c 'exec "$@" > "$0"' "$work/missing" "${bootstrap[@]}" download $home/downloads
     if [ -s "$work/missing" ]; then
+        step "$(tail -n 1 "$work/log")" # the reason
         echo "pyswarm-missing $(paste -sd, "$work/missing")"
         receive $home/downloads
     fi

@@ -34,7 +34,10 @@ def build(wheel: Path, pins: Sequence[Pin], downloads: Path, home: Path, target:
     The result can be moved. Its Python looks for CA certificates and time zones in `home`."""
     if absent := missing(pins, downloads):
         raise BootstrapError(f"{downloads} lacks {', '.join(pin.name for pin in absent)}")
-    asyncio.run(install_python([downloads / pin.name for pin in pins if not pin.is_wheel], home, target))
+    try:
+        asyncio.run(install_python([downloads / pin.name for pin in pins if not pin.is_wheel], home, target))
+    except Exception as error:  # py-rattler's errors have no common class
+        raise BootstrapError(f"cannot install Python in {target}: {error}") from None
     python = target / f"bin/python{PYTHON}"
     (target / _LIBRARY / "sitecustomize.py").write_text(_SITECUSTOMIZE)
     _install_wheels(python, [wheel, *(downloads / pin.name for pin in pins if pin.is_wheel)])
@@ -66,6 +69,7 @@ def _remove_unused(target: Path, python: Path) -> None:
     for pattern in _UNUSED:
         for directory in target.glob(pattern):
             shutil.rmtree(directory)
+    (target / "CACHEDIR.TAG").unlink()  # backups of the machine would leave the directory out
     # pip's scripts name the directory in which it was built, and so does its record of where each wheel came from.
     for path in (*target.glob("bin/*"), *target.glob(f"{_LIBRARY}/site-packages/*/direct_url.json")):
         if path != python:

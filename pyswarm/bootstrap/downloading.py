@@ -5,7 +5,7 @@ Both take their addresses, mirrors and proxies from this machine's own settings.
 import asyncio
 import sys
 import tempfile
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable
 from pathlib import Path
 
 from pyswarm.bootstrap import programs
@@ -40,25 +40,23 @@ def download_wheels(pins: Iterable[Pin], directory: Path) -> None:
 
 def download_python(pins: Iterable[Pin], directory: Path) -> None:
     """Download the conda packages among `pins` that the directory lacks. Raises BootstrapError."""
-    if packages := missing((pin for pin in pins if not pin.is_wheel), directory):
-        asyncio.run(_download_packages(packages, directory))
+    for package in missing((pin for pin in pins if not pin.is_wheel), directory):
+        try:
+            asyncio.run(_download_package(package, directory / package.name))
+        except Exception as error:  # py-rattler's errors have no common class
+            raise BootstrapError(f"cannot download {package.name} from {CHANNEL}: {error}") from None
+        if not package.is_in(directory):
+            raise BootstrapError(f"{package.name} from {CHANNEL} does not have its pinned checksum")
 
 
-async def _download_packages(packages: Sequence[Pin], directory: Path) -> None:
+async def _download_package(package: Pin, target: Path) -> None:
     from rattler import Channel, Client, Config
     from rattler.package_streaming import download_to_path
 
     client = Client.from_config(Config.load_from_default_locations("rattler"), max_retries=1)
-    for package in packages:
-        target = directory / package.name
-        target.write_bytes(b"")
-        try:
-            url = Channel(CHANNEL).base_url + package.path
-            await _wait_while_growing(asyncio.create_task(download_to_path(client, url, target)), target)
-        except OSError as error:
-            raise BootstrapError(f"cannot download {package.name} from {CHANNEL}: {error}") from None
-        if not package.is_in(directory):
-            raise BootstrapError(f"{package.name} from {CHANNEL} does not have its pinned checksum")
+    url = Channel(CHANNEL).base_url + package.path
+    target.write_bytes(b"")
+    await _wait_while_growing(asyncio.create_task(download_to_path(client, url, target)), target)
 
 
 async def _wait_while_growing(download: asyncio.Task[None], target: Path) -> None:

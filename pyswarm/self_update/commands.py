@@ -2,13 +2,17 @@
 
 Otherwise the command would stay behind, and `pyswarm start` would bring its old daemons back."""
 
+import json
+from importlib import metadata
 from pathlib import Path
 
 from pyswarm.host import durable
 from pyswarm.self_update import home
+from pyswarm.self_update.origin import recorded_origin
 
 USUAL_ENVIRONMENT = Path("/opt/pyswarm")
 """Where the manual has pip install pyswarm. Up to 0.10.0, `init ssh://` installed it there too."""
+_OWN_DOCKER_SCRIPT = b"# Installed by pyswarm"
 
 
 def redirect(environment: Path) -> None:
@@ -16,13 +20,17 @@ def redirect(environment: Path) -> None:
     package = next(environment.glob("lib/*/site-packages/pyswarm/"), None)
     if package is None or environment == home.HOME:
         return  # it has no pyswarm, or it belongs to a checkout
-    for name in ("pyswarm", "docker"):
-        script, link = environment / "bin" / name, Path("/usr/local/bin", name)
-        if link.is_symlink() and link.readlink() == script:
-            home.link(link, home.HOME / "bin" / name)
-        if script.is_file():
-            home.link(script, home.HOME / "bin" / name)
-    # `pyswarm upgrade VERSION` goes on downloading from the same place. 0.10.0's installer keeps it in origin.json.
-    for name in ("direct_url.json", "origin.json"):
-        for origin in package.parent.glob(f"pyswarm-*.dist-info/{name}"):
-            durable.write(home.ORIGIN, origin.read_bytes(), 0o644)
+    _redirect_script(environment / "bin/pyswarm")
+    docker = environment / "bin/docker"
+    if docker.is_file() and _OWN_DOCKER_SCRIPT in docker.read_bytes():
+        _redirect_script(docker)
+    # `pyswarm upgrade VERSION` goes on downloading from the same place.
+    for installed in metadata.distributions(name="pyswarm", path=[str(package.parent)]):
+        durable.write(home.ORIGIN, json.dumps(recorded_origin(installed)).encode(), 0o644)
+
+
+def _redirect_script(script: Path) -> None:
+    link, target = Path("/usr/local/bin", script.name), home.HOME / "bin" / script.name
+    if link.is_symlink() and link.readlink() == script:
+        home.link(link, target)
+    home.link(script, target)

@@ -6,7 +6,7 @@ versions/NAME/         one version, which never changes
 downloads/             the pinned files, so that the next version needs only those that differ
 package/               the Debian package's files, which never run a daemon, because dpkg replaces them one by one
 ssl/, share/           links to the system's CA certificates and time zones
-origin.json            where pip installed pyswarm from, on a machine that began with the user's own Python
+origin.json            where pip installed pyswarm from, on a machine that began with a virtual environment
 """
 
 import os
@@ -43,8 +43,8 @@ try:
     sys.exit(main())
 except ImportError as error:
     sys.exit(
-        f"Error: the installation in {HOME} is damaged ({{error}}). To repair it and keep all data, install the Debian "
-        "package again, or run `pyswarm init ssh://HOST` (for a manager) or `pyswarm node add ssh://HOST`"
+        f"Error: the installation in {HOME} is damaged ({{error}}). To repair it and keep all data, install this "
+        "version's Debian package, or run `pyswarm init ssh://HOST` (for a manager) or `pyswarm node add ssh://HOST`"
     )
 """
 

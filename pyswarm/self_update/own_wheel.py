@@ -8,7 +8,6 @@ import tempfile
 import tomllib
 import zipfile
 from collections.abc import Mapping
-from importlib import metadata
 from pathlib import Path
 from typing import Any
 
@@ -38,11 +37,13 @@ def checkout_project() -> Mapping[str, Any] | None:
 
 
 def _pack_installed(directory: Path) -> Path:
-    recorded = metadata.files("pyswarm") or ()
-    return _write_wheel(directory, {str(path): _ROOT / path for path in recorded if _is_from_wheel(path)})
+    # `metadata.files` would leave out the files that are missing.
+    with (_ROOT / _INFO / "RECORD").open(newline="") as record:
+        names = [row[0] for row in csv.reader(record)]
+    return _write_wheel(directory, {name: _ROOT / name for name in names if _is_from_wheel(Path(name))})
 
 
-def _is_from_wheel(path: metadata.PackagePath) -> bool:
+def _is_from_wheel(path: Path) -> bool:
     """Return whether a file came from the wheel, unlike scripts that pip generated and compiled bytecode."""
     return ".." not in path.parts and "__pycache__" not in path.parts and path.name not in _INSTALLERS_FILES
 

@@ -2,6 +2,7 @@
 
 import platform
 import re
+import shutil
 import sys
 import zipfile
 from collections.abc import Iterable, Sequence
@@ -13,6 +14,8 @@ from pyswarm.bootstrap.pins import BootstrapError
 from pyswarm.errors import Invalid
 from pyswarm.self_update import home
 
+NEEDED_SPACE = 600 << 20
+"""The bytes that a version takes while it is built, with its downloads."""
 APT_LOCK_TIMEOUT = 120
 """Seconds that apt waits for another apt process to release the package lock."""
 _DEB = re.compile(r"pyswarm_(?P<version>\d[^+_]*)\+[^_]+_[^_]+\.deb")
@@ -53,6 +56,9 @@ def prepare(package: Path) -> Sequence[str]:
     """Download what this machine needs for a package, and return the pins of the files that it could not get.
 
     Raises BootstrapError if the package cannot be installed. The installed versions stay as they are."""
+    home.HOME.mkdir(parents=True, exist_ok=True)
+    if (free := shutil.disk_usage(home.HOME).free) < NEEDED_SPACE:
+        raise BootstrapError(f"{home.HOME} has {free >> 20} MiB free, and needs {NEEDED_SPACE >> 20} MiB")
     if package.suffix == ".deb":
         programs.run(*_APT, "--simulate", package)
         return ()

@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import Any
 
 from pyswarm.errors import Invalid, NotFound
-from pyswarm.self_update.origin import is_debian_package, pip_origin
+from pyswarm.self_update.origin import is_from_apt, pip_origin
 from pyswarm.self_update.own_wheel import checkout_project
 
 _PIP = (sys.executable, "-m", "pip", "--disable-pip-version-check", "-q", "--retries=2")
@@ -20,7 +20,7 @@ _NAME_A_SOURCE = (
 
 def fetch(version: str, scratch: Path) -> Sequence[Path]:
     """Download a version's packages into `scratch`. Raises NotFound with the package manager's error."""
-    if is_debian_package():
+    if is_from_apt():
         return _debian(version, scratch)
     origin = pip_origin()
     if checkout_project() is not None or "dir_info" in origin:

@@ -138,6 +138,15 @@ def test_a_file_with_another_checksum_is_refused(mirror):
         fetch_pinned([str(Pin(pin_of(wheel).sha256, PACKAGE.path))])
 
 
+def test_an_http_error_and_a_bad_setting_are_failed_downloads(mirror, tmp_path):
+    (mirror / PACKAGE.path).unlink()
+    with pytest.raises(NotFound, match="404"):
+        fetch_pinned([str(PACKAGE)])
+    (tmp_path / "rattler/config.toml").write_text("[mirrors")
+    with pytest.raises(NotFound, match="cannot download"):
+        fetch_pinned([str(PACKAGE)])
+
+
 def test_a_wheel_that_the_user_has_passed_is_not_downloaded(mirror, tmp_path):
     wheel = library_wheel(tmp_path / "given", "library")
     assert fetch_pinned([str(pin_of(wheel))], [Path("other.whl"), wheel]) == [wheel]

@@ -19,7 +19,7 @@ GIT = {"url": "https://git.example.org/pyswarm", "vcs_info": {"vcs": "git", "com
 
 def installed_from(monkeypatch: pytest.MonkeyPatch, kind: str, **origin: Any) -> None:
     """Set the source from which pyswarm appears to have been installed."""
-    monkeypatch.setattr(fetching, "is_debian_package", lambda: kind == "deb")
+    monkeypatch.setattr(fetching, "is_from_apt", lambda: kind == "deb")
     monkeypatch.setattr(fetching, "checkout_project", lambda: None)
     monkeypatch.setattr(fetching, "pip_origin", lambda: origin)
 

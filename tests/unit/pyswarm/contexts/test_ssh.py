@@ -261,6 +261,14 @@ def test_a_checkout_is_packed_with_its_scripts_pins_and_requirements(tmp_path: P
     assert all(f"Requires-Dist: {each}\n" in described for each in requirements)
 
 
+def test_an_installation_that_lacks_a_file_is_not_packed(tmp_path: Path, monkeypatch) -> None:
+    (record := tmp_path / f"pyswarm-{__version__}.dist-info/RECORD").parent.mkdir()
+    record.write_text("manager/main.py,,\n")
+    monkeypatch.setattr(own_wheel, "_ROOT", tmp_path)
+    with pytest.raises(Invalid, match=r"lacks .*manager/main\.py"):
+        own_wheel.pack(tmp_path)
+
+
 def test_dockers_default_socket_is_linked_only_if_it_is_free(tmp_path: Path) -> None:
     default, own = tmp_path / "docker.sock", tmp_path / "own.sock"
     link_default_socket(default, own)
