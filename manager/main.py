@@ -60,7 +60,7 @@ from pyswarm.host.spans import timed, watch_stalls, write_on_signal
 from pyswarm.objects import Cluster, Kind, Object
 from pyswarm.plumbing import hostport
 from pyswarm.plumbing.clock import RandomIds, SystemClock
-from pyswarm.plumbing.concurrency import run_isolated, within
+from pyswarm.plumbing.concurrency import within
 from pyswarm.plumbing.retrying import retry
 from pyswarm.transport import node_proxy
 from pyswarm.transport.congestion import BULK_SOCKETS
@@ -305,7 +305,7 @@ class Manager:
         while True:
             await self._check_schema()
             async with self._store.campaign(self._address, LEASE, watch) as leadership:
-                self._resigned = await run_isolated(lead(self._context(), leadership))
+                self._resigned = await lead(self._context(), leadership)
 
     async def _check_schema(self) -> None:
         """Raise Fatal if the store has a newer schema, because this manager must then not lead. Waits while the store

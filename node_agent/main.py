@@ -80,7 +80,6 @@ from pyswarm.host.spans import timed, watch_stalls, write_on_signal
 from pyswarm.images.access import RegistryAccess
 from pyswarm.objects import Node, TaskStatusUpdate, alive
 from pyswarm.plumbing.clock import SystemClock
-from pyswarm.plumbing.concurrency import run_isolated
 from pyswarm.specs import NodeSpec
 from pyswarm.transport import node_proxy
 from pyswarm.transport.congestion import BULK_SOCKETS
@@ -453,7 +452,7 @@ async def restart_on_resource_error(part: Part) -> None:
     """Run an agent loop, and restart it whenever it fails because the machine ran out of a resource."""
     while True:
         try:
-            return await run_isolated(part())
+            return await part()
         except* OSError as group:
             if not all(map(lacking, telemetry.leaves(group))):
                 raise

@@ -146,7 +146,7 @@ class Client:
         PermissionDenied if this user cannot access it. With `at_once`, unary (non-streaming) calls block instead of
         using an event loop (see `sync_grpc`)."""
         try:
-            socket.stat()  # since Python 3.14, `exists` is False for a directory that this user cannot enter
+            socket.stat()  # `exists` is False for a directory that this user cannot enter
         except OSError as error:
             exists = isinstance(error, PermissionError)
         else:

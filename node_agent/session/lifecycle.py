@@ -21,7 +21,7 @@ from pyswarm.errors import Cloned, Contested, NotAdmitted, PyswarmError, Removed
 from pyswarm.host.telemetry import leaves
 from pyswarm.plumbing import hostport
 from pyswarm.plumbing.clock import Clock, in_step
-from pyswarm.plumbing.concurrency import run_isolated, within
+from pyswarm.plumbing.concurrency import within
 from pyswarm.transport.leader_search import LeaderSearch
 from pyswarm.transport.rpc import TLS, Stub, channel
 
@@ -168,7 +168,7 @@ class Session:
         for manager in search:
             self._accepted_at = None
             try:
-                await run_isolated(self._connect(manager))
+                await self._connect(manager)
             except* PyswarmError as group:
                 if self._was_stable():
                     search.lost(manager, self._candidate_addresses())

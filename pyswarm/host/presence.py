@@ -1,6 +1,6 @@
 """Tells a missing path from one that cannot be examined. Blocking.
 
-Since Python 3.14, `Path.exists`, `is_dir` and `is_file` return False after any error, such as a failing disk or a stale
+`Path.exists`, `is_dir` and `is_file` return False after any error, such as a failing disk or a stale
 NFS handle. These functions raise the OSError instead. Use them wherever a missing path means that there is no data, or
 lets something be deleted, overwritten or started empty.
 """

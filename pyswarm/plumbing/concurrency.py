@@ -60,17 +60,6 @@ async def end(*works: asyncio.Future[Any] | None) -> None:
     await asyncio.gather(*running, return_exceptions=True)
 
 
-async def run_isolated[A](work: Awaitable[A]) -> A:
-    """Run `work` in a separate asyncio task and return its result. Use this if the caller catches the errors of `work`
-    and continues.
-
-    Before Python 3.13, a `TaskGroup` that exits with an error swallows a cancellation that arrives at the same moment.
-    With `work` in its own task, a `TaskGroup` inside it cannot swallow the caller's cancellation."""
-    async with run_concurrently(work) as (future,):
-        await until_first(future)
-        return future.result()
-
-
 async def until_first(*futures: asyncio.Future[Any], timeout: float | None = None) -> None:
     """Wait until one of the futures has finished, failed or been cancelled, but at most `timeout` seconds."""
     await asyncio.wait(futures, timeout=timeout, return_when=asyncio.FIRST_COMPLETED)
@@ -85,8 +74,7 @@ async def first_result[A](work: Awaitable[A], *others: Awaitable[object]) -> A |
 
 
 async def within(seconds: float | None, wait: Awaitable[object]) -> bool:
-    """Await `wait` for at most `seconds` (None: forever), and return whether it finished in time. Unlike Python 3.11's
-    `wait_for`, this never swallows a cancellation."""
+    """Await `wait` for at most `seconds` (None: forever), and return whether it finished in time."""
     try:
         async with asyncio.timeout(seconds):
             await wait

@@ -77,7 +77,7 @@ def unpack_context(archive: Path, target: Path) -> None:
 
     Links may point anywhere, as in any context: steps resolve them within the context."""
     try:
-        with read_archive(archive) as (tar, _):
+        with read_archive(archive, keep_members=True) as tar:
             unpack(tar, target)
     except (*MALFORMED, OSError) as error:
         raise Invalid(f"the build context is not a usable tar archive: {error}") from error

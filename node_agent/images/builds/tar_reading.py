@@ -48,27 +48,29 @@ class _CheckedHeader(TarInfo):
 def starts_like_archive(path: str | Path) -> bool:
     """Return whether a file's first entry is readable. Its name does not count."""
     try:
-        with _open(path) as (archive, _):
+        with _open(path, keep_members=False) as (archive, _):
             return archive.next() is not None
     except (*MALFORMED, OSError):
         return False
 
 
 @contextmanager
-def read_archive(path: str | Path) -> Generator[tuple[TarFile, Stream]]:
-    """Yield an archive and its decompressed stream. After the block, check the compression's checksum and end."""
-    with _open(path) as (archive, stream):
-        yield archive, stream
+def read_archive(path: str | Path, *, keep_members: bool) -> Generator[TarFile]:
+    """Yield an archive. After the block, check the compression's checksum and end.
+
+    Without `keep_members`, the entries do not pile up in memory, and only `TarFile.next` can read them."""
+    with _open(path, keep_members=keep_members) as (archive, stream):
+        yield archive
         if not isinstance(stream, BufferedReader):
             _read_to_end(stream)
 
 
 @contextmanager
-def _open(path: str | Path) -> Generator[tuple[TarFile, Stream]]:
+def _open(path: str | Path, *, keep_members: bool) -> Generator[tuple[TarFile, Stream]]:
     with (
         Path(path).open("rb") as file,
         _decompressed(file) as stream,
-        TarFile.open(fileobj=stream, mode="r:", tarinfo=_CheckedHeader) as archive,
+        TarFile.open(fileobj=stream, mode="r:", tarinfo=_CheckedHeader, stream=not keep_members) as archive,
     ):
         yield archive, stream
 

@@ -189,7 +189,7 @@ async def _call_buildkit(session, url):
             while data := await reader.read(4096):
                 writer.write(data)
 
-    # Since Python 3.12, `async with` would wait for the relayed connection to end.
+    # `async with` would wait for the relayed connection to end.
     with closing(await asyncio.start_server(relay, "127.0.0.1")) as server:
         address = f"127.0.0.1:{server.sockets[0].getsockname()[1]}"
         async with grpc.aio.insecure_channel(address, [("grpc.enable_http_proxy", 0)]) as channel:

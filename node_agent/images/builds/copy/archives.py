@@ -9,7 +9,7 @@ from pathlib import Path
 
 from node_agent.images.builds.copy.paths import file_type, locate
 from node_agent.images.builds.copy.writer import Metadata, Owner, Writer, is_kept_attribute, set_time
-from node_agent.images.builds.tar_reading import MALFORMED, Stream, read_archive, starts_like_archive
+from node_agent.images.builds.tar_reading import MALFORMED, read_archive, starts_like_archive
 from node_agent.storage import confined
 from pyswarm.errors import Invalid
 
@@ -28,8 +28,8 @@ def unpack(path: str, destination: str, writer: Writer) -> None:
     writer.make_directories(destination)
     directory_times: dict[str, int] = {}
     try:
-        with read_archive(path) as (archive, stream):
-            for member in _members(archive, stream):
+        with read_archive(path, keep_members=False) as archive:
+            while (member := archive.next()) is not None:
                 writer.check_stop()
                 _extract(archive, member, destination, writer)
                 if member.isdir():
@@ -42,26 +42,6 @@ def unpack(path: str, destination: str, writer: Writer) -> None:
         if isinstance(error, OSError) and error.errno is not None:  # about the destination, not the archive
             raise
         raise Invalid(f"cannot unpack {posixpath.basename(path)}: {error}") from error
-
-
-def _members(archive: tarfile.TarFile, stream: Stream) -> Iterator[tarfile.TarInfo]:
-    """Yield an archive's entries. The caller must read each file to its end.
-
-    `TarFile.next` would keep all of them in memory, and the option `stream=True` needs Python 3.13."""
-    member = archive.next()  # read when the archive was opened
-    while member is not None:
-        yield member
-        member = _read_member(archive, stream)
-
-
-def _read_member(archive: tarfile.TarFile, stream: Stream) -> tarfile.TarInfo | None:
-    padding = -stream.tell() % tarfile.BLOCKSIZE
-    if len(stream.read(padding)) < padding:
-        raise tarfile.ReadError("unexpected end of data")
-    try:
-        return archive.tarinfo.fromtarfile(archive)
-    except tarfile.HeaderError:
-        return None  # the archive's end
 
 
 def _extract(archive: tarfile.TarFile, member: tarfile.TarInfo, destination: str, writer: Writer) -> None:

@@ -291,8 +291,7 @@ MISSING = {
     signal: "SIGRTMIN SIGRTMAX SIGPWR SIGSTKFLT pidfd_send_signal",
     socket: "AF_NETLINK AF_PACKET SO_PEERCRED SO_MARK SOCK_CLOEXEC SOCK_NONBLOCK TCP_KEEPIDLE TCP_USER_TIMEOUT",
 }
-if hasattr(os, "process_cpu_count"):  # Python 3.13 and later define it so where sched_getaffinity is missing
-    os.process_cpu_count = os.cpu_count
+os.process_cpu_count = os.cpu_count  # as Python defines it where sched_getaffinity is missing
 for module, names in MISSING.items():
     for name in names.split():
         vars(module).pop(name, None)

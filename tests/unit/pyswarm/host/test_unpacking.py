@@ -1,4 +1,4 @@
-"""Safe extraction of untrusted archives, with Python's tar filters and with the fallback for versions without them."""
+"""Safe extraction of untrusted archives."""
 
 import io
 import tarfile
@@ -7,16 +7,6 @@ from pathlib import Path
 import pytest
 
 from pyswarm.host import unpacking
-
-
-@pytest.fixture(params=[True, False], ids=["filters", "none"])
-def python(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> None:
-    if request.param and not hasattr(tarfile, "data_filter"):
-        pytest.skip("this Python has no filters")
-    monkeypatch.setattr(unpacking, "_HAS_FILTERS", request.param)
-    monkeypatch.setattr(
-        tarfile.TarFile, "extraction_filter", staticmethod(lambda member, path: member), False
-    )
 
 
 def archive(*members: tuple[str, dict[str, object]]) -> tarfile.TarFile:
@@ -31,13 +21,11 @@ def archive(*members: tuple[str, dict[str, object]]) -> tarfile.TarFile:
     return tarfile.open(fileobj=io.BytesIO(file.getvalue()))
 
 
-@pytest.mark.usefixtures("python")
 def test_an_absolute_name_lands_in_the_target_with_its_mode(tmp_path: Path) -> None:
     unpacking.unpack(archive(("/etc/a", {"mode": 0o4777})), tmp_path)
     assert (tmp_path / "etc/a").stat().st_mode & 0o7777 == 0o4777
 
 
-@pytest.mark.usefixtures("python")
 @pytest.mark.parametrize(
     "members",
     [
