@@ -10,7 +10,8 @@ def unpack(tar: tarfile.TarFile, target: Path) -> None:
 
     def checked(member: tarfile.TarInfo, path: str) -> tarfile.TarInfo:
         safe = tarfile.tar_filter(member, path)
-        safe.mode = member.mode
-        return safe
+        if member.islnk():  # `tar_filter` would let it link any file of this machine into the target
+            safe = safe.replace(linkname=tarfile.data_filter(member, path).linkname)
+        return safe.replace(mode=member.mode)
 
     tar.extractall(target, filter=checked)

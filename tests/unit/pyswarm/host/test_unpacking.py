@@ -41,3 +41,21 @@ def test_nothing_is_extracted_outside_the_target(
     with pytest.raises(tarfile.TarError):
         unpacking.unpack(archive(*members), tmp_path / "in")
     assert not (tmp_path / "b").exists()
+
+
+@pytest.mark.parametrize("linkname", ["../secret", "{outside}/secret", "out/secret"])
+def test_a_hard_link_to_a_file_outside_the_target_is_refused(tmp_path: Path, linkname: str) -> None:
+    (tmp_path / "in").mkdir()
+    (tmp_path / "secret").touch()
+    members = (
+        ("out", {"type": tarfile.SYMTYPE, "linkname": ".."}),
+        ("stolen", {"type": tarfile.LNKTYPE, "linkname": linkname.format(outside=tmp_path)}),
+    )
+    with pytest.raises(tarfile.TarError):
+        unpacking.unpack(archive(*members), tmp_path / "in")
+    assert (tmp_path / "secret").stat().st_nlink == 1
+
+
+def test_a_hard_link_within_the_target_is_kept(tmp_path: Path) -> None:
+    unpacking.unpack(archive(("a", {}), ("b", {"type": tarfile.LNKTYPE, "linkname": "./a"})), tmp_path)
+    assert (tmp_path / "a").samefile(tmp_path / "b")
