@@ -8,21 +8,28 @@ from abc import abstractmethod
 from collections.abc import AsyncGenerator, Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Concatenate
+from typing import Any, Concatenate
+lazy import asyncio
+lazy import tempfile
 
 import click
 
 from cli.consent import with_consent
 from cli.lazy import option_set
+from pyswarm.contexts.endpoint import Endpoint
 from pyswarm.errors import NoSuchObject, PyswarmError, Unavailable, Unreachable
+from pyswarm.plumbing.clock import Clock
 from pyswarm.transport.started_work import StartedWork
-
-if TYPE_CHECKING:
-    from pyswarm.client import Client
-    from pyswarm.contexts.endpoint import Endpoint
-    from pyswarm.host.nodeconfig import NodeConfig
-    from pyswarm.plumbing.clock import Clock
-
+lazy from cli import local_agent
+lazy from cli.grpc_shutdown import ignore_late_calls
+lazy from pyswarm.client import Client
+lazy from pyswarm.contexts import context_store
+lazy from pyswarm.contexts.connection_errors import explain
+lazy from pyswarm.host import daemons, full_disk, manager_findings, nodeconfig, startup
+lazy from pyswarm.host.nodeconfig import NodeConfig
+lazy from pyswarm.plumbing.clock import SystemClock
+lazy from pyswarm.plumbing.concurrency import run_concurrently
+lazy from pyswarm.transport.sync_grpc import NotUnderstood, without_loop
 
 DEFAULT_STATE_DIR = "/var/lib/pyswarm"
 DEFAULT_RUN_DIR = "/run/pyswarm"
@@ -31,8 +38,6 @@ SOCKET_NAME = "pyswarm.sock"
 
 
 def _clock() -> Clock:
-    from pyswarm.plumbing.clock import SystemClock
-
     return SystemClock()
 
 
@@ -76,15 +81,11 @@ class App:
     @property
     def is_local(self) -> bool:
         """Return whether commands go to the manager on this machine."""
-        from pyswarm.contexts import context_store
-
         return not self.host and (self.context or context_store.current()) == context_store.DEFAULT
 
     @property
     def has_cluster(self) -> bool:
         """Return whether any cluster is configured, reachable or not: by --host, by a context, or as this machine's."""
-        from pyswarm.contexts import context_store
-
         if not self.is_local or context_store.names() != [context_store.DEFAULT]:
             return True
         return _may_exist(self.socket) or _may_exist(self.state_dir / "node.json")
@@ -92,8 +93,6 @@ class App:
     @property
     def uses_ssh(self) -> bool:
         """Return whether commands go to a manager over SSH."""
-        from pyswarm.contexts import context_store
-
         if self.is_local:
             return False
         return (self.host or context_store.load(self.context or context_store.current()).host).startswith(
@@ -103,8 +102,6 @@ class App:
     @property
     def cluster_description(self) -> str:
         """Name the cluster that commands go to, for a message."""
-        from pyswarm.contexts import context_store
-
         if self.is_local:
             return "this machine's cluster"
         if self.host:
@@ -126,8 +123,6 @@ class App:
             async with self._this_machine(synchronous) as client:
                 yield client if synchronous or self.node_only else with_consent(client)
             return
-        from pyswarm.contexts import context_store
-        from pyswarm.contexts.endpoint import Endpoint
 
         name = self.context or ("" if self.host else context_store.current())
         self.endpoint = Endpoint(self.host, "" if name == context_store.DEFAULT else name)
@@ -136,8 +131,6 @@ class App:
 
     def learning_managers(self, client: Client) -> contextlib.AbstractAsyncContextManager[object]:
         """Update the context's managers during the block, not after the command, which must not change them."""
-        from pyswarm.plumbing.concurrency import run_concurrently
-
         return run_concurrently(self.endpoint.learn(client)) if self.endpoint else contextlib.nullcontext()
 
     @contextlib.asynccontextmanager
@@ -152,8 +145,6 @@ class App:
 
     async def _use_agent(self, stack: contextlib.AsyncExitStack, synchronous: bool) -> Client | None:
         """Borrow the disk reserve if necessary. Returns a client of the agent if it has to answer the command."""
-        from cli import local_agent
-
         config = local_agent.node_config(self.state_dir, self.run_dir)
         if config is None:
             return None
@@ -171,16 +162,14 @@ class App:
 
     def _start_daemons(self) -> None:
         """As root, start the node's daemons if they are stopped and no init system manages them."""
-        if os.geteuid() == 0 and not self.socket.exists() and (self.state_dir / "node.json").exists():
-            from pyswarm.host import daemons
-
-            if daemons.bring_back(self.state_dir):
-                warn("the pyswarm daemons were not running on this node and have been started")
+        is_stopped = (
+            os.geteuid() == 0 and not self.socket.exists() and (self.state_dir / "node.json").exists()
+        )
+        if is_stopped and daemons.bring_back(self.state_dir):
+            warn("the pyswarm daemons were not running on this node and have been started")
 
     def _local(self, synchronous: bool) -> Client:
         """Connect to the manager on this machine. If it should be running and is not, the error quotes its log."""
-        from pyswarm.client import Client
-
         try:
             return Client.local(self.socket, at_once=synchronous)
         except Unavailable:
@@ -192,8 +181,6 @@ class App:
     def _suggest_context(self) -> str:
         """Return a connection error message that suggests `pyswarm context use`, or "" if the user has no stored
         contexts."""
-        from pyswarm.contexts import context_store
-
         stored = context_store.names()[1:]
         if not stored:
             return ""
@@ -207,8 +194,6 @@ class App:
         """Explain why no manager answers on this machine: the node is a worker, was removed, or its manager is not
         running. Returns "" if the machine is not a node or this user cannot read its state. Raises OSError if the disk
         is not writable."""
-        from pyswarm.host import full_disk, nodeconfig
-
         try:
             config = nodeconfig.load(self.state_dir)
         except PyswarmError, OSError:
@@ -232,9 +217,6 @@ class App:
 
     def run[T](self, work: Callable[[Client], Awaitable[T]]) -> T:
         """Connect to the manager and run the coroutine function `work` with the client, in a new event loop."""
-        import asyncio
-
-        from cli.grpc_shutdown import ignore_late_calls
 
         async def main() -> T:
             asyncio.get_running_loop().set_exception_handler(ignore_late_calls)
@@ -248,8 +230,6 @@ class App:
 
         `work` must be read-only, and must make only unary RPCs, one after the other.
         """
-        from pyswarm.transport.sync_grpc import NotUnderstood, without_loop
-
         try:
             return without_loop(self._with_client(work, synchronous=True))
         except NotUnderstood:
@@ -267,14 +247,10 @@ class App:
                 correct_hint(error)
                 raise
             except Unreachable as error:
-                from pyswarm.host import full_disk, manager_findings
-
                 if self.is_local and (
                     problem := full_disk.problem(self.state_dir) or manager_findings.damage(self.run_dir)
                 ):
                     raise Unavailable(problem) from None
-                from pyswarm.contexts.connection_errors import explain
-
                 raise explain(error, client.target, self.endpoint.root_ca if self.endpoint else "") from None
 
 
@@ -438,8 +414,6 @@ task_options = option_set(
 def _manager_error(config: NodeConfig) -> str:
     """Return the error message in the last line of the manager's log. If that line is not an error, return advice to
     try again and check the log."""
-    from pyswarm.host import daemons, manager_findings, startup
-
     if damage := manager_findings.damage(config.run):
         return damage
     lines = startup.log_tail(config.state, "manager", systemd=config.service_manager == "systemd", lines=1)
@@ -451,8 +425,6 @@ def _manager_error(config: NodeConfig) -> str:
 def _check_disk(state: Path) -> None:
     """Raise OSError if the disk is read-only, which keeps the daemons from starting. Only a write attempt
     reveals a read-only disk."""
-    import tempfile
-
     try:
         with tempfile.TemporaryFile(dir=state):
             return

@@ -1,16 +1,20 @@
 """Completes the names of objects when the user presses Tab in a shell."""
 
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Any
+from pathlib import Path
+from typing import Any
+lazy import asyncio
 
 import click
+lazy from click.shell_completion import CompletionItem
 
-if TYPE_CHECKING:
-    from click.shell_completion import CompletionItem
-
-    from cli.app import App
-    from pyswarm.client import Client
-    from pyswarm.objects import Kind
+lazy from cli.app import DEFAULT_RUN_DIR, App
+lazy from pyswarm.api.node_commands import ListImages
+lazy from pyswarm.client import Client
+lazy from pyswarm.errors import PyswarmError
+lazy from pyswarm.identity.stack_names import IN_ANY_STACK, stack_of
+lazy from pyswarm.objects import Kind
+lazy from pyswarm.remote import node_client
 
 TIMEOUT = 1.0
 """Seconds to wait for the manager. Short, because the user is waiting at the prompt."""
@@ -36,8 +40,6 @@ def complete_stacks() -> Complete:
     """Return a completer for stack names."""
 
     async def names(client: Client) -> list[str]:
-        from pyswarm.identity.stack_names import IN_ANY_STACK, stack_of
-
         return sorted({stack_of(service) for service in await client.services([IN_ANY_STACK])})
 
     return complete_from(names)
@@ -47,9 +49,6 @@ def complete_images() -> Complete:
     """Return a completer for the names of the images on the manager's node."""
 
     async def names(client: Client) -> list[str]:
-        from pyswarm.api.node_commands import ListImages
-        from pyswarm.remote import node_client
-
         return [name for each in await node_client.ask(client, ListImages()) for name in each["RepoTags"]]
 
     return complete_from(names)
@@ -59,12 +58,6 @@ def complete_from(names: Callable[[Client], Any]) -> Complete:
     """Return a completer for the names that a request to the manager returns."""
 
     def completer(ctx: click.Context, param: click.Parameter, incomplete: str) -> list[CompletionItem]:
-        import asyncio
-
-        from click.shell_completion import CompletionItem
-
-        from pyswarm.errors import PyswarmError
-
         async def names_in_time(client: Client) -> Any:
             async with asyncio.timeout(TIMEOUT):
                 return await names(client)
@@ -84,10 +77,6 @@ def _app(ctx: click.Context) -> App:
 
     During shell completion, click does not run the root command, which normally creates it.
     """
-    from pathlib import Path
-
-    from cli.app import DEFAULT_RUN_DIR, App
-
     given = ctx.find_root().params
     run_dir = Path(given.get("run_dir") or DEFAULT_RUN_DIR)
     return App(host=given.get("host") or "", context=given.get("context") or "", run_dir=run_dir)

@@ -6,7 +6,7 @@ from collections.abc import Callable, Generator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field, replace
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, TypedDict
+from typing import Any, TypedDict
 
 import click
 
@@ -14,13 +14,13 @@ from cli.app import warn
 from cli.lazy import option_set
 from cli.parsing import text_input
 from pyswarm.errors import Invalid
-
-if TYPE_CHECKING:
-    from compose.convert import StackSpecs
-    from compose.errors import Problem
-    from compose.interpolate import Variable
-    from compose.load import Passes
-    from compose.project import Project
+lazy from compose.convert import StackSpecs
+lazy from compose.errors import ComposeErrors, Problem
+lazy from compose.files import Disk
+lazy from compose.interpolate import Variable
+lazy from compose.load import ALL_PASSES, Passes, list_variables, load_project, load_template
+lazy from compose.project import Project, render
+lazy from pyswarm.sops.keyring import Keyring
 
 _KEY = "pyswarm.compose"
 PROGRESS_FORMS = ("auto", "tty", "plain", "json", "quiet")
@@ -71,10 +71,6 @@ class Sources:
 
         `use` is the caller's next step, such as converting the project to specs. If loading fails, the loader may try
         that step too, so that its errors appear in the same report (see `compose.load.load_project`)."""
-        from compose.files import Disk
-        from compose.load import ALL_PASSES, load_project
-        from pyswarm.sops.keyring import Keyring
-
         with explained():
             project = load_project(
                 self.files,
@@ -90,8 +86,6 @@ class Sources:
 
     def template(self, passes: Passes | None = None) -> dict[str, object]:
         """Load the Compose files as a plain dictionary, without interpolating variables."""
-        from compose.load import ALL_PASSES, load_template
-
         with explained():
             return load_template(
                 self.files, profiles=self.profiles, passes=passes or ALL_PASSES, **self._load_arguments()
@@ -99,8 +93,6 @@ class Sources:
 
     def variables(self) -> list[Variable]:
         """Return the variables used in all files, sorted by name."""
-        from compose.load import list_variables
-
         with explained():
             return sorted(
                 list_variables(self.files, **self._load_arguments()), key=lambda variable: variable.name
@@ -172,8 +164,6 @@ def settings() -> Settings:
 def explained() -> Generator[None]:
     """Convert Compose errors to one Invalid error, with source excerpts on a terminal and one line per problem
     otherwise."""
-    from compose.errors import ComposeErrors
-
     try:
         yield
     except ComposeErrors as errors:
@@ -196,6 +186,4 @@ def show_warnings(warnings: Sequence[Problem]) -> None:
 
 def rendered(model: object, format: str | None) -> str:
     """Render a loaded Compose project as JSON if `format` is "json", and as YAML otherwise."""
-    from compose.project import render
-
     return render(model, "json" if format == "json" else "yaml")

@@ -4,15 +4,16 @@ that accept them. Every connection of the command line gets this."""
 import sys
 from collections.abc import Sequence
 from dataclasses import replace
-from typing import TYPE_CHECKING
 
 import click
 
 from cli.lazy import option_set
-
-if TYPE_CHECKING:
-    from pyswarm.client import Client
-    from pyswarm.objects import Reason
+lazy from pyswarm.api import ALL_RISKS
+lazy from pyswarm.client import Client
+lazy from pyswarm.objects import Reason
+lazy from pyswarm.status.risks import LEFT_DATA, RISK_NAMES
+lazy from pyswarm.status.wording import text_before_change
+lazy from pyswarm.transport.consent import Consent
 
 _ACCEPTS_ALL, _ACCEPTED = "accepts_all_risks", "accepted_risks"
 """The keys in click's `Context.meta` under which the options store their values."""
@@ -32,8 +33,6 @@ def skips_question(context: click.Context, _: click.Parameter, value: bool) -> b
 def _store_accepted(context: click.Context, _: click.Parameter, values: Sequence[str]) -> None:
     if not values:
         return
-    from pyswarm.status.risks import RISK_NAMES
-
     names = tuple(name.strip() for value in values for name in value.split(","))
     if unknown := [name for name in names if name not in RISK_NAMES]:
         raise click.BadParameter(f"no risk is called {unknown[0]!r}. A refusal names the risk to accept")
@@ -66,9 +65,6 @@ def with_consent(client: Client) -> Client:
     """Return a client whose writes tell this command's user about their risks.
 
     Only a command with `--yes` asks about a risk that merely warns, so that a user can always skip that question."""
-    from pyswarm.api import ALL_RISKS
-    from pyswarm.transport.consent import Consent
-
     context = click.get_current_context(silent=True)
     meta = context.meta if context else {}
     accepted = (ALL_RISKS,) if meta.get(_ACCEPTS_ALL) else meta.get(_ACCEPTED, ())
@@ -111,14 +107,10 @@ def _has_terminal() -> bool:
 
 
 def _ask(risks: Sequence[Reason]) -> None:
-    from pyswarm.status.wording import text_before_change
-
     confirm_loss([text_before_change(risk) for risk in risks], force=False)
 
 
 def _warn(risks: Sequence[Reason]) -> None:
-    from pyswarm.status.risks import LEFT_DATA
-
     for risk in risks:
         if risk.code not in LEFT_DATA:  # reported when the rollout ends, since a rollback may undo it
             click.echo(f"warning: {risk.text}", err=True)

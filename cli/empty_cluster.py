@@ -1,6 +1,6 @@
 """A new cluster without nodes, in this process, against which a deploy is planned if no cluster is configured."""
 
-from typing import TYPE_CHECKING, cast
+from typing import cast
 
 from manager import query
 from manager.core.built_in import built_in_networks
@@ -14,9 +14,7 @@ from pyswarm.client import Client
 from pyswarm.errors import Unavailable
 from pyswarm.objects import Network
 from pyswarm.plumbing.clock import Clock, RandomIds
-
-if TYPE_CHECKING:
-    from pyswarm.transport.rpc import Stub
+lazy from pyswarm.transport.rpc import Stub
 
 _LOOKUPS = (methods.REVISIONS, methods.VARIABLES, methods.STACK_KEY, methods.UPLOAD_BUNDLE)
 """The methods with which a plan asks what the cluster has stored. The answer is always empty."""

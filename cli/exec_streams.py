@@ -13,16 +13,14 @@ import tty
 from collections.abc import AsyncIterator, Generator
 from concurrent.futures import CancelledError
 from dataclasses import replace
-from typing import IO, TYPE_CHECKING
+from typing import IO
 
 from cli.output.pipes import write_all
 from cli.signals import handling
 from pyswarm.api import ExecInputMessage, ExecStart
 from pyswarm.errors import Conflict, Unavailable
 from pyswarm.remote.detach_keys import DETACH_KEYS, Keys
-
-if TYPE_CHECKING:
-    from pyswarm.client import Client
+lazy from pyswarm.client import Client
 
 
 def terminals() -> bool:

@@ -2,12 +2,12 @@
 
 import shlex
 from collections.abc import Sequence
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 
 from cli.project import current_project, declared_services, given_project
-
-if TYPE_CHECKING:
-    from pyswarm.client import Client
+lazy from deployer.fetching import fetch_inputs, load_stack
+lazy from deployer.loading import Loader
+lazy from pyswarm.client import Client
 
 
 class OneOff(NamedTuple):
@@ -48,9 +48,6 @@ async def advise_before_deploy(client: Client, stack: str, service: str, command
 
 async def _needs_stack(client: Client, stack: str) -> bool:
     """Return whether the project uses what only a stack has: stored or generated variables, or the stack's key."""
-    from deployer.fetching import fetch_inputs, load_stack
-    from deployer.loading import Loader
-
     loader = Loader((), project_name=given_project(), profiles=("*",))
     loaded = await load_stack(client, loader, await fetch_inputs(client, stack))
     assert loaded.sources is not None, "it was loaded from files"

@@ -5,8 +5,10 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from itertools import islice
 from typing import Any, cast
+lazy import difflib
 
 import click
+lazy from click.shell_completion import CompletionItem
 
 from pyswarm.errors import Invalid
 
@@ -171,8 +173,6 @@ class LazyGroup(GoCommand, click.Group):
                 formatter.write_dl(sorted(rows) if section == _SECTION else rows)
 
     def shell_complete(self, ctx: click.Context, incomplete: str) -> list[Any]:
-        from click.shell_completion import CompletionItem
-
         helps = {name: entry.help for name, entry in self.entries.items()}
         helps |= {name: each.get_short_help_str() for name, each in self.commands.items() if not each.hidden}
         names = [CompletionItem(name, help=helps[name]) for name in helps if name.startswith(incomplete)]
@@ -200,8 +200,6 @@ def _project_option(ctx: click.Context, command: click.Command | None, name: str
 
 
 def _nearest(word: str, names: list[str]) -> str | None:
-    import difflib
-
     found = difflib.get_close_matches(word, names, n=1)
     return found[0] if found else None
 

@@ -5,6 +5,7 @@ import time
 from collections.abc import AsyncGenerator, AsyncIterator, Callable
 from contextlib import aclosing, asynccontextmanager
 from pathlib import Path
+lazy import asyncio
 
 from pyswarm.api import NodeCommand
 from pyswarm.client import Client
@@ -12,6 +13,7 @@ from pyswarm.errors import PyswarmError, Unavailable
 from pyswarm.host import full_disk, manager_findings, nodeconfig, supervisor
 from pyswarm.host.nodeconfig import AGENT_SOCKET, NodeConfig
 from pyswarm.transport.sync_grpc import NotUnderstood
+lazy from pyswarm.api.local_agent import BorrowReserve
 
 ELECTION_WAIT = 3.0
 """Seconds to wait for the manager if the agent has lost its session too."""
@@ -64,9 +66,6 @@ def notice(config: NodeConfig) -> str:
 @asynccontextmanager
 async def room_for_manager(config: NodeConfig, warn: Callable[[str], None]) -> AsyncGenerator[None]:
     """If this manager's disk is full, borrow the agent's reserve for the block, and wait for the manager first."""
-    import asyncio
-
-    from pyswarm.api.local_agent import BorrowReserve
 
     async def request() -> AsyncIterator[NodeCommand]:
         yield BorrowReserve().command()

@@ -9,6 +9,8 @@ import sys
 from collections.abc import Sequence
 from pathlib import Path
 from typing import NoReturn
+lazy import logging
+lazy import traceback
 
 import click
 
@@ -17,6 +19,11 @@ from cli.output.terminal import guarded
 from cli.process import run_and_exit
 from pyswarm import __version__
 from pyswarm.transport.congestion import BULK_SOCKETS
+lazy from cli.app import DEFAULT_RUN_DIR, DEFAULT_STATE_DIR, App
+lazy from cli.interrupts import interrupt_note
+lazy from cli.output.errors import error_line
+lazy from pyswarm.errors import PyswarmError
+lazy from pyswarm.host import nodeconfig
 
 _EVERYDAY, _NOUNS = "Everyday Commands", "Management Commands"
 _CLUSTER, _OTHER = "Cluster Commands", "Other Commands"
@@ -147,9 +154,6 @@ class _Root(LazyGroup):
         try:
             return super().invoke(ctx)
         except click.Abort, KeyboardInterrupt:
-            from cli.app import App
-            from cli.interrupts import interrupt_note
-
             note = interrupt_note(ctx.ensure_object(App))
             if note is None:
                 raise
@@ -204,8 +208,6 @@ def cli(
     """A container orchestrator that runs Compose files on a cluster of Linux machines.
 
     In a project's directory, commands default to its stack, and take the service names of its Compose file."""
-    from cli.app import DEFAULT_RUN_DIR, DEFAULT_STATE_DIR, App
-
     if ctx.obj is None:
         ctx.obj = App()
     app = ctx.find_object(App)
@@ -215,12 +217,8 @@ def cli(
     app.run_dir = Path(run_dir or DEFAULT_RUN_DIR).absolute()
     state_known = state_dir or os.access(app.state_dir / "node.json", os.F_OK)
     if not state_known and os.access(app.run_dir / "node.json", os.R_OK):
-        from pyswarm.host.nodeconfig import find_state
-
-        app.state_dir = find_state(app.run_dir) or app.state_dir  # after `init --state-dir`
+        app.state_dir = nodeconfig.find_state(app.run_dir) or app.state_dir  # after `init --state-dir`
     if debug or log_level != "warning":
-        import logging
-
         logging.basicConfig(level=logging.DEBUG if debug else log_level.upper())
 
 
@@ -273,12 +271,7 @@ _PERMISSION_ERRORS = (errno.EACCES, errno.EPERM)
 def _report_error(error: Exception, debug: bool) -> int:
     """Print an error to standard error and return the exit code. An unexpected exception is printed with its class
     name."""
-    from cli.output.errors import error_line
-    from pyswarm.errors import PyswarmError
-
     if debug:
-        import traceback
-
         traceback.print_exception(error)
     for cause in _flatten(error):
         if isinstance(cause, PyswarmError):

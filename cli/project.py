@@ -9,19 +9,27 @@ import os
 import re
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
-from typing import TYPE_CHECKING, Any, Literal, cast
+from typing import Any, Literal, cast
 
 import click
+lazy from click.shell_completion import CompletionItem
 
 from cli.app import App, ResolvedParameter, current_app
 from cli.completers import Complete, complete_from, complete_stacks
 from cli.lazy import OmissibleArgument, option_set
 from pyswarm.errors import Conflict, Invalid, NoSuchObject, NotFound, PermissionDenied
-
-if TYPE_CHECKING:
-    from click.shell_completion import CompletionItem
-
-    from pyswarm.client import Client
+lazy from compose.load import load_name, load_template
+lazy from compose.start import locate_project
+lazy from engine_api.containers import replicas
+lazy from pyswarm.client import Client
+lazy from pyswarm.docker.labels import CONTAINER_NAME_LABEL
+lazy from pyswarm.docker.names import did_you_mean, similar_names
+lazy from pyswarm.identity.container_ids import SHORT_ID_LENGTH
+lazy from pyswarm.identity.stack_names import member_key, stack_filter, stack_of
+lazy from pyswarm.objects import Node, Service, Task, Volume
+lazy from pyswarm.rules.bundles.names import PATH_LABEL
+lazy from pyswarm.rules.stacks.names import check_name
+lazy from pyswarm.rules.volumes.volume_titles import bound_path
 
 # `Any`: click's parameters and their values.
 
@@ -42,8 +50,6 @@ _TASK_SUFFIX = r"(\.([0-9]+|[0-9a-z]{25})(\.[0-9a-z]+)?)?"
 
 def _remember(ctx: click.Context, param: click.Parameter | None, name: str | None) -> None:
     if name is not None:
-        from pyswarm.rules.stacks.names import check_name
-
         check_name(name)
         ctx.meta[_GIVEN] = name
 
@@ -80,9 +86,6 @@ def _directory_project() -> str:
     """Return the name that a deploy in the working directory would choose, or "" outside a project.
 
     Only the name has to be valid: raises Invalid if it is not."""
-    from compose.start import locate_project
-    from pyswarm.rules.stacks.names import check_name
-
     name = os.environ.get("COMPOSE_PROJECT_NAME")
     if not name:
         try:
@@ -90,8 +93,6 @@ def _directory_project() -> str:
             locate_project((), None, (), os.environ)
         except Invalid:
             return ""
-        from compose.load import load_name
-
         name = load_name((), environ=os.environ, guess=True)[0]
     check_name(name)
     return name
@@ -99,8 +100,6 @@ def _directory_project() -> str:
 
 def declared_services() -> set[str]:
     """Return the services in the Compose files of the working directory; none if they cannot be read."""
-    from compose.load import load_template
-
     with suppress(Invalid, OSError):
         services = load_template((), profiles=("*",), environ=os.environ).get("services")
         if isinstance(services, dict):
@@ -291,10 +290,6 @@ async def _find_bind(client: Client, path: str, *, deletes: bool) -> str:
     """Return the name of the volume that holds a relative bind: the project's, or outside a project any stack's.
 
     A command that `deletes` takes the project only from `-p`, so that no working directory chooses between stacks."""
-    from pyswarm.identity.stack_names import stack_of
-    from pyswarm.rules.bundles.names import PATH_LABEL
-    from pyswarm.rules.volumes.volume_titles import bound_path
-
     binds = [
         volume
         for volume in await client.volumes([("label", PATH_LABEL)])
@@ -312,9 +307,6 @@ async def _find_bind(client: Client, path: str, *, deletes: bool) -> str:
 
 async def _find_by_container_name(client: Client, name: str) -> str | None:
     """Return the full name of the service with this `container_name`: the project's, or without `-p` any stack's."""
-    from pyswarm.docker.labels import CONTAINER_NAME_LABEL
-    from pyswarm.identity.stack_names import stack_of
-
     services = await client.services([("label", f"{CONTAINER_NAME_LABEL}={name}")])
     if not services or await _is_id(
         client, name
@@ -333,9 +325,6 @@ async def _find_by_numbered_name(client: Client, name: str) -> str | None:
     """Return the replica (`shop_web.2`) that a name such as `shop-web-2` stands for."""
     if not re.fullmatch(r".+-\d+", name):
         return None
-    from engine_api.containers import replicas
-    from pyswarm.identity.stack_names import stack_of
-
     task = await replicas.named(client, name)
     if task is None or (given_project() and given_project() != stack_of(task)):
         return None
@@ -344,9 +333,6 @@ async def _find_by_numbered_name(client: Client, name: str) -> str | None:
 
 async def _is_id(client: Client, name: str) -> bool:
     """Return whether `name` finds a task or service, and is too long to begin its id by chance."""
-    from pyswarm.identity.container_ids import SHORT_ID_LENGTH
-    from pyswarm.objects import Service, Task
-
     if len(name) < SHORT_ID_LENGTH:
         return False
     for kind in (Task, Service):
@@ -358,8 +344,6 @@ async def _is_id(client: Client, name: str) -> bool:
 
 async def _belongs(client: Client, name: str, members: Sequence[str], meanings: Sequence[Meaning]) -> bool:
     """Return whether `name` is one of these full names, or the name or id of one of their tasks."""
-    from pyswarm.objects import Task
-
     if _member(name, members, meanings):
         return True
     with suppress(NotFound):
@@ -376,8 +360,6 @@ def _member(name: str, members: Sequence[str], meanings: Sequence[Meaning]) -> s
 
 async def short_names(client: Client, project: str, meanings: Sequence[Meaning]) -> dict[str, str]:
     """Map the short names of the project's services and volumes to their full names. Services take precedence."""
-    from pyswarm.identity.stack_names import member_key, stack_filter
-
     label = [stack_filter(project)]
     volumes = await client.volumes(label) if "volume" in meanings else ()
     services = await client.services(label) if "service" in meanings else ()
@@ -393,9 +375,6 @@ async def _is_taken(client: Client, meanings: Sequence[Meaning], name: str) -> b
 
 async def _is_named(client: Client, meaning: Meaning, name: str) -> bool:
     """Return whether an object has exactly this name. An id that starts with it does not count."""
-    from pyswarm.identity.stack_names import stack_filter
-    from pyswarm.objects import Node, Service, Task, Volume
-
     with suppress(NotFound, Conflict, PermissionDenied):
         match meaning:
             case "stack":
@@ -424,8 +403,6 @@ async def _hint(
 ) -> Callable[[str], str]:
     """Return a function that corrects the suggestion for a name that is not found, so that it prefers the project's
     objects and does not lead from a short name to another stack."""
-    from pyswarm.docker.names import did_you_mean
-
     if full and name in members:
         return lambda _: f" (did you mean {members[name]}?)"
     if "_" not in name and (similar := did_you_mean(name, members.values() if full else members)):
@@ -441,9 +418,6 @@ async def _resembles_other_stack(
     client: Client, project: str, name: str, meanings: Sequence[Meaning]
 ) -> bool:
     """Return whether the suggestion for `name` would be a service or volume of another stack."""
-    from pyswarm.docker.names import similar_names
-    from pyswarm.identity.stack_names import stack_of
-
     volumes = await client.volumes() if "volume" in meanings else ()
     services = await client.services() if "service" in meanings else ()
     stack_by_name = {member.spec.name: stack_of(member) for member in (*volumes, *services)}

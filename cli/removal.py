@@ -2,7 +2,6 @@
 
 from collections.abc import AsyncGenerator, Collection, Sequence
 from contextlib import asynccontextmanager, suppress
-from typing import TYPE_CHECKING
 
 from cli.app import current_app, warn
 from pyswarm.errors import PyswarmError
@@ -11,10 +10,8 @@ from pyswarm.plumbing.concurrency import run_concurrently
 from pyswarm.rules.tasks.states import ended_at
 from pyswarm.rules.tasks.stopping import describe_kill, kill_warning
 from pyswarm.status.risks import RiskCode
-
-if TYPE_CHECKING:
-    from pyswarm.api import RemoveStackRequest
-    from pyswarm.client import Client
+lazy from pyswarm.api import RemoveStackRequest
+lazy from pyswarm.client import Client
 
 
 @asynccontextmanager

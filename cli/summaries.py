@@ -1,18 +1,16 @@
 """Fetches stack summaries whose addresses work from this machine."""
 
 from collections.abc import Sequence
-from typing import TYPE_CHECKING
+lazy import asyncio
 
 from cli.app import current_app
 from pyswarm.diagnosis import stacks
 from pyswarm.remote.overview import summarize_stacks
 from pyswarm.remote.status import Gather, fetch_cluster, in_turn
 from pyswarm.rules.domains.addresses import Entrance
-
-if TYPE_CHECKING:
-    from pyswarm.api import InfoResponse
-    from pyswarm.client import Client
-    from pyswarm.diagnosis.explanations import Snapshot
+lazy from pyswarm.api import InfoResponse
+lazy from pyswarm.client import Client
+lazy from pyswarm.diagnosis.explanations import Snapshot
 
 
 def entrance(info: InfoResponse) -> Entrance:
@@ -30,8 +28,6 @@ async def fetch_snapshot(
 
 async def fetch_summary(client: Client, stack: str) -> stacks.StackSummary:
     """Return a stack's summary. Its requests run concurrently, so a `read_only` command cannot call this."""
-    import asyncio
-
     info, cluster = await fetch_snapshot(client, stack, asyncio.gather)
     return stacks.summarize(stack, cluster, entrance(info))
 

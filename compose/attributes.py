@@ -11,15 +11,14 @@ is generated only on first use, because importing pydantic takes longer than loa
 
 from collections.abc import Mapping
 from functools import cache
-from typing import TYPE_CHECKING, Annotated, Any, ClassVar, Self, cast
+from typing import Annotated, Any, ClassVar, Self, cast
+
+lazy from pydantic import BaseModel, BeforeValidator, ConfigDict, Field, create_model
 
 from compose import shapes
 from compose.forms import Octal
 from compose.shapes import Obj, Shape
 from pyswarm.docker.units import parse_duration
-
-if TYPE_CHECKING:
-    from pydantic import BaseModel
 
 NATURAL = object()
 """A sentinel for an attribute without an explicit default. The default then follows from the attribute's type: "", 0,
@@ -151,8 +150,6 @@ PLAIN: Mapping[type[Shape[Any]], type] = {
 @cache
 def model(part: type[Part]) -> type[BaseModel]:
     """Build the pydantic model class for the Compose mapping that `part` declares."""
-    from pydantic import Field, create_model
-
     fields: dict[str, Any] = {}
     for name, each in part.attributes().items():
         kind = _kind(each.shape)
@@ -163,8 +160,6 @@ def model(part: type[Part]) -> type[BaseModel]:
 
 @cache
 def _base() -> type[BaseModel]:
-    from pydantic import BaseModel, ConfigDict
-
     class Value(BaseModel):
         model_config = ConfigDict(extra="allow", frozen=True, protected_namespaces=())
 
@@ -188,8 +183,6 @@ def _kind(shape: Shape[Any]) -> Any:
 
     The type also serves as the `default_factory` of an attribute that declares no default.
     """
-    from pydantic import BeforeValidator
-
     if type(shape) in PLAIN:
         return PLAIN[type(shape)]
     if isinstance(shape, shapes.ListOf):

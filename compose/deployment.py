@@ -14,9 +14,20 @@ from pyswarm.objects import Checkpoint, Config, Network, Secret, Service, Volume
 from pyswarm.rules.databases.dump_setting import keep_dumps
 from pyswarm.specs import ServiceSpec, with_container
 from pyswarm.status.risks import name_refusing, select_questions
+lazy from compose.plan import (
+    StackState,
+    Versions,
+    plan_stack,
+    presume_versions,
+    versions_in,
+    with_pauses,
+    with_retries,
+    without_needed_secrets,
+)
+lazy from compose.withheld import as_withheld
 
 if TYPE_CHECKING:
-    from compose.plan import StackPlan, StackState, Versions
+    from compose.plan import StackPlan
 
 
 class Managers(Protocol):
@@ -138,18 +149,6 @@ async def planned(
     deploy of `specs`). Image tags are resolved to digests as in a real deploy. Only with `reveal` does the plan have
     values, such as those of variables. Raises Invalid for a dependency cycle.
     """
-    # A deploy needs no plan.
-    from compose.plan import (
-        StackState,
-        plan_stack,
-        presume_versions,
-        versions_in,
-        with_pauses,
-        with_retries,
-        without_needed_secrets,
-    )
-    from compose.withheld import as_withheld
-
     request = request or request_of(specs)
     answer, refused = DeployResponse(), ""
     try:

@@ -4,6 +4,7 @@ import functools
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
 from typing import NamedTuple
+lazy from difflib import get_close_matches
 
 from pyswarm.errors import Invalid
 from pyswarm.status.note_codes import NoteCode
@@ -223,8 +224,6 @@ def in_order(problems: Sequence[Problem]) -> list[Problem]:
 @functools.lru_cache(maxsize=1024)
 def near_miss(word: str, known: tuple[str, ...]) -> str:
     """Return ` (did you mean "environment"?)` for the closest known word, or "" if none is close."""
-    from difflib import get_close_matches  # imported lazily: only files with errors need it
-
     matches = get_close_matches(word, known, n=1, cutoff=0.6)
     if not matches and len(word) > 2:
         normalized = word.replace("-", "_").replace("_", "").lower()

@@ -37,6 +37,7 @@ from pyswarm import sops
 from pyswarm.docker.ports import parse_port_range
 from pyswarm.rules.stacks.generated_values import is_value, placeholder
 from pyswarm.status.note_codes import NoteCode
+lazy from compose.previews import read_settings
 
 MAX_FILES = 200
 """Maximum number of files in one project, counting included and extended ones."""
@@ -306,8 +307,6 @@ class _Loader:
             if self._passes.container_names:
                 check_container_names(self._selected(root), self._report)
         if below(root, "x-pyswarm", "previews") is not None:
-            from compose.previews import read_settings  # imported lazily: it needs the cluster's object types
-
             read_settings(root, self._report)
         if use is not None and 0 < self._report.passed_over == len(self._report.problems):
             try:

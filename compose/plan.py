@@ -7,7 +7,9 @@ dry run (`stack plan`), and shows any drift between the Compose file and the run
 import json
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from typing import TYPE_CHECKING, Literal
+from typing import Literal
+
+lazy import networkx as nx
 
 from compose.convert import StackSpecs
 from pyswarm.api import DeployRequest, DeployResponse, PlannedRecords
@@ -34,9 +36,6 @@ from pyswarm.specs import (
     with_container,
     with_replicas,
 )
-
-if TYPE_CHECKING:
-    import networkx as nx
 
 Action = Literal["create", "update", "replace", "remove", "keep", "unchanged"]
 Kind = Literal["network", "volume", "secret", "config", "service"]
@@ -280,8 +279,6 @@ def _label(key: Key) -> str:
 
 def dependency_graph(desired: StackSpecs) -> nx.DiGraph[Key]:
     """Build a graph with an edge from each object to its dependencies. Objects outside the stack are omitted."""
-    import networkx as nx  # as slow to import as this whole package, so only plans load it
-
     graph: nx.DiGraph[Key] = nx.DiGraph()
     for kind in KINDS:
         graph.add_nodes_from((kind, spec.name) for spec in _specs(desired, kind))
@@ -317,8 +314,6 @@ def _dependencies(service: ServiceSpec) -> list[Key]:
 
 
 def _waves(graph: nx.DiGraph[Key]) -> list[list[Key]]:
-    import networkx as nx
-
     try:
         return [sorted(wave, key=_rank) for wave in nx.topological_generations(graph.reverse(copy=False))]
     except nx.NetworkXUnfeasible:

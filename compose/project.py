@@ -5,6 +5,7 @@ import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Literal
+lazy import hashlib
 
 import yaml
 
@@ -124,8 +125,6 @@ class Project:
         """Return the SHA-256 of a service's configuration, ignoring its scale and the attributes that only
         affect when it starts.
         """
-        import hashlib  # imported lazily, to spare other commands OpenSSL's startup time
-
         node = mapping(self.tree.get("services"))[service]
         config = _Printer(self.tree, escape=False, keep_env_files=False).print_service(node)
         for key in ("depends_on", "scale", "profiles", "pull_policy", "build"):

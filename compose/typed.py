@@ -5,6 +5,8 @@ commands that only inspect a Compose file never need them.
 from collections.abc import Iterator, Mapping, Sequence
 from typing import cast
 
+lazy from pydantic import ValidationError
+
 from compose.attributes import Part, model
 from compose.errors import ComposeErrors, Position, Report
 from compose.tree import Node, child_path, mapping, plain
@@ -43,8 +45,6 @@ class Typed[P: Part](Mapping[str, P]):
         The loader has already validated the entry. If pydantic rejects it anyway, raise ComposeErrors with the position
         in the file.
         """
-        from pydantic import ValidationError
-
         try:
             return cast("P", model(self._part).model_validate(plain(node) or {}))
         except ValidationError as error:

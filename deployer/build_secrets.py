@@ -1,13 +1,9 @@
 """Finds the secrets that only builds use, but that the cluster stores."""
 
-from typing import TYPE_CHECKING
-
 from pyswarm.identity.stack_names import stack_filter
 from pyswarm.specs import base_name
-
-if TYPE_CHECKING:
-    from compose.convert import StackSpecs
-    from pyswarm.client import Client
+lazy from compose.convert import StackSpecs
+lazy from pyswarm.client import Client
 
 
 async def stored_copy_warnings(client: Client, specs: StackSpecs) -> list[str]:

@@ -63,6 +63,7 @@ from pyswarm.status.codes import Code
 from pyswarm.status.notes import select_new
 from pyswarm.status.risks import LEFT_DATA
 from pyswarm.transport.consent import Consent
+lazy from compose.plan import plan_stack
 
 if TYPE_CHECKING:
     from pyswarm.client import Client
@@ -240,8 +241,6 @@ class Deployment:
 
         `skips_builds` plans a `submit` without `build`, which takes an image that was never built from its registry.
         Only with `reveal` does the plan have values. That raises PermissionDenied for a viewer."""
-        from compose.plan import plan_stack
-
         if reveal:  # the leader decides who may see a stack's values
             await self.client.variables(self.stack.name, reveal=True)
         await self._find_own_risks()

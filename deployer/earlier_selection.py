@@ -6,7 +6,6 @@ import shlex
 from collections.abc import Collection, Iterable, Iterator
 from dataclasses import dataclass, replace
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from compose.files import DISK
 from compose.selection import read_profiles
@@ -17,9 +16,7 @@ from pyswarm.api import StackSources
 from pyswarm.objects import Reason
 from pyswarm.plumbing.printable import escaped
 from pyswarm.status.risks import RiskCode, new_risk
-
-if TYPE_CHECKING:
-    from pyswarm.client import Client
+lazy from pyswarm.client import Client
 
 
 @dataclass(frozen=True, slots=True)

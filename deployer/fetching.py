@@ -5,7 +5,6 @@ from collections.abc import AsyncGenerator, Iterable
 from contextlib import asynccontextmanager
 from dataclasses import replace
 from functools import partial
-from typing import TYPE_CHECKING
 
 from compose.errors import ComposeErrors, Problem
 from deployer import variables
@@ -17,9 +16,7 @@ from pyswarm.errors import Invalid, PermissionDenied
 from pyswarm.identity.stack_names import owner_of, stack_filter
 from pyswarm.plumbing.concurrency import run_concurrently
 from pyswarm.sops.keyring import Keyring
-
-if TYPE_CHECKING:
-    from pyswarm.client import Client
+lazy from pyswarm.client import Client
 
 
 @asynccontextmanager

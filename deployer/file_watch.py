@@ -11,6 +11,7 @@ from pathlib import Path
 from stat import S_ISDIR
 
 from pyswarm.plumbing.concurrency import within
+lazy from pyswarm.host import inotify, statfs
 
 QUIET_PERIOD = 0.3
 """Seconds without a change before pending changes are reported."""
@@ -77,11 +78,9 @@ def _walk(root: str, enters: Filter) -> Iterator[tuple[str, list[str]]]:
 
 def _is_shared(root: str) -> bool:
     """Return whether a path, which may not exist yet, is on a shared file system. Needs Linux."""
-    from pyswarm.host.statfs import filesystem_type
-
     for path in (Path(root), *Path(root).parents):
         with contextlib.suppress(OSError):
-            return filesystem_type(path) in _SHARED_FILE_SYSTEMS
+            return statfs.filesystem_type(path) in _SHARED_FILE_SYSTEMS
     return False
 
 
@@ -91,8 +90,6 @@ class Tree:
     def __init__(
         self, roots: Iterable[str], wants: Filter = _everything, enters: Filter = _everything
     ) -> None:
-        from pyswarm.host import inotify
-
         self._inotify = inotify.Inotify()
         self._mask = (
             inotify.CLOSE_WRITE

@@ -3,7 +3,6 @@
 import asyncio
 from collections.abc import Collection
 from dataclasses import replace
-from typing import TYPE_CHECKING
 
 from compose.generate import Recipe
 from deployer import variables
@@ -15,9 +14,7 @@ from pyswarm.identity.stack_names import stack_filter
 from pyswarm.rules.stacks.generated_values import ALPHABETS, DEFAULT_LENGTH, is_value
 from pyswarm.rules.volumes.volume_writers import mounts_volume
 from pyswarm.specs import ServiceSpec
-
-if TYPE_CHECKING:
-    from pyswarm.client import Client
+lazy from pyswarm.client import Client
 
 
 def missing(stack: Stack) -> dict[str, Recipe]:

@@ -4,7 +4,6 @@ import asyncio
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from compose.convert_domains import exposed_port
 from compose.file_edits import Editor
@@ -19,9 +18,7 @@ from pyswarm.rules.services.change_sentences import STOP, is_implied, sentences
 from pyswarm.rules.stacks.outside_changes import changes
 from pyswarm.rules.stacks.revisions import files_revision
 from pyswarm.specs import Route, ServiceSpec, UpdateConfig, overlapping_updates, update_config
-
-if TYPE_CHECKING:
-    from pyswarm.client import Client
+lazy from pyswarm.client import Client
 
 
 @dataclass(frozen=True, slots=True)

@@ -4,7 +4,6 @@ import asyncio
 import posixpath
 from collections.abc import Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from deployer import git_queries
 from deployer.events import Listener, Notice
@@ -14,9 +13,7 @@ from pyswarm.errors import Invalid
 from pyswarm.identity.stack_names import member_name
 from pyswarm.objects import StackRevision
 from pyswarm.specs import ServiceSpec
-
-if TYPE_CHECKING:
-    from pyswarm.client import Client
+lazy from pyswarm.client import Client
 
 
 async def check(client: Client, stack: Stack, running: Sequence[ServiceSpec], on_event: Listener) -> None:

@@ -1,7 +1,6 @@
 """Waits for a revision's checkpoint and `pre_deploy` commands, and reports their output."""
 
 from contextlib import suppress
-from typing import TYPE_CHECKING
 
 from deployer.events import CheckpointStarted, Listener, Notice, PreDeployOutput, PreDeployStarted
 from pyswarm.api import LogsRequest
@@ -11,9 +10,7 @@ from pyswarm.plumbing.concurrency import run_concurrently
 from pyswarm.remote import releases, resuming
 from pyswarm.rules.stacks import checkpoints
 from pyswarm.rules.stacks.revisions import in_progress
-
-if TYPE_CHECKING:
-    from pyswarm.client import Client
+lazy from pyswarm.client import Client
 
 
 async def follow_commands(client: Client, revision: StackRevision, on_event: Listener) -> StackRevision:

@@ -3,16 +3,13 @@
 The service's convergence does not show that the stack's domains still work. Only the revision does."""
 
 from collections.abc import Sequence
-from typing import TYPE_CHECKING
 
 from deployer.rollout import assess_stack
 from pyswarm.identity.stack_names import stack_filter
 from pyswarm.identity.workloads import recorded_stack
 from pyswarm.objects import Service, StackRevision
 from pyswarm.rules.services.convergence.progress import Progress
-
-if TYPE_CHECKING:
-    from pyswarm.client import Client
+lazy from pyswarm.client import Client
 
 
 async def assess_before_edit(client: Client, service: Service) -> list[Progress]:

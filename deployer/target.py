@@ -1,13 +1,9 @@
 """Keeps a project from being deployed to a cluster other than those that its Compose file names."""
 
-from typing import TYPE_CHECKING
-
 from compose.errors import ComposeErrors, Problem
 from compose.tree import below, sequence
-
-if TYPE_CHECKING:
-    from compose.project import Project
-    from pyswarm.client import Client
+lazy from compose.project import Project
+lazy from pyswarm.client import Client
 
 
 async def check_cluster(client: Client, project: Project | None) -> None:

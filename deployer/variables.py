@@ -7,7 +7,6 @@ from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from compose import dotenv
 from compose.builds import in_order
@@ -19,9 +18,7 @@ from pyswarm.api import GitInputs, SourceFile, StackSources
 from pyswarm.errors import PermissionDenied
 from pyswarm.identity.stack_names import shared_name
 from pyswarm.images.build_network import BuildNetwork
-
-if TYPE_CHECKING:
-    from pyswarm.client import Client
+lazy from pyswarm.client import Client
 
 
 async def stored(client: Client, stack: str) -> Mapping[str, str]:

@@ -10,7 +10,8 @@ from copy import copy
 from dataclasses import replace
 from pathlib import Path
 from types import TracebackType
-from typing import TYPE_CHECKING, Self, cast
+from typing import Self, cast
+lazy import asyncio
 
 from pyswarm import api
 from pyswarm.api import (
@@ -54,16 +55,19 @@ from pyswarm.specs import (
     VolumeSpec,
     with_replicas,
 )
-
-if TYPE_CHECKING:
-    from pyswarm.rules.services.replica_counts import ServiceCounts
-    from pyswarm.transport.change_notifier import ChangeNotifier
-    from pyswarm.transport.consent import Consent, WriteResponse
-    from pyswarm.transport.rpc import TLS, Peer, Stub
-    from pyswarm.transport.shared_reads import SharedReads
-    from pyswarm.transport.started_work import StartedWork
-    from pyswarm.transport.sync_grpc import LocalStub
-
+lazy from pyswarm.host.nodeconfig import SOCKET_GROUP
+lazy from pyswarm.logs.batches import unpacked
+lazy from pyswarm.logs.ordering import in_batches, in_order, whole
+lazy from pyswarm.plumbing.concurrency import end
+lazy from pyswarm.rules.services.replica_counts import ServiceCounts
+lazy from pyswarm.rules.stacks.generated_values import refuse_placeholders
+lazy from pyswarm.transport.change_notifier import ChangeNotifier
+lazy from pyswarm.transport.consent import Consent, WriteResponse
+lazy from pyswarm.transport.planning import PlanningStub, fetch_plan
+lazy from pyswarm.transport.rpc import TLS, Peer, Stub, channel
+lazy from pyswarm.transport.shared_reads import SharedReads
+lazy from pyswarm.transport.started_work import StartedWork
+lazy from pyswarm.transport.sync_grpc import LocalStub
 
 MAX_WRITE_ATTEMPTS = 100
 """Maximum number of attempts for an update that keeps failing with Conflict, because other writers change the same
@@ -114,8 +118,6 @@ def _after_autoscaling(
 
 
 def _connect(target: str, tls: TLS | None, timeout: float) -> Stub:
-    from pyswarm.transport.rpc import Stub, channel
-
     return Stub(channel(target, tls=tls), timeout)
 
 
@@ -152,8 +154,6 @@ class Client:
         else:
             exists = True
         if exists and not os.access(socket, os.R_OK | os.W_OK):
-            from pyswarm.host.nodeconfig import SOCKET_GROUP
-
             raise PermissionDenied(
                 f"permission denied while trying to connect to the pyswarm manager at unix://{socket}: use sudo, or "
                 f"become a member of the group {SOCKET_GROUP} (`usermod -aG {SOCKET_GROUP} USER`, then log in again)"
@@ -166,8 +166,6 @@ class Client:
             )
         if not at_once:
             return cls(f"unix:{socket}", timeout=timeout)
-        from pyswarm.transport.sync_grpc import LocalStub
-
         return cls(f"unix:{socket}", stub=LocalStub(socket, timeout))
 
     async def __aenter__(self) -> Self:
@@ -204,9 +202,6 @@ class Client:
         """Yield a client that sends equal reads once, so that they can be started early and together.
 
         It becomes an ordinary client after the block, or at its first call that may write. Until then, do not poll."""
-        from pyswarm.plumbing.concurrency import end
-        from pyswarm.transport.shared_reads import SharedReads
-
         other, shared = copy(self), SharedReads(self._stub)
         other._stub = shared
         try:
@@ -227,8 +222,6 @@ class Client:
         """Return a client on the same connection, whose writes go ahead despite the risks with these names.
 
         Without this, a write that would lose data or lower a protection raises Unconfirmed, which names them."""
-        from pyswarm.transport.consent import Consent
-
         consent = self.consent or Consent(warn=lambda _: None)
         return self.with_consent(replace(consent, accepted=(*consent.acceptances, *risks)))
 
@@ -245,16 +238,12 @@ class Client:
 
     def planning(self) -> Self:
         """Return a client on the same connection that cannot write. Its first write raises Planned, with its plan."""
-        from pyswarm.transport.planning import PlanningStub
-
         other = copy(self)
         other._stub = cast("Stub", PlanningStub(self._stub))  # it has the methods that a client calls
         return other
 
     async def plan(self, writes: Sequence[object]) -> api.RisksResponse:
         """Return the effects and risks of requests without sending them. Raises the error of one that would fail."""
-        from pyswarm.transport.planning import fetch_plan
-
         return await fetch_plan(self._stub, writes)
 
     async def expect(self, writes: Iterable[api.Write]) -> None:
@@ -306,8 +295,6 @@ class Client:
         self, filters: Sequence[tuple[str, str]] = ()
     ) -> tuple[Sequence[Service], Mapping[str, ServiceCounts]]:
         """Return the services, and their task counts by service id."""
-        from pyswarm.rules.services.replica_counts import ServiceCounts  # it imports all status texts
-
         pages = [await self.page("service", filters, counted=True)]
         while pages[-1].next:
             pages.append(await self.page("service", filters, pages[-1].next, counted=True))
@@ -585,8 +572,6 @@ class Client:
     # ------------------------------------------------------------------------------ stacks, cluster
 
     async def deploy(self, request: api.DeployRequest) -> api.DeployResponse:
-        from pyswarm.rules.stacks.generated_values import refuse_placeholders
-
         if not request.dry_run:
             refuse_placeholders(
                 request.services, request.secrets, request.configs, request.volumes, request.networks
@@ -997,8 +982,6 @@ class Client:
 
     async def wait_for_change(self, *filters: tuple[str, str]) -> None:
         """Wait until objects that match these event filters may have changed. See `ChangeNotifier`."""
-        from pyswarm.transport.change_notifier import ChangeNotifier
-
         if filters not in self._notifiers:
             self._notifiers[filters] = ChangeNotifier(lambda: self.events(filters, snapshot=True, brief=True))
         await self._notifiers[filters].wait()
@@ -1011,9 +994,6 @@ class Client:
     def logs(self, request: api.LogsRequest) -> AsyncIterator[api.LogMessage]:
         """Stream whole log lines. Each ends with a newline, except a task's unterminated last line and lines over 1
         MiB."""
-        from pyswarm.logs.batches import unpacked  # imported lazily: most commands do not need it
-        from pyswarm.logs.ordering import in_batches, in_order, whole
-
         return unpacked(in_batches(whole(in_order(self.log_batches(replace(request, overlapping=True))))))
 
     def log_batches(self, request: api.LogsRequest) -> AsyncIterator[api.LogMessage]:
@@ -1051,8 +1031,6 @@ async def ending(
     Set `past` if the stream begins with a replay of past events, which a `replayed` event ends. The whole replay is
     yielded, even if `end` has already passed. `on_replayed` is called when that event arrives.
     """
-    import asyncio
-
     is_replaying = past
     async with aclosing(cast("AsyncGenerator[EventMessage]", events)) as stream:
         while True:

@@ -6,7 +6,6 @@ from collections import defaultdict
 from collections.abc import AsyncIterator, Iterator, Mapping, Sequence
 from contextlib import aclosing
 from dataclasses import dataclass, replace
-from typing import TYPE_CHECKING
 
 from cli.backups.restore_events import Loading, LoadingEnded, OnEvent
 from pyswarm.api.node_commands import LoadImages, NodeRequest, RestoreImage, SaveImages
@@ -20,11 +19,9 @@ from pyswarm.restic import image_snapshots
 from pyswarm.restic.repository import Repository, is_missing
 from pyswarm.rules.backups.image_rules import ImageSnapshot, images_of, service_images, snapshot_to_restore
 from pyswarm.rules.volumes.backup_rules import data_location, data_secret
-
-if TYPE_CHECKING:
-    from manager.store.backup_images import Writer
-    from pyswarm.client import Client
-    from pyswarm.specs import ServiceSpec
+lazy from manager.store.backup_images import Writer
+lazy from pyswarm.client import Client
+lazy from pyswarm.specs import ServiceSpec
 
 AT_ONCE = 3
 """The number of images that are downloaded concurrently."""

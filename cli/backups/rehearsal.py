@@ -1,13 +1,9 @@
 """Warns the users of a restored cluster about the features that are paused until it takes over."""
 
-from typing import TYPE_CHECKING
-
 from cli.app import warn
 from pyswarm.rules.backups import rehearsal
-
-if TYPE_CHECKING:
-    from pyswarm.api import InfoResponse
-    from pyswarm.client import Client
+lazy from pyswarm.api import InfoResponse
+lazy from pyswarm.client import Client
 
 
 async def warn_if_rehearsal(client: Client, info: InfoResponse | None = None) -> None:

@@ -1,12 +1,8 @@
 """Finds the volume for `volume restore`."""
 
-from typing import TYPE_CHECKING
-
 from pyswarm.errors import NotFound
 from pyswarm.objects import Volume
-
-if TYPE_CHECKING:
-    from pyswarm.client import Client
+lazy from pyswarm.client import Client
 
 
 async def volume_to_restore(client: Client, ref: str) -> Volume:

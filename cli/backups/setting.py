@@ -3,7 +3,6 @@
 import re
 from collections.abc import Mapping, Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 import click
 
@@ -19,9 +18,7 @@ from pyswarm.operations.backups.setup import set_up_backups, turn_off_backups
 from pyswarm.rules.backups.retention import describe_keep
 from pyswarm.rules.volumes.backup_rules import KEEP_ALL
 from pyswarm.specs import DataBackupSpec
-
-if TYPE_CHECKING:
-    from pyswarm.client import Client
+lazy from pyswarm.client import Client
 
 
 def request_of(

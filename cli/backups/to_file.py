@@ -4,7 +4,6 @@ import asyncio
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from cli.backups import images as image_backup
 from cli.backups import volumes as volume_backup
@@ -20,9 +19,7 @@ from pyswarm.host import durable, manager_findings
 from pyswarm.host.nodeconfig import NodeConfig
 from pyswarm.operations.backups.events import OnEvent, OnNotice
 from pyswarm.transport.rpc import Stub, channel
-
-if TYPE_CHECKING:
-    from pyswarm.client import Client
+lazy from pyswarm.client import Client
 
 
 @dataclass(frozen=True, slots=True)

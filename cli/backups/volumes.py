@@ -6,7 +6,6 @@ file.
 
 from collections.abc import Iterator, Sequence
 from contextlib import aclosing
-from typing import TYPE_CHECKING
 
 from cli.backups.images import chunks
 from pyswarm.api.node_commands import LoadVolume, SaveVolume
@@ -18,11 +17,10 @@ from pyswarm.operations.backups.unsaved_data import unsaved_data
 from pyswarm.plumbing.clock import RandomIds
 from pyswarm.remote import node_client
 from pyswarm.rules.volumes.volume_owners import display_name
-
-if TYPE_CHECKING:
-    from manager.core.state import View
-    from manager.store.backup_images import Writer
-    from pyswarm.client import Client
+lazy from manager.core.state import State, View
+lazy from manager.store.backup_images import Writer
+lazy from manager.volumes import groups as volume_groups
+lazy from pyswarm.client import Client
 
 
 async def groups(client: Client) -> Sequence[Sequence[Volume]]:
@@ -31,16 +29,12 @@ async def groups(client: Client) -> Sequence[Sequence[Volume]]:
 
     Only volumes whose data is stored on one particular node are included.
     """
-    from manager.volumes import groups as volume_groups
-
     view = await cluster_view(client)
     return list(volume_groups.groups(view, lambda volume: bool(volume.node_id)))
 
 
 async def cluster_view(client: Client) -> View:
     """Return the objects that decide the volumes' groups, so that the leader's own rules can be applied to them."""
-    from manager.core.state import State
-
     state = State(RandomIds())
     state.load(
         [*await client.volumes(), *await client.services(), *await client.tasks(), *await client.nodes()], 0

@@ -3,7 +3,7 @@
 from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import click
 
@@ -18,11 +18,11 @@ from cli.parsing import text_input
 from cli.parsing.parameters import DURATION, Parsed
 from pyswarm.docker.time_parsing import duration
 from pyswarm.errors import Conflict, Invalid
-
-if TYPE_CHECKING:
-    from pyswarm.client import Client
-    from pyswarm.host.nodeconfig import NodeConfig
-
+lazy from cli.backups import over_ssh, state_table, to_file
+lazy from cli.ssh.options import given_flags
+lazy from pyswarm.client import Client
+lazy from pyswarm.host import nodeconfig
+lazy from pyswarm.host.nodeconfig import NodeConfig
 
 PASSPHRASE = click.option(
     "--passphrase-file",
@@ -178,9 +178,6 @@ def _save_file(options: Options) -> None:
     if options.encrypt and not passphrase:
         passphrase = click.prompt("Passphrase", hide_input=True, confirmation_prompt=True, err=True)
     if current_app().uses_ssh:
-        from cli.backups import over_ssh
-        from cli.ssh.options import given_flags
-
         over_ssh.fetch(current_app(), file, passphrase, given_flags(without=("encrypt", "passphrase_file")))
         click.echo(f"Saved the backup in {file}.")
     else:
@@ -188,8 +185,6 @@ def _save_file(options: Options) -> None:
 
 
 def _save_local_file(file: Path, passphrase: str, *, images: bool, volumes: bool) -> None:
-    from cli.backups import to_file
-
     def append(unfinished: Path) -> to_file.SavedData:
         async def run(client: Client) -> to_file.SavedData:
             async with rendering() as render:
@@ -226,8 +221,6 @@ async def request_state_backup(client: Client, take_over: bool, new_repository: 
 
 
 def _manager_config() -> NodeConfig:
-    from pyswarm.host import nodeconfig
-
     app = current_app()
     if not app.is_local and app.host != f"unix://{app.socket}" and not _is_node_of_selected_cluster(app):
         raise Conflict(
@@ -243,8 +236,6 @@ def _manager_config() -> NodeConfig:
 
 
 def _is_node_of_selected_cluster(app: App) -> bool:
-    from pyswarm.host import nodeconfig
-
     if not (app.state_dir / "node.json").exists():
         return False
     cluster = app.run(lambda client: client.info()).cluster
@@ -253,12 +244,8 @@ def _is_node_of_selected_cluster(app: App) -> bool:
 
 def _show_list(options: Options) -> None:
     if current_app().uses_ssh:
-        from cli.backups import over_ssh
-
         over_ssh.show_list(current_app())
     else:
-        from cli.backups import state_table
-
         click.echo(state_table.table(_manager_config().state))
 
 

@@ -5,12 +5,16 @@ import os
 import platform
 import sys
 from collections.abc import Mapping, Sequence
+from dataclasses import replace
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from pathlib import Path
+from typing import Any
+lazy import asyncio
+lazy from ipaddress import IPv4Network, IPv6Network
 
 import click
 
-from cli.app import App, connected, current_app, inspect_format_option, warn
+from cli.app import SOCKET_NAME, App, connected, current_app, inspect_format_option, warn
 from cli.lazy import GoCommand, option_set
 from cli.output.address_pools import pool_hint
 from cli.output.table import executed, inspected, parsed
@@ -25,13 +29,25 @@ from pyswarm.docker.gotemplate import Struct
 from pyswarm.errors import Invalid, Locked, NotFound, PyswarmError, Unavailable
 from pyswarm.host import presence
 from pyswarm.plumbing import hostport
-
-if TYPE_CHECKING:
-    from ipaddress import IPv4Network, IPv6Network
-
-    from pyswarm.api import InfoResponse
-    from pyswarm.client import Client
-    from pyswarm.objects import Cluster, Node
+lazy from cli.commands.node_settings import warn_of_listeners
+lazy from cli.consent import confirm_loss
+lazy from cli.machine import initializing, joining, leaving, source, tunnels
+lazy from cli.machine.init import init as init_machine
+lazy from cli.output.autolock import UNLOCK_HINT
+lazy from cli.ssh import provisioning
+lazy from engine_api import structs
+lazy from pyswarm.api import InfoResponse, RotateRequest
+lazy from pyswarm.client import Client
+lazy from pyswarm.contexts import context_store
+lazy from pyswarm.contexts.ssh import address
+lazy from pyswarm.host import daemons, nodeconfig
+lazy from pyswarm.host.nodeconfig import Ports
+lazy from pyswarm.objects import Cluster, Node
+lazy from pyswarm.rules.networks.encryption import mode_of
+lazy from pyswarm.rules.networks.node_addresses import nat_addresses
+lazy from pyswarm.rules.nodes.joining import join_command
+lazy from pyswarm.rules.tasks.constraints import normal_architecture
+lazy from pyswarm.specs import RaftSettings
 
 JOIN_HINT = """To add a {role} to this swarm, run the following command:
 
@@ -45,9 +61,6 @@ If pyswarm is not installed on that machine yet, install it first:
 
 def join_hint(role: str, token: str, address: str) -> str:
     """Return the instructions for joining another machine to the cluster."""
-    from cli.machine import source
-    from pyswarm.rules.nodes.joining import join_command
-
     command = join_command(token, address)
     return JOIN_HINT.format(role=role, join_command=command, install_command=source.install_command())
 
@@ -225,12 +238,6 @@ def init(
             )
         _init_here(**flags)
         return
-    from dataclasses import replace
-
-    from cli.app import SOCKET_NAME
-    from cli.ssh import provisioning
-    from pyswarm.contexts.ssh import address
-
     login = address.parse(server)
     if flags["run"]:
         login = replace(login, path=f"{flags['run'].rstrip('/')}/{SOCKET_NAME}")
@@ -259,14 +266,6 @@ def _init_here(
     join_port: int,
     **flags: Any,  # passed to InitOptions unchanged
 ) -> None:
-    from pathlib import Path
-
-    from cli.machine import initializing
-    from cli.machine.init import init as init_machine
-    from cli.output.autolock import UNLOCK_HINT
-    from pyswarm.host.nodeconfig import Ports
-    from pyswarm.specs import RaftSettings
-
     app = current_app()
     options = initializing.InitOptions(
         raft=RaftSettings(snapshot_interval=snapshot_interval, keep_old_snapshots=max_snapshots),
@@ -305,9 +304,6 @@ def _init_here(
 @on_selected_machine
 def start(restart: bool) -> None:
     """Start this node's daemons if they are not running, for example after a reboot without systemd."""
-    from cli.machine import initializing
-    from pyswarm.host import daemons, nodeconfig
-
     app = current_app()
     config = nodeconfig.load(app.state_dir)
     initializing.check_machine()
@@ -347,12 +343,6 @@ def join(
     """Join a cluster as a worker or a manager, depending on the token.
 
     The exit code is 1 if the node has joined, but its encrypted paths to most other nodes are down."""
-    import asyncio
-
-    from cli.commands.node_settings import warn_of_listeners
-    from cli.machine import joining, tunnels
-    from pyswarm.host.nodeconfig import Ports
-
     app = current_app()
     if app.host.startswith("ssh://"):
         raise Invalid(
@@ -396,9 +386,6 @@ def leave(force: bool, purge: bool, abandon_volumes: bool) -> None:
     --purge also refuses if no manager confirms that the cluster can do without the node's volumes and images.
     If pyswarm keeps DNS records, it first removes the node's addresses from them, and waits for their TTL.
     """
-    from cli.consent import confirm_loss
-    from cli.machine import leaving
-
     app = current_app()
     announce, confirm = partial(confirm_loss, force=force), partial(confirm_loss, force=False)
     leave_node = partial(leaving.leave, app.state_dir, app.run_dir, announce=announce, confirm=confirm)
@@ -414,9 +401,6 @@ def leave(force: bool, purge: bool, abandon_volumes: bool) -> None:
 @connected
 async def join_token(client: Client, role: str, quiet: bool, rotate: bool) -> None:
     """Show or rotate the token for joining the cluster as a worker or a manager."""
-    from pyswarm.api import RotateRequest
-    from pyswarm.rules.networks.node_addresses import nat_addresses
-
     request = RotateRequest(
         worker_token=rotate and role == "worker", manager_token=rotate and role == "manager"
     )
@@ -444,8 +428,6 @@ async def join_token(client: Client, role: str, quiet: bool, rotate: bool) -> No
 def info(format: str) -> None:
     """Display information about the cluster and the connected manager. On a machine without a manager, display its
     membership status."""
-    from engine_api import structs
-    from pyswarm.objects import Node
 
     async def fetch(client: Client) -> tuple[InfoResponse, Node | None]:
         found = await client.info()
@@ -476,9 +458,6 @@ def _local_info(app: App) -> tuple[str, InfoResponse] | None:
     for its unlock key, and "active" on a worker. Returns None if the command targets a remote cluster, if this machine
     is an unlocked manager, or if this user cannot read the files.
     """
-    from pyswarm.api import InfoResponse
-    from pyswarm.host import nodeconfig
-
     if not app.is_local:
         return None
     version = __version__
@@ -554,8 +533,6 @@ def info_text(found: InfoResponse, node: Node | None) -> str:
 
 
 def _cluster_lines(cluster: Cluster) -> list[str]:
-    from pyswarm.rules.networks.encryption import mode_of
-
     spec = cluster.spec
     trusted = spec.proxy.trusted_proxies if spec.proxy else ()
     balancers = spec.proxy.proxy_protocol_from if spec.proxy else ()
@@ -605,9 +582,6 @@ Server:
 @inspect_format_option
 def version(format: str) -> None:
     """Show the versions of the client and the manager."""
-    from pyswarm.contexts import context_store
-    from pyswarm.rules.tasks.constraints import normal_architecture
-
     app = current_app()
     client = {
         "Version": __version__,

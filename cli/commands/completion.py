@@ -1,6 +1,7 @@
 """`pyswarm completion`: prints the script that a shell loads for tab completion."""
 
 import click
+lazy from click.shell_completion import get_completion_class
 
 
 @click.command()
@@ -12,8 +13,6 @@ def completion(shell: str) -> None:
     bash:  pyswarm completion bash > /etc/bash_completion.d/pyswarm
     zsh:   pyswarm completion zsh > "${fpath[1]}/_pyswarm"
     fish:  pyswarm completion fish > ~/.config/fish/completions/pyswarm.fish"""
-    from click.shell_completion import get_completion_class
-
     found = get_completion_class(shell)
     assert found is not None, "click supports every shell offered"
     root = click.get_current_context().find_root().command

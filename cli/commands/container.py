@@ -7,7 +7,6 @@ refused, with a pointer to the equivalent service command.
 import asyncio
 import shlex
 from collections.abc import Mapping, Sequence
-from typing import TYPE_CHECKING
 
 import click
 
@@ -26,9 +25,7 @@ from pyswarm.plumbing.printable import escaped
 from pyswarm.remote import node_client
 from pyswarm.remote.log_lines import find
 from pyswarm.remote.terminal_session import running_task
-
-if TYPE_CHECKING:
-    from pyswarm.client import Client
+lazy from pyswarm.client import Client
 
 UNSUPPORTED: Mapping[str, str] = {
     "attach": "view its output with `pyswarm logs -f`, or open a shell with `pyswarm exec -it`",

@@ -4,7 +4,7 @@ import sys
 from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import click
 
@@ -22,9 +22,9 @@ from pyswarm.errors import Invalid, PermissionDenied
 from pyswarm.host import user_files
 from pyswarm.plumbing.clock import rfc3339
 from pyswarm.rules.users import context_expiry
-
-if TYPE_CHECKING:
-    from pyswarm.client import Client
+lazy from pyswarm.client import Client
+lazy from pyswarm.rules.networks.node_addresses import api_addresses
+lazy from pyswarm.transport import pki
 
 LAYOUT = Layout(
     columns=("Name", "Description", "DockerEndpoint", "Error", "Expires"),
@@ -141,9 +141,6 @@ async def export(
     certificate; load it there with `pyswarm context import`. Anyone who has the file has the user's permissions.
 
     An administrator must pass --user or --admin. Other users export only their own permissions."""
-    from pyswarm.rules.networks.node_addresses import api_addresses
-    from pyswarm.transport import pki
-
     key = pki.new_key()
     csr = pki.create_request(key, name).decode()
     response = await client.issue_client(name, csr, user, lifetime, admin=admin)

@@ -4,7 +4,7 @@ import sys
 from collections.abc import Callable, Generator
 from contextlib import contextmanager
 from pathlib import Path
-from typing import IO, TYPE_CHECKING
+from typing import IO
 
 import click
 
@@ -22,9 +22,7 @@ from pyswarm.operations.databases.tools import find_database
 from pyswarm.plumbing.clock import rfc3339
 from pyswarm.rules.backups.reference import LATEST
 from pyswarm.rules.data import engines
-
-if TYPE_CHECKING:
-    from pyswarm.client import Client
+lazy from pyswarm.client import Client
 
 
 @click.group(

@@ -6,7 +6,7 @@ import stat
 import sys
 from collections.abc import AsyncGenerator
 from pathlib import Path
-from typing import IO, TYPE_CHECKING
+from typing import IO
 
 import click
 
@@ -24,9 +24,7 @@ from pyswarm.operations.databases.load.running import check_kept, load_database,
 from pyswarm.plumbing.concurrency import readable
 from pyswarm.rules.databases.dumps.loading import describe
 from pyswarm.transport.meter import TransferMeter
-
-if TYPE_CHECKING:
-    from pyswarm.client import Client
+lazy from pyswarm.client import Client
 
 
 @click.command(cls=GoCommand)

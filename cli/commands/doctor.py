@@ -4,7 +4,7 @@ import asyncio
 import contextlib
 import socket
 from collections.abc import Iterable, Mapping, Sequence
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import click
 
@@ -32,10 +32,10 @@ from pyswarm.rules.domains.descriptions import has_domains
 from pyswarm.rules.networks import node_addresses
 from pyswarm.rules.networks.encryption import plain_text_finding
 from pyswarm.status.wording import advice
-
-if TYPE_CHECKING:
-    from pyswarm.client import Client
-    from pyswarm.diagnosis.backup_protection import Protection
+lazy from node_agent import health
+lazy from pyswarm.client import Client
+lazy from pyswarm.diagnosis.backup_protection import Protection
+lazy from pyswarm.host import nodeconfig
 
 Report = Mapping[str, Sequence[Finding]]
 """Findings by heading, which is usually a node's name."""
@@ -141,9 +141,6 @@ def format_finding(finding: Finding) -> str:
 def _check_this_machine(app: App) -> Report:
     """Check this machine, whether it is a node or not, without asking a manager for anything."""
 
-    from node_agent import health
-    from pyswarm.host import nodeconfig
-
     config, more = None, ()
     with contextlib.suppress(NotFound):
         config = nodeconfig.load(app.state_dir)
@@ -164,8 +161,6 @@ def _check_this_machine(app: App) -> Report:
 async def _ask_local_manager(app: App) -> tuple[Report, Sequence[Protection]]:
     """Return a rehearsal's report and the status of the backups, if a manager on this machine answers. No daemon is
     started for this."""
-    from pyswarm.client import Client
-
     with contextlib.suppress(PyswarmError, TimeoutError):
         async with asyncio.timeout(MANAGER_TIMEOUT), Client.local(app.socket) as client:
             return _check_rehearsal((await client.info()).cluster), await fetch_protection(client, app.now())

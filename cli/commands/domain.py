@@ -1,7 +1,7 @@
 """`pyswarm domain`: the services' domains, and the certificates for them."""
 
 from dataclasses import replace
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import click
 
@@ -15,10 +15,8 @@ from pyswarm.objects import Secret
 from pyswarm.plumbing.clock import rfc3339
 from pyswarm.rules.domains import descriptions, dns_status
 from pyswarm.rules.domains.syntax import canonical_host
-
-if TYPE_CHECKING:
-    from pyswarm.client import Client
-    from pyswarm.specs import AcmeSettings
+lazy from pyswarm.client import Client
+lazy from pyswarm.specs import AcmeSettings
 
 LAYOUT = Layout(
     columns=("URL", "Service", "State", "Tasks", "Certificate", "Expires"),

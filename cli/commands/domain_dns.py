@@ -2,7 +2,7 @@
 
 import asyncio
 from dataclasses import replace
-from typing import TYPE_CHECKING, Any, BinaryIO
+from typing import Any, BinaryIO
 
 import click
 
@@ -23,10 +23,8 @@ from pyswarm.specs import DnsSettings
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
 from pyswarm.status.wording import advice
-
-if TYPE_CHECKING:
-    from pyswarm.client import Client
-    from pyswarm.objects import Reason
+lazy from pyswarm.client import Client
+lazy from pyswarm.objects import Reason
 
 ADDRESSES = Layout(columns=("Node", "Address", "State"))
 NAMES = Layout(columns=("Name", "State", "Addresses"))

@@ -5,7 +5,7 @@ import json
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 from datetime import UTC, datetime
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import click
 
@@ -21,9 +21,7 @@ from pyswarm.plumbing.printable import escaped
 from pyswarm.remote.node_client import ask_streaming, ready
 from pyswarm.rules.domains.syntax import UI_SERVICE_ID, route_id
 from pyswarm.specs import Route
-
-if TYPE_CHECKING:
-    from pyswarm.client import Client
+lazy from pyswarm.client import Client
 
 Entry = dict[str, Any]  # `Any`: a JSON object of the access log
 

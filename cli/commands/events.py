@@ -1,7 +1,6 @@
 """`pyswarm events`: stream changes in the cluster as they happen."""
 
 from contextlib import aclosing
-from typing import TYPE_CHECKING
 
 import click
 
@@ -18,9 +17,8 @@ from pyswarm.plumbing.printable import escaped
 from pyswarm.rules.volumes.left_data import left_on
 from pyswarm.rules.volumes.volume_state import copied_at, failing, on_its_way
 from pyswarm.status.reasons import task_error
-
-if TYPE_CHECKING:
-    from pyswarm.client import Client
+lazy from pyswarm.client import Client, ending
+lazy from pyswarm.remote import resuming
 
 
 def event_attributes(event: EventMessage) -> dict[str, str]:
@@ -112,9 +110,6 @@ def line(event: EventMessage) -> str:
 @connected
 async def events(client: Client, filters: tuple[str, ...], format: str, since: str, until: str) -> None:
     """Get real time events from the cluster."""
-    from pyswarm.client import ending
-    from pyswarm.remote import resuming
-
     app = current_app()
     template = parsed("{{json .}}" if format == "json" else format) if format else None
     now = app.now()

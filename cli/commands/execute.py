@@ -4,7 +4,6 @@ import fcntl
 import os
 import sys
 import termios
-from typing import TYPE_CHECKING
 
 import click
 
@@ -20,9 +19,7 @@ from pyswarm.api import ExecStart
 from pyswarm.errors import Invalid
 from pyswarm.remote.detach_keys import DETACH_KEYS, Keys
 from pyswarm.remote.terminal_session import running_task
-
-if TYPE_CHECKING:
-    from pyswarm.client import Client
+lazy from pyswarm.client import Client
 
 
 @click.command(

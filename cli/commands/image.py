@@ -1,7 +1,5 @@
 """The group `pyswarm image`, and the choice of nodes that its commands share."""
 
-from typing import TYPE_CHECKING
-
 import click
 
 from cli.completers import complete
@@ -9,9 +7,7 @@ from cli.lazy import Entry, LazyGroup
 from pyswarm.errors import Invalid
 from pyswarm.plumbing.printable import plain_lines
 from pyswarm.remote import node_client
-
-if TYPE_CHECKING:
-    from pyswarm.client import Client
+lazy from pyswarm.client import Client
 
 ONE_PLATFORM = "a node stores images only for its own platform"
 

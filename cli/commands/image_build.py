@@ -3,7 +3,6 @@
 import os
 from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 import click
 
@@ -26,9 +25,7 @@ from pyswarm.api.node_commands import (
 from pyswarm.errors import Invalid
 from pyswarm.host import user_files
 from pyswarm.images.build_lines import BuildText
-
-if TYPE_CHECKING:
-    from pyswarm.client import Client
+lazy from pyswarm.client import Client
 
 
 @click.command(cls=GoCommand)

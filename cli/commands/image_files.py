@@ -5,7 +5,7 @@ import sys
 from collections.abc import Generator, Mapping, Sequence
 from contextlib import aclosing, contextmanager, nullcontext
 from pathlib import Path
-from typing import IO, TYPE_CHECKING, Any
+from typing import IO, Any
 
 import click
 
@@ -24,9 +24,7 @@ from pyswarm.errors import Invalid
 from pyswarm.host import durable
 from pyswarm.plumbing.clock import rfc3339
 from pyswarm.remote import node_client
-
-if TYPE_CHECKING:
-    from pyswarm.client import Client
+lazy from pyswarm.client import Client
 
 LAYOUT = Layout(
     columns=("ID", "CreatedSince", "CreatedBy", "Size", "Comment"),

@@ -4,7 +4,7 @@ from collections.abc import Awaitable, Callable, Mapping, Sequence
 from contextlib import nullcontext, suppress
 from dataclasses import replace
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import click
 
@@ -48,9 +48,7 @@ from pyswarm.errors import NotFound
 from pyswarm.images.references import parse
 from pyswarm.plumbing.clock import rfc3339
 from pyswarm.remote import node_client
-
-if TYPE_CHECKING:
-    from pyswarm.client import Client
+lazy from pyswarm.client import Client
 
 LAYOUT = Layout(
     columns=("Repository", "Tag", "ID", "CreatedSince", "Size"),

@@ -2,7 +2,6 @@
 
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from contextlib import suppress
-from typing import TYPE_CHECKING
 
 import click
 
@@ -28,9 +27,9 @@ from pyswarm.errors import NoSuchObject, NotFound
 from pyswarm.identity.workloads import RUN, workload_of
 from pyswarm.objects import Config, Network, Node, Secret, Service, Task, Volume
 from pyswarm.remote import node_client
-
-if TYPE_CHECKING:
-    from pyswarm.client import Client
+lazy from engine_api.containers import logs_stats as containers
+lazy from engine_api.containers import view
+lazy from pyswarm.client import Client
 
 Lookup = Callable[[str], Awaitable[Struct]]
 KINDS = ("container", "image", "network", "volume", "node", "service", "task", "secret", "config")
@@ -113,9 +112,6 @@ async def _first_match(ref: str, lookups: Sequence[Lookup], noun: str) -> Struct
 
 def _lookups(client: Client) -> Mapping[str, Lookup]:
     async def container(ref: str) -> Struct:
-        from engine_api.containers import logs_stats as containers
-        from engine_api.containers import view
-
         found = await containers.find(client, ref)
         networks = {each.id: each for each in await client.networks()}
         return Struct(view.inspect(found, networks, await containers.image_of(client, found)))

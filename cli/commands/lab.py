@@ -3,16 +3,15 @@
 import os
 import shlex
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import click
 
 from cli.app import format_option
 from cli.lazy import GoCommand, LazyGroup
 from cli.output.table import Layout, formatted, row
-
-if TYPE_CHECKING:
-    from cli.machine.lab import Lab, Machine
+lazy from cli.machine.lab import Lab, Machine, isolation_defaults
+lazy from compose.units import parse_size
 
 LAYOUT = Layout(
     columns=("Name", "Role", "Address", "State", "Daemons", "CutOff"),
@@ -37,8 +36,6 @@ def _lab_option(command: Any) -> Any:  # Any: click's decorators take and return
 
 
 def _parse_size(_context: click.Context, _option: click.Parameter, text: str | None) -> int | None:
-    from compose.units import parse_size
-
     if text is None:
         return None
     if (size := parse_size(text)) is None:
@@ -47,8 +44,6 @@ def _parse_size(_context: click.Context, _option: click.Parameter, text: str | N
 
 
 def _load(name: str, directory: Path | None) -> Lab:
-    from cli.machine.lab import Lab
-
     return Lab.load(name, directory)
 
 
@@ -90,8 +85,6 @@ def up(
     no_join: bool,
 ) -> None:
     """Create the machines and form a cluster."""
-    from cli.machine.lab import Lab
-
     created = Lab.up(
         name=name,
         directory=directory,
@@ -156,8 +149,6 @@ def _row(found: Lab, machine: Machine) -> Any:
 @click.argument("command", nargs=-1, required=True, type=click.UNPROCESSED)
 def exec_command(name: str, directory: Path | None, machine: str, command: tuple[str, ...]) -> None:
     """Run a command on a machine, for example `pyswarm lab exec w1 pyswarm leave`."""
-    from cli.machine.lab import isolation_defaults
-
     if command[0] == "--" and command[1:]:  # click removes it only before the first argument
         command = command[1:]
     found = _load(name, directory).machine(machine)

@@ -2,7 +2,7 @@
 
 import sys
 from dataclasses import replace
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import click
 
@@ -16,9 +16,9 @@ from pyswarm.logs.levels import LEVELS
 from pyswarm.logs.search import MAX_CONTEXT, Search
 from pyswarm.logs.time_options import with_times
 from pyswarm.remote.log_lines import Prefix, ShortPrefix, label_lines, log_sources, print_lines
-
-if TYPE_CHECKING:
-    from pyswarm.client import Client
+lazy from engine_api.containers.replicas import run_ids
+lazy from pyswarm.client import Client
+lazy from pyswarm.remote.resuming import log_parts
 
 _CONTEXT = click.IntRange(0, MAX_CONTEXT)
 
@@ -101,9 +101,6 @@ async def show_logs(
     until: str,
 ) -> None:
     """Print the logs of the named services, tasks and stacks, or of all services if `names` is empty."""
-    from engine_api.containers.replicas import run_ids
-    from pyswarm.remote.resuming import log_parts
-
     del details  # pyswarm's log driver records no details, like Docker's json-file driver without labels.
     search = _parse_search(grep, level, before_context, after_context, around)
     async with current_app().learning_managers(client):

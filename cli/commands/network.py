@@ -1,7 +1,6 @@
 """`pyswarm network`: create, ls, inspect, update, rm, prune."""
 
 import ipaddress
-from typing import TYPE_CHECKING
 
 import click
 
@@ -30,9 +29,7 @@ from pyswarm.errors import Invalid
 from pyswarm.objects import Network
 from pyswarm.plumbing.clock import rfc3339
 from pyswarm.specs import Driver, IpamPool, NetworkSpec
-
-if TYPE_CHECKING:
-    from pyswarm.client import Client
+lazy from pyswarm.client import Client
 
 LAYOUT = Layout(
     columns=("ID", "Name", "Driver", "Scope"),

@@ -4,7 +4,7 @@ import sys
 from collections.abc import Sequence
 from dataclasses import replace
 from functools import partial
-from typing import TYPE_CHECKING, Any, Literal
+from typing import Any, Literal
 
 import click
 
@@ -32,14 +32,14 @@ from cli.output.wrap import paragraph
 from cli.parsing import values
 from engine_api import structs
 from pyswarm.api import RemoveRequest
-from pyswarm.client import update_request
+from pyswarm.client import Client, update_request
 from pyswarm.errors import Invalid
 from pyswarm.objects import Node
 from pyswarm.remote.peer_paths import fetch_paths
 from pyswarm.rules.volumes import data_loss
-
-if TYPE_CHECKING:
-    from pyswarm.client import Client
+lazy from cli.output.drain import show_drain
+lazy from cli.output.status_line import StatusLine
+lazy from pyswarm.operations.draining import drain_node, wait_until_drained
 
 
 @click.group(
@@ -170,8 +170,6 @@ async def update(
     """Update a node. A changed setting may restart its daemons, but not its containers.
 
     The command returns when the daemons serve again."""
-    from pyswarm.operations.draining import drain_node
-
     found = await client.get(Node, name)
     if wait and (availability or found.spec.availability) != "drain":
         raise Invalid("--wait waits for a drain: use it with `--availability drain`")
@@ -204,10 +202,6 @@ async def update(
 
 
 async def _wait_for_drain(client: Client, drained: Node) -> None:
-    from cli.output.drain import show_drain
-    from cli.output.status_line import StatusLine
-    from pyswarm.operations.draining import wait_until_drained
-
     clock = current_app().clock
     status = StatusLine(sys.stderr, clock)
     for warning in await show_drain(partial(wait_until_drained, client, drained, clock=clock), status):

@@ -12,6 +12,7 @@ from cli.commands.cluster import join_options, manager_ports
 from cli.lazy import GoCommand
 from cli.ssh import options
 from pyswarm.contexts.ssh import address
+lazy from cli.ssh import provisioning
 
 
 @click.command(cls=GoCommand)
@@ -32,8 +33,6 @@ def add(
     step fails on a server, that server is left as it was. On a server that is already a node of the cluster,
     only the firewall rules are applied.
     """
-    from cli.ssh import provisioning
-
     request = provisioning.Request(
         flags=options.given_flags(without=("role", "open_firewall", "sudo_password_stdin")),
         manager_ports=manager_ports(flags),

@@ -4,7 +4,6 @@ import socket
 import sys
 from collections.abc import Sequence
 from functools import partial
-from typing import TYPE_CHECKING
 
 import click
 
@@ -16,9 +15,7 @@ from pyswarm.objects import Node
 from pyswarm.operations.events import ManagersAway, NodeRebooted, NodeRebooting, RebootEvent
 from pyswarm.operations.rebooting import request_reboots, wait_until_rebooted
 from pyswarm.rules.nodes.reboots import describe_reboot, sort_for_reboot
-
-if TYPE_CHECKING:
-    from pyswarm.client import Client
+lazy from pyswarm.client import Client
 
 
 @click.command()

@@ -1,7 +1,8 @@
 """Per-node settings, which `node update` changes and `node inspect --pretty` shows."""
 
 from collections.abc import Mapping, Sequence
-from typing import TYPE_CHECKING, Any
+from typing import Any
+lazy import asyncio
 
 import click
 
@@ -11,9 +12,9 @@ from cli.parsing import values
 from pyswarm.errors import Invalid, Locked, PyswarmError, Unavailable
 from pyswarm.objects import Node, NodeState
 from pyswarm.plumbing.grouping import group_by
-
-if TYPE_CHECKING:
-    from pyswarm.client import Client
+lazy from pyswarm.api.node_commands import ChangeSettings
+lazy from pyswarm.client import Client
+lazy from pyswarm.remote import node_client
 
 RESTART_TIMEOUT = 120.0
 """Seconds that a node's daemons have to serve again after a changed setting has restarted them."""
@@ -132,10 +133,7 @@ def _by_kind(entries: Sequence[str]) -> dict[str, list[str]]:
 
 async def _settings(client: Client, node: Node, changed: Mapping[str, Any]) -> Mapping[str, Any]:
     """Apply changes, if any, to a node's settings, and return all of its settings."""
-    from pyswarm.api.node_commands import ChangeSettings
-    from pyswarm.remote.node_client import ask
-
-    return await ask(client, ChangeSettings(changes=changed), node=node.id)
+    return await node_client.ask(client, ChangeSettings(changes=changed), node=node.id)
 
 
 async def change(client: Client, node: Node, given: Mapping[str, Any]) -> None:
@@ -150,8 +148,6 @@ async def change(client: Client, node: Node, given: Mapping[str, Any]) -> None:
 async def _wait_until_restarted(client: Client, node: Node, old_pids: Mapping[str, int]) -> None:
     """Wait until a new process serves in place of each of these daemons. The node's answer comes through the leader,
     so it also shows that the cluster has one. Raises Unavailable after RESTART_TIMEOUT."""
-    import asyncio
-
     now = asyncio.get_running_loop().time
     deadline = now() + RESTART_TIMEOUT
     while True:

@@ -1,6 +1,6 @@
 """`pyswarm notification`: the channels to which the cluster reports deploys and problems."""
 
-from typing import TYPE_CHECKING, get_args
+from typing import get_args
 
 import click
 
@@ -13,9 +13,7 @@ from cli.parsing.parameters import DURATION
 from pyswarm.api import AddChannelRequest
 from pyswarm.docker import human
 from pyswarm.objects import Topic
-
-if TYPE_CHECKING:
-    from pyswarm.client import Client
+lazy from pyswarm.client import Client
 
 LAYOUT = Layout(
     columns=("Name", "Service", "Topics", "Stacks", "Delivered", "Waiting", "Error"),

@@ -8,7 +8,6 @@ import struct
 from collections.abc import AsyncIterator
 from contextlib import AsyncExitStack, aclosing, suppress
 from functools import partial
-from typing import TYPE_CHECKING
 
 import click
 
@@ -24,9 +23,7 @@ from pyswarm.plumbing.concurrency import Background, first_result
 from pyswarm.plumbing.retrying import retry
 from pyswarm.remote import node_client
 from pyswarm.remote.terminal_session import running_task
-
-if TYPE_CHECKING:
-    from pyswarm.client import Client
+lazy from pyswarm.client import Client
 
 REPLACEMENT_TIMEOUT = 15.0
 """Seconds that a new connection waits for a service to have a running task again."""

@@ -10,6 +10,8 @@ from cli.parsing import text_input
 from deployer import credentials
 from pyswarm.errors import Invalid, PermissionDenied, PyswarmError, Unavailable
 from pyswarm.images.registries import check, domain, key
+lazy from pyswarm.api.node_commands import CheckLogin
+lazy from pyswarm.remote import node_client
 
 
 @click.command(cls=GoCommand)
@@ -49,15 +51,12 @@ def _check(server: str, username: str, password: str) -> None:
     If this machine cannot reach the registry, ask the connected manager's machine to verify them. That machine may
     succeed because it has an HTTP proxy, or is configured to use the registry without TLS.
     """
-    from pyswarm.api.node_commands import CheckLogin
-    from pyswarm.remote.node_client import ask
-
     try:
         check(server, username, password)
     except Unavailable as unreachable:
         request = CheckLogin(server=domain(key(server)), username=username, password=password)
         try:
-            current_app().run(lambda client: ask(client, request))
+            current_app().run(lambda client: node_client.ask(client, request))
         except PermissionDenied as refusal:
             raise PermissionDenied(
                 f"{refusal}; this machine could not check the login either: {unreachable}"

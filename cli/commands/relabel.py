@@ -1,7 +1,6 @@
 """The `update` command of networks, secrets and configs, of which only the labels can change."""
 
 from dataclasses import replace
-from typing import TYPE_CHECKING
 
 import click
 
@@ -10,9 +9,7 @@ from cli.completers import complete
 from cli.lazy import LazyGroup
 from cli.parsing import values
 from pyswarm.objects import Config, Kind, Network, Secret
-
-if TYPE_CHECKING:
-    from pyswarm.client import Client
+lazy from pyswarm.client import Client
 
 
 def update_command(kind: Kind, cls: type[Network | Secret | Config]) -> click.Command:

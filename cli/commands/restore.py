@@ -18,6 +18,12 @@ from cli.parsing import text_input
 from cli.parsing.parameters import DURATION
 from cli.ssh.remote_command import on_selected_machine
 from pyswarm.errors import Invalid
+lazy from cli.backups import journal, new_machine, rendering, restore_output
+lazy from cli.machine import initializing, rejoining, restoring, state_backups
+lazy from pyswarm.host.nodeconfig import Ports
+lazy from pyswarm.plumbing.clock import SystemClock
+lazy from pyswarm.restic.repository import Repository
+lazy from pyswarm.rules.backups.secret_file import decode
 
 
 @click.command(cls=GoCommand)
@@ -92,13 +98,6 @@ def restore(
 
     On an existing manager, only the state is replaced: volumes, images and workers stay. With autolock, the unlock key
     is read from standard input."""
-    from cli.backups import journal, new_machine, rendering, restore_output
-    from cli.machine import initializing, restoring
-    from pyswarm.host.nodeconfig import Ports
-    from pyswarm.plumbing.clock import SystemClock
-    from pyswarm.restic.repository import Repository
-    from pyswarm.rules.backups.secret_file import decode
-
     if bool(file) == bool(source) or bool(source) != bool(secret_file) or (snapshot and not source):
         raise click.UsageError("specify either FILE, or --from with --secret-file")
     if at is not None and not source:
@@ -157,16 +156,12 @@ def restore(
 def rejoin(remote: str, force: bool) -> None:
     """Connect this worker to the manager that `pyswarm restore` has set up at HOST. PORT is that of its API (default
     2378). The node keeps its labels and volumes, and the containers that have not been replaced keep running."""
-    from cli.machine import rejoining
-
     config = rejoining.rejoin(current_app().state_dir, remote, force=force)
     click.echo(f"This node ({config.node_id}) rejoined its swarm.")
 
 
 def _read_or_prompt_passphrase(file: Path, passphrase_file: Path | None) -> str:
     """Return the backup's passphrase from the passphrase file, or prompt for it if the backup is encrypted."""
-    from cli.machine import state_backups
-
     if passphrase_file is not None:
         return state_backups.passphrase_of(file, read_passphrase(passphrase_file))
     if state_backups.needs_passphrase(file) and sys.stdin.isatty():

@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Literal
+from typing import Literal
 
 import click
 
@@ -28,9 +28,8 @@ from pyswarm.docker.gotemplate import Struct
 from pyswarm.errors import Invalid
 from pyswarm.objects import Config, Secret
 from pyswarm.specs import ConfigSpec, Driver, SecretSpec
-
-if TYPE_CHECKING:
-    from pyswarm.client import Client
+lazy from pyswarm.client import Client
+lazy from pyswarm.rules.validate import MAX_CONFIG, MAX_SECRET
 
 _HEADERS = {"CreatedAt": "CREATED", "UpdatedAt": "UPDATED"}
 
@@ -77,8 +76,6 @@ def group[T: (Secret, Config)](noun: Noun[T]) -> LazyGroup:
 
 
 def _read_content(kind: str, file: str) -> bytes:
-    from pyswarm.rules.validate import MAX_CONFIG, MAX_SECRET
-
     return text_input.read_argument(file, MAX_SECRET if kind == "secret" else MAX_CONFIG)
 
 

@@ -2,7 +2,7 @@
 
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import click
 
@@ -28,7 +28,7 @@ from cli.parsing import values
 from cli.parsing.parameters import DURATION
 from cli.project import SERVICE, NameArgument, name_argument
 from engine_api import structs
-from pyswarm.client import update_request
+from pyswarm.client import Client, update_request
 from pyswarm.docker import human
 from pyswarm.docker.gotemplate import Struct
 from pyswarm.errors import Invalid
@@ -39,10 +39,16 @@ from pyswarm.specs import ServiceSpec
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import task_error
 from pyswarm.status.wording import advice
-
-if TYPE_CHECKING:
-    from pyswarm.client import Client
-    from pyswarm.rules.services.convergence.progress import Progress
+lazy from cli.output import pretty
+lazy from cli.output.deploy import deploy_display
+lazy from cli.output.progress import wait
+lazy from deployer.rollout import Rollout
+lazy from deployer.service_edits import assess_before_edit, find_revision
+lazy from pyswarm.operations.volumes import empty_starts
+lazy from pyswarm.remote.wait import Wait
+lazy from pyswarm.rules.services.convergence.progress import Progress, autoscaling_notes
+lazy from pyswarm.rules.services.scaling_notes import note_on_scaling
+lazy from pyswarm.rules.services.schedule_summary import summarize_schedule
 
 
 @click.group(
@@ -78,9 +84,6 @@ async def converge(
     """Show the services' progress until they have converged, unless `--detach` was given."""
     if options.get("detach"):
         return
-    from cli.output.progress import wait
-    from pyswarm.remote.wait import Wait
-
     request = Wait(
         services=ids,
         timeout=options.get("timeout"),
@@ -94,8 +97,6 @@ async def assess_for_wait(client: Client, edited: Service, options: Mapping[str,
     """Return the `before` of `converge_edit`. Call this before the edit."""
     if options["detach"]:
         return ()
-    from deployer.service_edits import assess_before_edit
-
     return await assess_before_edit(client, edited)
 
 
@@ -112,10 +113,6 @@ async def converge_edit(
     await converge(client, [edited.id], options, rolling_back)
     if not before:
         return
-    from cli.output.deploy import deploy_display
-    from deployer.rollout import Rollout
-    from deployer.service_edits import find_revision
-
     if revision := await find_revision(client, edited, before):
         async with deploy_display(quiet=True) as show:
             await Rollout(client, show, options["timeout"]).follow_edit(revision, clock.monotonic() - began)
@@ -205,8 +202,6 @@ async def inspect(client: Client, services: tuple[str, ...], format: str, human_
         return structs.service(found, defaults=True, now=current_app().now())
 
     def text(found: Service) -> str:
-        from cli.output import pretty
-
         return pretty.service(found, networks, current_app().now())
 
     await inspection.inspect(
@@ -256,8 +251,6 @@ async def pause(client: Client, name: str) -> None:
 @connected
 async def resume(client: Client, name: str) -> None:
     """Resume a paused job from its next scheduled time."""
-    from pyswarm.rules.services.schedule_summary import summarize_schedule
-
     job, now = await client.resume_schedule(await client.get(Service, name)), current_app().now()
     if schedule := summarize_schedule(job, now):
         click.echo(f"{job.spec.name} is resumed. Next run: {schedule.facts(now)['Next run']}")
@@ -273,8 +266,6 @@ async def start_empty(client: Client, name: str, **options: Any) -> None:
 
     Its tasks then use the directories as they are, usually empty, and so does any other service that mounts them.
     Nothing is deleted. If the disk is mounted later, it hides what was written meanwhile."""
-    from pyswarm.operations.volumes import empty_starts
-
     waiting = await client.get(Service, name)
     waits = await empty_starts.plan_empty_start(client, waiting)
     warnings = [
@@ -284,8 +275,8 @@ async def start_empty(client: Client, name: str, **options: Any) -> None:
     ]
     confirm_loss(warnings, force=not will_ask())
     await empty_starts.start_empty(client, waiting, waits)
-    for wait in waits:
-        click.echo(f"{waiting.spec.name} no longer waits for {wait.disk} on {wait.hostname}")
+    for ended in waits:
+        click.echo(f"{waiting.spec.name} no longer waits for {ended.disk} on {ended.hostname}")
     await converge(client, [waiting.id], options, rolling_back=True)  # an earlier rollback is no failure here
 
 
@@ -339,13 +330,9 @@ async def scale(client: Client, scales: tuple[str, ...], **options: Any) -> None
 def note_scaling(scaled: Service, options: Mapping[str, Any]) -> None:
     """Say if a count that was set by hand starts nothing. Also say what autoscaling does with it, unless the progress
     display is going to."""
-    from pyswarm.rules.services.scaling_notes import note_on_scaling
-
     if stopped := note_on_scaling(scaled.spec):
         warn(stopped.replace("`", ""))
     if scaled.spec.autoscale is not None and (options.get("detach") or options.get("quiet")):
-        from pyswarm.rules.services.convergence.progress import autoscaling_notes
-
         for note in autoscaling_notes(scaled):
             warn(f"{scaled.spec.name}: {note}")
 

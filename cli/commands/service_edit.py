@@ -3,7 +3,7 @@
 import os
 from collections.abc import Iterable, Mapping
 from dataclasses import replace
-from typing import TYPE_CHECKING, Any, cast
+from typing import Any, cast
 
 import click
 
@@ -26,10 +26,8 @@ from pyswarm.operations.volumes.warnings import (
 from pyswarm.plumbing.clock import RandomIds
 from pyswarm.rules.stacks import unlikely_values
 from pyswarm.specs import ContainerSpec, Route, ServiceSpec, TaskSpec
-
-if TYPE_CHECKING:
-    from pyswarm.client import Client
-
+lazy from deployer.outside_changes import fetch_exposed_port
+lazy from pyswarm.client import Client
 
 BLANK = ServiceSpec(task=TaskSpec(container=ContainerSpec(init=False)))
 """The empty spec to which `service create` applies its flags. Like Docker, it disables the init process
@@ -95,8 +93,6 @@ async def update(client: Client, name: str, **options: Any) -> None:
     else:
         spec = apply(found.spec, options, os.environ, await _network_ids(client, options))
         if portless := [new for new in spec.domains if not new.port and new not in found.spec.domains]:
-            from deployer.outside_changes import fetch_exposed_port
-
             port = await fetch_exposed_port(client, spec)
             routes = (replace(route, port=port) if route in portless else route for route in spec.domains)
             spec = replace(spec, domains=tuple(routes))

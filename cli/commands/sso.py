@@ -3,7 +3,7 @@
 import sys
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
-from typing import TYPE_CHECKING, Any, BinaryIO
+from typing import Any, BinaryIO
 
 import click
 
@@ -16,9 +16,7 @@ from pyswarm.plumbing import user_text
 from pyswarm.rules.domains.sign_in import CALLBACK_PATH
 from pyswarm.rules.users.sso import check_settings
 from pyswarm.specs import SsoSettings
-
-if TYPE_CHECKING:
-    from pyswarm.client import Client
+lazy from pyswarm.client import Client
 
 Pairs = Sequence[tuple[str, str]]
 

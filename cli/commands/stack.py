@@ -2,7 +2,7 @@
 
 from collections.abc import Sequence
 from dataclasses import replace
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import click
 
@@ -29,10 +29,15 @@ from pyswarm.docker.names import did_you_mean
 from pyswarm.errors import NotFound
 from pyswarm.identity.stack_names import stack_filter
 from pyswarm.rules.stacks.names import action_line, check_name
-
-if TYPE_CHECKING:
-    from pyswarm.client import Client
-    from pyswarm.docker.gotemplate import Struct
+lazy from cli.commands.service import show_tasks
+lazy from cli.output import rows
+lazy from cli.output.status import service_columns, stack_columns
+lazy from cli.parsing import values
+lazy from cli.removal import fetch_kept, reporting_kills, show_kept
+lazy from cli.summaries import fetch_services, fetch_summaries
+lazy from pyswarm.client import Client
+lazy from pyswarm.docker.gotemplate import Struct
+lazy from pyswarm.operations.removal import wait_until_gone
 
 STACKS = Layout(columns=("Name", "Services"), others=("Orchestrator", "Namespace"), quiet="Name")
 
@@ -96,9 +101,6 @@ async def list_stacks(client: Client, format: str, quiet: bool) -> None:
     ]
     layout = STACKS
     if not (format or quiet):
-        from cli.output.status import stack_columns
-        from cli.summaries import fetch_summaries
-
         summaries = await fetch_summaries(client, [each["Name"] for each in shown])
         shown, layout = with_more_columns(shown, layout, stack_columns(summaries))
     click.echo(formatted(shown, layout, format, quiet), nl=False)
@@ -112,9 +114,6 @@ async def list_stacks(client: Client, format: str, quiet: bool) -> None:
 @read_only
 async def services(client: Client, name: str, filters: tuple[str, ...], format: str, quiet: bool) -> None:
     """List the services in the stack, with their state, nodes and domains."""
-    from cli.output import rows
-    from cli.parsing import values
-
     found, counts = await client.counted([stack_filter(name)])
     if not found:  # not an error in Docker, except for `stack ps`
         warn(f"Nothing found in stack: {name}{await suggestion(client, name)}")
@@ -124,9 +123,6 @@ async def services(client: Client, name: str, filters: tuple[str, ...], format: 
         found = [each for each in found if each.id in matching]
     shown, layout = rows.services(found, counts), rows.SERVICES
     if not (format or quiet):
-        from cli.output.status import service_columns
-        from cli.summaries import fetch_services
-
         summaries = await fetch_services(client, name, [each["Name"] for each in shown])
         shown, layout = with_more_columns(shown, layout, service_columns(summaries))
         if "Domains" in layout.columns:
@@ -145,9 +141,6 @@ async def ps(
     **shown: Any,
 ) -> None:
     """List the tasks in the stack."""
-    from cli.commands.service import show_tasks
-    from cli.parsing import values
-
     label = [stack_filter(name)]
     tasks = await client.tasks(label)
     if not tasks and not await client.services(label):
@@ -182,9 +175,6 @@ async def remove(
     client: Client, names: tuple[str, ...], detach: bool, volumes: bool, timeout: float | None
 ) -> None:
     """Remove one or more stacks, and wait until their tasks have stopped."""
-    from cli.removal import fetch_kept, reporting_kills, show_kept
-    from pyswarm.operations.removal import wait_until_gone
-
     for name in names:
         check_name(name)
     await client.expect(RemoveStackRequest(stack=name, volumes=volumes) for name in names)

@@ -3,7 +3,6 @@
 import asyncio
 import json
 from dataclasses import asdict
-from typing import TYPE_CHECKING
 
 import click
 
@@ -21,9 +20,8 @@ from pyswarm.diagnosis.stacks import summarize
 from pyswarm.errors import NoSuchObject
 from pyswarm.remote.overview import summarize_cluster
 from pyswarm.rules.stacks.names import check_name
-
-if TYPE_CHECKING:
-    from pyswarm.client import Client
+lazy from pyswarm.client import Client
+lazy from pyswarm.remote.wait import last_lines
 
 _LOG_LINES = 5
 _format_option = click.option(
@@ -68,8 +66,6 @@ async def _show_cluster(client: Client, format: str) -> None:
 
 
 async def _show_stack(client: Client, name: str, format: str) -> None:
-    from pyswarm.remote.wait import last_lines
-
     check_name(name)
     async with current_app().learning_managers(client):
         info, cluster = await fetch_snapshot(client, name, asyncio.gather)

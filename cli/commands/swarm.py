@@ -1,7 +1,7 @@
 """`pyswarm swarm`: `update`, plus init, join, leave, ca and the token commands under their Docker names."""
 
 from dataclasses import replace
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import click
 
@@ -12,6 +12,14 @@ from cli.output.autolock import UNLOCK_HINT
 from cli.parsing import text_input
 from cli.parsing.external_ca import external_ca_option, external_cas
 from cli.parsing.parameters import DURATION
+lazy from cli.output.domains import show_addresses
+lazy from cli.output.encryption import follow_switch
+lazy from cli.parsing import proxy_flags
+lazy from pyswarm.client import Client
+lazy from pyswarm.rules.domains.syntax import UI_SERVICE_NAME, canonical_host
+lazy from pyswarm.rules.networks.address_pools import check_pool_flags
+lazy from pyswarm.rules.networks.encryption import with_chosen_mode
+lazy from pyswarm.specs import BackupSpec, Route, ServiceSpec
 
 _PROXY_FLAGS = ("trusted_proxy", "trusted_proxy_rm", "proxy_protocol", "proxy_protocol_rm")
 UI_PORT = 8443
@@ -20,9 +28,6 @@ Every manager that has this address serves the web UI at https://MANAGER:{port}.
 
     pyswarm user create NAME --role viewer
 """
-
-if TYPE_CHECKING:
-    from pyswarm.client import Client
 
 
 @click.group(
@@ -125,10 +130,6 @@ async def update(
     **given: Any,
 ) -> None:
     """Update cluster-wide settings."""
-    from cli.parsing import proxy_flags
-    from pyswarm.rules.networks.address_pools import check_pool_flags
-    from pyswarm.rules.networks.encryption import with_chosen_mode
-
     _read_ui_flags(given)
     _read_backup_flags(given)
     given["default_address_pool"] = given.pop("default_addr_pool") or None
@@ -172,16 +173,10 @@ async def update(
     if changes.get("autolock") and not cluster.spec.autolock:
         click.echo(UNLOCK_HINT.format(key=await client.unlock_key(on_warning=warn)), nl=False)
     if mode:
-        from cli.output.encryption import follow_switch
-
         await follow_switch(client, mode)
 
 
 async def _show_ui_domain(client: Client) -> None:
-    from cli.output.domains import show_addresses
-    from pyswarm.rules.domains.syntax import UI_SERVICE_NAME
-    from pyswarm.specs import Route, ServiceSpec
-
     spec = (await client.cluster()).spec
     route = Route(host=spec.ui_domain or "")
     await show_addresses(client, [ServiceSpec(name=UI_SERVICE_NAME, domains=(route,))], wait=True)
@@ -191,8 +186,6 @@ async def _show_ui_domain(client: Client) -> None:
 
 def _read_backup_flags(given: dict[str, Any]) -> None:
     """Convert the --backup-* flags in `given` to a cluster setting, in place."""
-    from pyswarm.specs import BackupSpec
-
     to, secret = given.pop("backup_to"), given.pop("backup_secret")
     if bool(to) != bool(secret):
         raise click.UsageError("--backup-to and --backup-secret must be used together")
@@ -203,8 +196,6 @@ def _read_backup_flags(given: dict[str, Any]) -> None:
 def _read_ui_flags(given: dict[str, Any]) -> None:
     """Convert the --ui-* flags in `given` to cluster settings, in place. Raises UsageError if only one of --ui-cert and
     --ui-key is set."""
-    from pyswarm.rules.domains.syntax import canonical_host
-
     if host := given["ui_domain"]:
         given["ui_domain"] = "" if host == "none" else canonical_host(host) or host
     cert, key, address = given.pop("ui_cert"), given.pop("ui_key"), given["ui_addr"]

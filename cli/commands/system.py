@@ -1,7 +1,7 @@
 """`pyswarm system info`, `system df`, `system prune` and `system events`."""
 
 from collections.abc import Mapping, Sequence
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import click
 
@@ -27,10 +27,9 @@ from pyswarm.errors import Invalid
 from pyswarm.operations.volumes.deletion import carry_out, plan_prune
 from pyswarm.remote import node_client
 from pyswarm.rules.tasks.states import last_runs
-
-if TYPE_CHECKING:
-    from pyswarm.client import Client
-    from pyswarm.objects import Task
+lazy from pyswarm.client import Client
+lazy from pyswarm.objects import Task
+lazy from pyswarm.objects.anonymous_volumes import mounts_of
 
 LAYOUT = Layout(
     columns=("Type", "TotalCount", "Active", "Size", "Reclaimable"),
@@ -127,8 +126,6 @@ async def _details(
 
 def _links(tasks: Sequence[Task], volume: str) -> int:
     """Count the containers that mount the volume."""
-    from pyswarm.objects.anonymous_volumes import mounts_of
-
     return sum(any(m.source == volume for m in mounts_of(each)) for each in tasks)
 
 

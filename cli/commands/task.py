@@ -3,7 +3,7 @@
 import contextlib
 import json
 from collections.abc import Collection, Mapping, Sequence
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import click
 
@@ -40,9 +40,7 @@ from pyswarm.plumbing.clock import rfc3339
 from pyswarm.plumbing.grouping import group_by
 from pyswarm.remote.node_client import ask, ready
 from pyswarm.rules.tasks.states import last_made, last_runs
-
-if TYPE_CHECKING:
-    from pyswarm.client import Client
+lazy from pyswarm.client import Client
 
 CONTAINERS = Layout(
     columns=("ID", "Image", "Command", "RunningFor", "Status", "Ports", "Names"),

@@ -6,7 +6,7 @@ import time
 from collections.abc import AsyncGenerator, Iterable, Sequence
 from contextlib import aclosing
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, cast
+from typing import cast
 
 import click
 
@@ -28,9 +28,8 @@ from pyswarm.objects import ContainerStats, Node, NodeState, Service, Task
 from pyswarm.plumbing.clock import SystemClock
 from pyswarm.rules.services.replica_counts import counts_of
 from pyswarm.rules.tasks.up_to_date import Known
-
-if TYPE_CHECKING:
-    from pyswarm.client import Client
+lazy from cli.commands.container import top as processes
+lazy from pyswarm.client import Client
 
 NODES = Layout(
     columns=("Node", "Status", "Tasks", "CPU", "Memory", "Disk", "Warnings"), headers={"CPU": "CPU %"}
@@ -176,8 +175,6 @@ def _service(service: Service, use: ResourceUsage, replicas: str) -> Struct:
 def top(context: click.Context, name: str | None, options: tuple[str, ...], no_stream: bool) -> None:
     """Show live resource usage of nodes and services until interrupted. Given a container, show its processes."""
     if name:
-        from cli.commands.container import top as processes
-
         context.invoke(processes, name=name, options=options)
         return
     current_app().run(lambda client: _watch(client, no_stream or not is_terminal()))

@@ -2,9 +2,9 @@
 
 import asyncio
 import sys
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 import click
 
@@ -16,12 +16,13 @@ from cli.parsing import text_input
 from cli.parsing.external_ca import external_ca_option, external_cas
 from cli.parsing.parameters import DURATION
 from pyswarm.errors import Conflict, Locked, Unavailable
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Sequence
-
-    from pyswarm.client import Client
-    from pyswarm.objects import Cluster, Node
+lazy from pyswarm.client import Client
+lazy from pyswarm.host import manager_findings
+lazy from pyswarm.host.deadline import IdleDeadline
+lazy from pyswarm.host.startup import daemons_busy
+lazy from pyswarm.objects import Cluster, Node, NodeState
+lazy from pyswarm.rules.nodes.root_rotation import settled
+lazy from pyswarm.transport import pki
 
 POLL_INTERVAL = 0.2
 """Seconds between polls of a manager that was just unlocked."""
@@ -60,10 +61,6 @@ class Rotation:
 
 def progress(cluster: Cluster, nodes: Sequence[Node]) -> Rotation:
     """Compute the progress of a root CA rotation from the certificates that each node reports."""
-    from pyswarm.objects import NodeState
-    from pyswarm.rules.nodes.root_rotation import settled
-    from pyswarm.transport import pki
-
     ca = cluster.root_ca
     root = ca.rotation.cert if ca.rotation is not None else ca.cert
     wanted = pki.key_id(root)
@@ -85,8 +82,6 @@ def _names(nodes: Iterable[Node]) -> tuple[str, ...]:
 
 
 def _trusts_only(node: Node, root: str) -> bool:
-    from pyswarm.transport import pki
-
     roots = node.description.root_ca
     return bool(roots) and pki.split(roots) == pki.split(root)
 
@@ -224,10 +219,6 @@ def unlock() -> None:
 async def _wait_until_unlocked(app: App) -> None:
     """Wait until the manager answers and is no longer locked. Raises Unavailable with its last error after a
     timeout."""
-    from pyswarm.host import manager_findings
-    from pyswarm.host.deadline import IdleDeadline
-    from pyswarm.host.startup import daemons_busy
-
     deadline = IdleDeadline(UNLOCK_TIMEOUT, lambda: daemons_busy(app.state_dir))
     while True:
         try:

@@ -8,17 +8,19 @@ import socket
 import sys
 import webbrowser
 from collections.abc import Callable
-from typing import TYPE_CHECKING
 
 import click
+lazy from aiohttp import web
 
 from cli.app import connected, current_app
 from cli.interrupts import omit_interrupt_note
 from cli.lazy import GoCommand
 from pyswarm.errors import Conflict
-
-if TYPE_CHECKING:
-    from pyswarm.client import Client
+lazy from cli.summaries import entrance
+lazy from pyswarm.client import Client
+lazy from web.app import application, serving
+lazy from web.auth.authenticator import TokenAuth
+lazy from web.routes import state
 
 
 @click.command(cls=GoCommand)
@@ -35,13 +37,6 @@ async def ui(client: Client, port: int, opens: bool) -> None:
     omit_interrupt_note()
     info = await client.info()  # fail early if the cluster is unreachable
     user, domain = info.user, info.cluster.spec.ui_domain if info.cluster else None
-    from aiohttp import web
-
-    from cli.summaries import entrance
-    from web.app import application, serving
-    from web.auth.authenticator import TokenAuth
-    from web.routes import state
-
     listening = _listen(port)
     auth = TokenAuth(client, user.name, user.grants) if user else TokenAuth(client, getpass.getuser())
     web_app = application(auth, current_app().clock, entrance=entrance(info))

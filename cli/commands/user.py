@@ -2,7 +2,7 @@
 
 import sys
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import click
 
@@ -16,9 +16,8 @@ from pyswarm.docker import human
 from pyswarm.errors import Invalid
 from pyswarm.rules.users import context_expiry
 from pyswarm.rules.users.roles import GUEST, grants, roles_of
-
-if TYPE_CHECKING:
-    from pyswarm.client import Client
+lazy from pyswarm.api import RemoveUserRequest, SaveUserRequest
+lazy from pyswarm.client import Client
 
 LAYOUT = Layout(
     columns=("Name", "Roles", "CreatedAt", "Contexts"),
@@ -69,8 +68,6 @@ def _password(from_stdin: bool, prompt: str, *, needed: bool = True) -> str:
 def create(name: str, roles: tuple[str, ...], password_stdin: bool) -> None:
     """Create a user. The user signs in to the web UI with a password, and uses the command line with a context from
     `pyswarm context export --user USER`."""
-    from pyswarm.api import SaveUserRequest
-
     request = SaveUserRequest(
         name=name,
         grants=grants(roles or ("viewer",)),
@@ -91,8 +88,6 @@ def create(name: str, roles: tuple[str, ...], password_stdin: bool) -> None:
 @connected
 async def update(client: Client, name: str, roles: tuple[str, ...], revoke: bool) -> None:
     """Change a user's roles. The change applies immediately, also to existing contexts and sessions."""
-    from pyswarm.api import SaveUserRequest
-
     if not roles and not revoke:
         raise click.UsageError("specify what to change: --role or --revoke")
     request = SaveUserRequest(name=name, grants=grants(roles), renew=revoke, guest=GUEST in roles)
@@ -129,8 +124,6 @@ async def list_users(client: Client, format: str, quiet: bool) -> None:
 @connected
 async def remove(client: Client, names: tuple[str, ...]) -> None:
     """Remove one or more users. Their contexts and sessions are revoked immediately, and their git deploys stop."""
-    from pyswarm.api import RemoveUserRequest
-
     await client.expect(RemoveUserRequest(name=name) for name in names)
     await remove_each(names, client.remove_user)
 

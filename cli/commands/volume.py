@@ -3,7 +3,7 @@
 import sys
 from collections.abc import Iterator
 from dataclasses import replace
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import click
 
@@ -53,9 +53,7 @@ from pyswarm.rules.volumes.volume_owners import answers_to, display_name
 from pyswarm.specs import Driver, VolumeSpec
 from pyswarm.status.wording import COPY_STEPS, MOVE_STEPS
 from pyswarm.transport.meter import TransferMeter
-
-if TYPE_CHECKING:
-    from pyswarm.client import Client
+lazy from pyswarm.client import Client
 
 LAYOUT = Layout(
     columns=("Driver", "Name"),

@@ -1,7 +1,5 @@
 """`pyswarm volume trash`: list, restore and delete the volumes that pyswarm removed automatically."""
 
-from typing import TYPE_CHECKING
-
 import click
 
 from cli import pruning
@@ -11,9 +9,7 @@ from pyswarm.docker import human
 from pyswarm.errors import Invalid
 from pyswarm.operations.volumes import trash as volume_trash
 from pyswarm.operations.volumes.trash import TrashedVolume
-
-if TYPE_CHECKING:
-    from pyswarm.client import Client
+lazy from pyswarm.client import Client
 
 LAYOUT = Layout(columns=("ID", "Node", "Volume", "Size", "Removed", "Reason"), quiet="ID")
 

@@ -3,7 +3,6 @@
 from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import replace
-from typing import TYPE_CHECKING
 
 import click
 
@@ -29,9 +28,8 @@ from pyswarm.remote.failures import by_cause, describe, describe_group, past_fai
 from pyswarm.rules.networks.encryption import plain_text_warnings
 from pyswarm.rules.volumes.volume_state import with_settings
 from pyswarm.status.note_codes import NoteCode
-
-if TYPE_CHECKING:
-    from pyswarm.client import Client
+lazy from pyswarm.client import Client
+lazy from pyswarm.remote.wait import last_lines
 
 SHOWN_FAILURES = 5
 _MEANINGS: tuple[Meaning, ...] = ("service", "stack", "node", "task", "volume", "container_name")
@@ -132,8 +130,6 @@ async def _describe_unused_data(client: Client, volume: Volume) -> list[str]:
 
 
 async def _show(client: Client, answer: Answer) -> None:
-    from pyswarm.remote.wait import last_lines
-
     first, *details = answer.said
     click.echo(paragraph(f"{answer.about}: {first}", rest="  "))
     for text in details:

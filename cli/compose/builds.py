@@ -2,7 +2,6 @@
 
 import sys
 from collections.abc import Callable, Sequence
-from typing import TYPE_CHECKING
 
 import click
 
@@ -14,9 +13,7 @@ from deployer.projects.events import Status
 from deployer.projects.service_images import written_name
 from pyswarm.images.references import parse
 from pyswarm.plumbing.printable import plain
-
-if TYPE_CHECKING:
-    from compose.project import Project
+lazy from compose.project import Project
 
 
 class BuildProgress:

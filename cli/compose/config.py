@@ -3,7 +3,7 @@
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import click
 
@@ -12,12 +12,16 @@ from cli.compose.scope import ComposeCommand, note
 from cli.compose_files import Sources, rendered, show_warnings
 from deployer.projects.errors import UnknownService
 from pyswarm.errors import Invalid
-
-if TYPE_CHECKING:
-    from compose.interpolate import Variable
-    from compose.load import Passes
-    from compose.project import Project
-    from compose.tree import Node
+lazy from cli.output.table import aligned
+lazy from compose.interpolate import Variable
+lazy from compose.load import Passes
+lazy from compose.project import Project, render
+lazy from compose.tree import Node, mapping
+lazy from deployer.credentials import registry_auth
+lazy from deployer.projects.specs import closure
+lazy from node_agent.images.store.auth import decode_header
+lazy from node_agent.images.store.registry import Registry
+lazy from pyswarm.images.references import parse
 
 _LISTS = ("services", "images", "volumes", "networks", "models", "profiles", "variables", "environment")
 
@@ -110,8 +114,6 @@ def _digests(options: Mapping[str, Any]) -> bool:
 
 
 def _passes(options: Mapping[str, Any]) -> Passes:
-    from compose.load import Passes
-
     return Passes(
         paths=not options["no_path_resolution"],
         env_files=not options["no_env_resolution"],
@@ -130,9 +132,6 @@ def _print(text: str, output: str) -> None:
 
 def _select_services(project: Project, names: Sequence[str]) -> Project:
     """Return the project reduced to these services and their dependencies."""
-    from compose.tree import mapping
-    from deployer.projects.specs import closure
-
     kept = closure(project, names)
     nodes = {name: node for name, node in mapping(project.tree.get("services")).items() if name in kept}
     services = {name: each for name, each in project.services.items() if name in kept}
@@ -141,8 +140,6 @@ def _select_services(project: Project, names: Sequence[str]) -> Project:
 
 def _with_services(project: Project, nodes: dict[str, Node]) -> Project:
     """Return the project with the YAML nodes of its services replaced."""
-    from compose.tree import mapping
-
     services = project.tree.get("services")
     assert services is not None, "the nodes came from the project's services"
     entries = {**mapping(project.tree), "services": services.replaced(nodes)}
@@ -156,8 +153,6 @@ def _pin_images(project: Project) -> Project:
     """Return the project with each image pinned to its current digest in the registry.
 
     Raises NotFound, PermissionDenied or Unavailable, depending on the registry's response."""
-    from compose.tree import mapping
-
     known: dict[str, str] = {}
     nodes: dict[str, Node] = {}
     for name, node in mapping(project.tree.get("services")).items():
@@ -173,11 +168,6 @@ def _pin_images(project: Project) -> Project:
 
 def _pinned_name(image: str) -> str:
     """Return the image name in the pinned form that Docker Compose uses: `docker.io/library/postgres:16@sha256:...`."""
-    from deployer.credentials import registry_auth
-    from node_agent.images.store.auth import decode_header
-    from node_agent.images.store.registry import Registry
-    from pyswarm.images.references import parse
-
     reference = parse(image)
     if reference.digest:
         return image
@@ -187,8 +177,6 @@ def _pinned_name(image: str) -> str:
 
 def _locks(project: Project) -> dict[str, object]:
     """Return a Compose override file that only pins each service's image, for --lock-image-digests."""
-    from compose.tree import mapping
-
     services = {
         name: {"image": image.text()}
         for name, node in sorted(mapping(project.tree.get("services")).items())
@@ -222,9 +210,6 @@ def _list_output(project: Project, kind: str) -> str:
 
 
 def _variables(found: Sequence[Variable], format: str) -> str:
-    from cli.output.table import aligned
-    from compose.project import render
-
     if format in ("json", "yaml"):
         shown = {
             each.name: {

@@ -13,11 +13,14 @@ import click
 from cli.app import show_warning, warn
 from cli.compose_files import Settings, settings
 from deployer.projects.events import Status
+lazy from cli.compose.builds import BuildProgress
+lazy from cli.output.activity import activity, is_interactive
+lazy from cli.output.deploy import deploy_display
+lazy from compose.builds import Build
+lazy from compose.project import Project
+lazy from deployer.events import Listener
 
 if TYPE_CHECKING:
-    from compose.builds import Build
-    from compose.project import Project
-    from deployer.events import Listener
     from pyswarm.plumbing.clock import Clock
 
 
@@ -50,8 +53,6 @@ class TerminalDisplay:
 
     @asynccontextmanager
     async def pulling(self, image: str) -> AsyncGenerator[Callable[[str], None] | None]:
-        from cli.output.activity import activity, is_interactive
-
         if self.settings.progress in ("auto", "tty") and is_interactive():
             async with activity(f"Pulling {image}", self.clock) as show:
                 yield show
@@ -62,10 +63,6 @@ class TerminalDisplay:
     async def building(
         self, project: Project, builds: Sequence[Build], *, quiet: bool
     ) -> AsyncGenerator[Listener]:
-        # These are slow to import, and most commands build nothing.
-        from cli.compose.builds import BuildProgress
-        from cli.output.deploy import deploy_display
-
         async with deploy_display() as display:
             yield BuildProgress(project, builds, display, self.show, self.settings, quiet=quiet).show
 

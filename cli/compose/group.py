@@ -4,6 +4,7 @@ The subcommands that need no cluster are defined here too.
 """
 
 from typing import Any
+lazy import logging
 
 import click
 
@@ -21,6 +22,7 @@ from cli.compose_files import (
 )
 from cli.lazy import Entry, LazyGroup, option_set
 from pyswarm import __version__
+lazy from compose.convert import convert_stack
 
 _UP, _PS, _RUN = "cli.compose.up", "cli.compose.ps", "cli.compose.run"
 _IMAGES = "cli.compose.images"
@@ -135,8 +137,6 @@ def compose(
 ) -> None:
     """Run a Compose project on one node, with the commands of `docker compose`."""
     if verbose:
-        import logging
-
         logging.basicConfig()
         logging.getLogger("deployer.projects").setLevel(logging.DEBUG)
     if parallel != -1:
@@ -171,8 +171,6 @@ subcommands that need no cluster do so. `Sources.of` reads the values.
 @click.option("--stack", "as_stack", default="stack", help="Check the files as if deployed under this name.")
 def check(as_stack: str, **options: Any) -> None:
     """Validate Compose files and check that they can be deployed as a stack. Exits with 1 if not."""
-    from compose.convert import convert_stack
-
     sources = Sources.of(options)
     project = sources.project(use=lambda project: convert_stack(project, as_stack))
     with explained():

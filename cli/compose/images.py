@@ -2,7 +2,7 @@
 
 from collections.abc import Sequence
 from dataclasses import replace
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import click
 
@@ -28,9 +28,10 @@ from pyswarm.docker.labels import IMAGE_ID_LABEL
 from pyswarm.errors import NotFound, PyswarmError
 from pyswarm.remote import node_client
 from pyswarm.rules.stacks.generated_values import refuse_placeholders
-
-if TYPE_CHECKING:
-    from compose.convert import Build, StackSpecs
+lazy from cli.commands.image_build import build_args as arguments
+lazy from compose.builds import in_order
+lazy from compose.convert import Build, StackSpecs
+lazy from pyswarm.docker.time_parsing import parse_rfc3339
 
 IMAGES = Layout(
     columns=("ContainerName", "Repository", "Tag", "Platform", "ID", "Size", "CreatedSince"),
@@ -103,9 +104,6 @@ async def build(
     specs = _selected(scope, names, with_dependencies)
     if not specs.builds:
         warn("no services to build")
-    from cli.commands.image_build import build_args as arguments
-    from compose.builds import in_order
-
     builds = [
         replace(
             each,
@@ -237,6 +235,4 @@ async def images(scope: Scope, format: str, quiet: bool, names: tuple[str, ...])
 
 def _creation_time(value: Any) -> float:
     """Return an image's creation time from the text or number that its node reported."""
-    from pyswarm.docker.time_parsing import parse_rfc3339
-
     return parse_rfc3339(value) if isinstance(value, str) and value else float(value or 0)

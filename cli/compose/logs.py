@@ -6,7 +6,6 @@ import math
 from collections.abc import Callable, Collection, Sequence
 from contextlib import suppress
 from dataclasses import replace
-from typing import TYPE_CHECKING
 
 import click
 
@@ -26,9 +25,7 @@ from pyswarm.objects import Service, alive
 from pyswarm.plumbing.concurrency import end, first_result, until_first
 from pyswarm.remote.log_lines import label_lines, print_lines
 from pyswarm.remote.resuming import log_parts
-
-if TYPE_CHECKING:
-    from pyswarm.client import Client
+lazy from pyswarm.client import Client
 
 RESET = "\x1b[0m"
 QUIET = 0.4

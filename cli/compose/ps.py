@@ -7,7 +7,8 @@ from collections.abc import Iterable, Mapping, Sequence
 from contextlib import aclosing, suppress
 from dataclasses import replace
 from operator import attrgetter
-from typing import TYPE_CHECKING, Any
+from typing import Any
+lazy from importlib.metadata import version as installed
 
 import click
 
@@ -31,9 +32,12 @@ from pyswarm.objects import Service, Task
 from pyswarm.plumbing.clock import rfc3339, rfc3339_nanos
 from pyswarm.remote import node_client
 from pyswarm.specs import PortConfig
-
-if TYPE_CHECKING:
-    from pyswarm.client import Client
+lazy from cli.commands.container import processes
+lazy from deployer.credentials import read_config
+lazy from deployer.projects.apply import apply
+lazy from deployer.projects.plan.stops import plan_removal
+lazy from pyswarm.client import Client, ending
+lazy from pyswarm.remote import resuming
 
 CONTAINERS = Layout(
     columns=("Name", "Image", "Command", "Service", "RunningFor", "Status", "Ports"),
@@ -102,8 +106,6 @@ async def _image_configs(client: Client, members: Sequence[Container]) -> dict[s
 
 def _default_table(rows: Sequence[Struct]) -> str:
     """Format the rows with the `psFormat` of the user's Docker configuration, if it has one that fits them."""
-    from deployer.credentials import read_config
-
     try:
         return formatted(rows, CONTAINERS, str(read_config().get("psFormat") or ""))
     except Invalid as error:  # the format may name columns that only `docker ps` has
@@ -256,8 +258,6 @@ async def list_projects(
 @in_project(guarded=False)
 async def top(scope: Scope, names: tuple[str, ...]) -> None:
     """Display the running processes."""
-    from cli.commands.container import processes
-
     for container in containers(scope.observed.chosen(names, one_offs=True), scope.tasks):
         if container_state.state(container.task) in ("running", "paused"):
             click.echo(f"{container.name}\n{await processes(scope.client, container.task)}\n")
@@ -323,9 +323,6 @@ def record_change(known: dict[str, Task], run: Task, *, removed: bool) -> str:
 @in_project(guarded=False)
 async def events(scope: Scope, as_json: bool, since: str, until: str, names: tuple[str, ...]) -> None:
     """Receive real time events from containers."""
-    from pyswarm.client import ending
-    from pyswarm.remote import resuming
-
     services = {each.id: each for each in scope.observed.chosen(names, one_offs=not names)}
     known = {each.id: each for each in scope.tasks} if not since else {}
     first, last = moment(since, scope.clock.now()), moment(until, scope.clock.now())
@@ -433,9 +430,6 @@ def _remaining(before: Sequence[Service], now: Sequence[Service]) -> list[Servic
 
 
 async def _remove_project(scope: Scope) -> None:
-    from deployer.projects.apply import apply  # slow to import, and `ps` does not need it
-    from deployer.projects.plan.stops import plan_removal
-
     await apply(scope, plan_removal(scope.observed, scope.observed.targets((), one_offs=True, orphans=True)))
 
 
@@ -446,8 +440,6 @@ async def _remove_project(scope: Scope) -> None:
 @click.option("--short", is_flag=True, help="Shows only the version number.")
 def version(format: str, short: bool) -> None:
     """Show the version information."""
-    from importlib.metadata import version as installed
-
     number = installed("pyswarm")
     if short:
         click.echo(number)

@@ -12,7 +12,8 @@ import time
 from collections.abc import Mapping
 from dataclasses import replace
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Protocol
+from typing import Any, Protocol
+lazy import shlex
 
 import click
 
@@ -52,11 +53,11 @@ from pyswarm.rules.stacks.generated_values import refuse_placeholders
 from pyswarm.rules.tasks.states import SELF_ENDED, wanted
 from pyswarm.rules.tasks.stopping import LINGER
 from pyswarm.specs import Mount, ServiceSpec
-
-if TYPE_CHECKING:
-    from compose.convert import StackSpecs
-    from compose.project import Project
-    from pyswarm.client import Client
+lazy from compose.convert import StackSpecs
+lazy from compose.project import Project
+lazy from pyswarm.client import Client
+lazy from pyswarm.plumbing.clock import RandomIds
+lazy from pyswarm.remote.detach_keys import DETACH_KEYS, Keys
 
 REPORTED = 10.0
 """Seconds to wait for a node to report how a container exited."""
@@ -187,10 +188,6 @@ def _overrides(
     stdin: bool,
 ) -> local.OneOff:
     """Convert the options of `compose run` to settings that override the service's spec in the new container."""
-    import shlex
-
-    from pyswarm.plumbing.clock import RandomIds
-
     entrypoint_text = options["entrypoint"]
     try:
         entrypoint = None if entrypoint_text is None else tuple(shlex.split(entrypoint_text))
@@ -420,8 +417,6 @@ class Foreground:
         return await asyncio.Future[int]()
 
     async def _attach(self, task: Task) -> int:
-        from pyswarm.remote.detach_keys import DETACH_KEYS, Keys
-
         start = ExecStart(
             task=task.id,
             attach=True,
@@ -472,8 +467,6 @@ async def attach_command(
     scope: Scope, detach_keys: str, index: int, no_stdin: bool, sig_proxy: bool, name: str
 ) -> int:
     """Attach local standard input, output, and error streams to a service's running container."""
-    from pyswarm.remote.detach_keys import Keys
-
     task = scope.observed.running(name, index).task
     container = task.spec.container
     tty = container.tty and terminals()

@@ -4,7 +4,8 @@ import functools
 import os
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import replace
-from typing import TYPE_CHECKING, Any, Concatenate
+from pathlib import Path
+from typing import Any, Concatenate
 
 import click
 
@@ -14,12 +15,19 @@ from cli.compose_files import Sources, explained, settings, show_warnings, warni
 from cli.consent import accept_all_risks
 from cli.lazy import GoCommand
 from pyswarm.errors import Invalid
-
-if TYPE_CHECKING:
-    from compose.convert import StackSpecs
-    from compose.project import Project
-    from deployer.projects.scope import Scope
-    from pyswarm.client import Client
+lazy from cli.compose.display import TerminalDisplay
+lazy from compose.convert import StackSpecs, convert_stack
+lazy from compose.deployment import with_tag
+lazy from compose.errors import ComposeErrors
+lazy from compose.load import Passes
+lazy from compose.project import Project
+lazy from compose.start import load_environment, locate_project
+lazy from deployer.projects.observed import Observed
+lazy from deployer.projects.options import ProjectOptions
+lazy from deployer.projects.scope import Scope
+lazy from deployer.projects.specs import parse_scales
+lazy from deployer.target import check_cluster
+lazy from pyswarm.client import Client
 
 
 def _set_dry_run(ctx: click.Context, param: click.Parameter, value: bool) -> None:
@@ -50,8 +58,6 @@ def load_project(names: Sequence[str], *, needed: bool, creates: bool) -> tuple[
     If `needed` is false, a project name without a Compose file is enough, and the returned project is then None. Only
     for a command that `creates` containers are env files read: those of the services that `names` select.
     """
-    from compose.load import Passes
-
     sources = replace(settings().sources, services=tuple(names))
     if not needed and not sources.files and (name := _name_without_file(sources)):
         return name, None
@@ -64,11 +70,6 @@ def load_project(names: Sequence[str], *, needed: bool, creates: bool) -> tuple[
 def _name_without_file(sources: Sources) -> str:
     """Return the project name that the options or the environment set, for a command that runs without a Compose file.
     Returns "" if there is a Compose file, or if no name is set."""
-    from pathlib import Path
-
-    from compose.errors import ComposeErrors
-    from compose.start import load_environment, locate_project
-
     try:
         locate_project([], sources.directory, sources.env_files, os.environ)
     except ComposeErrors:
@@ -80,16 +81,12 @@ def _name_without_file(sources: Sources) -> str:
 
 
 def _convert(project: Project) -> StackSpecs:
-    from compose.convert import convert_stack
-
     return convert_stack(project, project.name, one_machine=True)
 
 
 def specs_of(project: Project) -> StackSpecs:
     """Convert a Compose project to stack specs, and print any warnings. An image without a tag gets `:latest`. Raises
     Invalid if the project cannot be converted."""
-    from compose.deployment import with_tag
-
     with explained():
         specs = _convert(project)
     show_warnings(warnings_of(project, specs, settings().sources.strict))
@@ -98,8 +95,6 @@ def specs_of(project: Project) -> StackSpecs:
 
 def _named_services(arguments: Mapping[str, Any]) -> Sequence[str]:
     """Return the services in a subcommand's `[SERVICE...]`, `SERVICE` or `SERVICE=REPLICAS...` argument."""
-    from deployer.projects.specs import parse_scales
-
     if "names" in arguments:
         return arguments["names"]
     if "service" in arguments:
@@ -108,12 +103,6 @@ def _named_services(arguments: Mapping[str, Any]) -> Sequence[str]:
 
 
 def _new_scope(client: Client, app: App, name: str, project: Project | None) -> Scope:
-    # Imported here, because the commands that need no cluster import this module too.
-    from cli.compose.display import TerminalDisplay
-    from deployer.projects.observed import Observed
-    from deployer.projects.options import ProjectOptions
-    from deployer.projects.scope import Scope
-
     given = settings()
     options = ProjectOptions(
         dry_run=given.dry_run,
@@ -151,8 +140,6 @@ def in_project[**P](
                 accept_all_risks()
 
             async def work(client: Client) -> int | None:
-                from deployer.target import check_cluster
-
                 await check_cluster(client, project)
                 scope = _new_scope(client, app, name, project)
                 await scope.refresh()

@@ -3,16 +3,14 @@
 A stack and a Compose project share their service names, so `compose up` would move the stack to one node with Docker
 Compose's settings, and record no revision to roll back to."""
 
-from typing import TYPE_CHECKING
-
 import click
 
 from cli.app import warn
 from cli.compose_files import settings
 from pyswarm.errors import Conflict
-
-if TYPE_CHECKING:
-    from deployer.projects.scope import Scope
+lazy from deployer.projects.containers import stack_services
+lazy from deployer.projects.scope import Scope
+lazy from pyswarm.objects import alive
 
 _UPDATE = "Update it with: pyswarm stack deploy -p {stack}"
 _REMOVE = "Remove it with: pyswarm stack rm {stack}"
@@ -50,9 +48,6 @@ allow_stack_option = click.option(
 
 def refuse_stack(scope: Scope) -> None:
     """Raise Conflict if any of the project's services belongs to a stack. With --allow-stack, only warn."""
-    from deployer.projects.containers import stack_services
-    from pyswarm.objects import alive
-
     name, ids = scope.name, stack_services(scope.services)
     if not ids:
         return

@@ -2,7 +2,7 @@
 
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import click
 
@@ -31,10 +31,8 @@ from deployer.projects.up import create_containers
 from pyswarm.errors import Invalid
 from pyswarm.identity.stack_names import member_key
 from pyswarm.rules.stacks.generated_values import refuse_placeholders
-
-if TYPE_CHECKING:
-    from compose.convert import StackSpecs
-
+lazy from cli.compose.watch import watching
+lazy from compose.convert import StackSpecs
 
 _create_options = option_set(
     click.option("--build", is_flag=True, help="Build images before starting containers."),
@@ -134,8 +132,6 @@ async def _up(scope: Scope, names: tuple[str, ...], options: Mapping[str, Any]) 
     )
     if not options["then_watch"]:
         return await view.run()
-    from cli.compose.watch import watching  # slow to import
-
     return await view.run(watching(scope, specs, quiet=bool(options["quiet_build"])))
 
 

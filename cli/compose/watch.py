@@ -6,7 +6,6 @@ import os
 import signal
 import sys
 from collections.abc import Sequence
-from typing import TYPE_CHECKING
 
 import click
 
@@ -21,9 +20,7 @@ from deployer.projects.up import bring_up
 from deployer.projects.watch import Watcher
 from deployer.projects.watch_rules import PendingActions, Rule, read_rules
 from pyswarm.rules.stacks.generated_values import refuse_placeholders
-
-if TYPE_CHECKING:
-    from compose.convert import StackSpecs
+lazy from compose.convert import StackSpecs
 
 
 class TerminalWatchDisplay:

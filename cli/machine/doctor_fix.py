@@ -4,7 +4,6 @@ import os
 import subprocess
 from collections.abc import Iterable
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 import click
 
@@ -14,15 +13,12 @@ from pyswarm.errors import Invalid, PyswarmError
 from pyswarm.host import daemons, nodeconfig, supervisor
 from pyswarm.objects import Node, NodeState
 from pyswarm.remote.node_client import ask
-
-if TYPE_CHECKING:
-    from pyswarm.client import Client
+lazy from node_agent.health.facts import LINKS
+lazy from pyswarm.client import Client
 
 
 def fix_this_machine(state: Path) -> None:
     """Load kernel modules and install missing packages. If this machine is a cluster node, also start its daemons."""
-    from node_agent.health.facts import LINKS  # needs Linux, unlike the rest of `doctor`
-
     if os.geteuid() != 0:
         raise Invalid("doctor --fix needs root: try again with sudo")
     subprocess.run(["modprobe", "-a", *LINKS, "br_netfilter"], capture_output=True, check=False)

@@ -7,6 +7,7 @@ from cli.consent import confirm_loss
 from cli.machine.initializing import InitOptions, InitResult, create_cluster
 from cli.machine.unlock_key import read_unlock_key
 from pyswarm.host import presence
+lazy from cli.machine.restoring import force_new_cluster
 
 
 def init(options: InitOptions, flags: Sequence[str] = ()) -> InitResult:
@@ -21,8 +22,6 @@ def init(options: InitOptions, flags: Sequence[str] = ()) -> InitResult:
 
 def recover(options: InitOptions) -> InitResult:
     """Run `force_new_cluster` with its notices and questions on the terminal."""
-    from cli.machine.restoring import force_new_cluster
-
     return force_new_cluster(
         options,
         lambda notice: warn(notice.text),

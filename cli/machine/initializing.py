@@ -16,6 +16,7 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any
+lazy import ctypes
 
 from cli.machine import disk, leaving
 from cli.machine.privileges import ALTERNATIVES, missing_privilege
@@ -29,6 +30,11 @@ from pyswarm.objects import Cluster, Node, NodeState
 from pyswarm.plumbing import hostport
 from pyswarm.plumbing.clock import RandomIds, SystemClock
 from pyswarm.specs import ClusterSpec, EncryptionMode, ExternalCA, NodeSpec, RaftSettings
+lazy from cli.machine import state_backups
+lazy from manager.startup import bootstrap
+lazy from pyswarm.rules import validate
+lazy from pyswarm.rules.networks.address_pools import check_pool_flags, new_cluster_pools
+lazy from pyswarm.rules.networks.encryption import with_chosen_mode
 
 ANY_ADDRESS = "0.0.0.0"
 _FLEETING = {"temporary", "deprecated", "dadfailed"}
@@ -137,9 +143,6 @@ def create_cluster(
     config = _config(options)
     spec = _cluster_spec(options)
     check_ports(config)
-    from cli.machine import state_backups
-    from manager.startup import bootstrap
-
     backup = state_backups.read(options.restore, options.passphrase) if options.restore else None
     created = not presence.exists(options.state_dir)
     try:
@@ -194,8 +197,6 @@ def check_machine() -> None:
 
 
 def _loads(library: str) -> bool:
-    import ctypes
-
     try:
         ctypes.CDLL(library)
     except OSError:
@@ -218,10 +219,6 @@ def _availability(text: str) -> Any:  # Any: checked here, a Literal for the spe
 
 
 def _cluster_spec(options: InitOptions) -> ClusterSpec:
-    from pyswarm.rules import validate
-    from pyswarm.rules.networks.address_pools import check_pool_flags, new_cluster_pools
-    from pyswarm.rules.networks.encryption import with_chosen_mode
-
     pools = options.default_addr_pool or new_cluster_pools(options.default_addr_pool_mask_length)
     check_pool_flags(pools, options.default_addr_pool_mask_length)
     spec = ClusterSpec(

@@ -36,6 +36,9 @@ from pyswarm.plumbing.clock import SystemClock
 from pyswarm.rules.nodes.held_images import name_images
 from pyswarm.transport.leader_search import LeaderSearch
 from pyswarm.transport.rpc import TLS, Stub, channel
+lazy from node_agent.images.store.image_store import ImageStore
+lazy from node_agent.volumes.copies import COPIED
+lazy from node_agent.volumes.store import is_empty
 
 DEMOTE_TIMEOUT = 60.0
 """Seconds to wait for a leaving manager to become a worker. Only idle time counts: the timer does not run while the
@@ -157,8 +160,6 @@ def _image_warnings(config: NodeConfig, *, purge: bool) -> list[str]:
 
 
 def _has_images(state: Path) -> bool:
-    from node_agent.images.store.image_store import ImageStore
-
     agent = state / "agent"
     return bool(ImageStore(agent / "images", agent / "images-conf" / "manifests").images())
 
@@ -168,9 +169,6 @@ def _volume_warnings(state: Path) -> list[str]:
 
     There is one warning for each non-empty volume, and one more if the trash directory holds discarded volume data.
     """
-    from node_agent.volumes.copies import COPIED
-    from node_agent.volumes.store import is_empty
-
     root, warnings = state / "agent" / "volumes", list[str]()
     for data in sorted(root.glob("[!.]*/_data")):
         with contextlib.suppress(OSError):

@@ -8,7 +8,6 @@ import time
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
-from typing import TYPE_CHECKING
 
 from cli import local_agent
 from pyswarm.api.local_agent import DescribePaths, PathsDescription
@@ -22,9 +21,7 @@ from pyswarm.rules.networks.data_path import encrypts
 from pyswarm.rules.networks.encryption import PLAIN_TEXT_CHOICE
 from pyswarm.rules.networks.peer_paths import PathMap
 from pyswarm.specs import EncryptionMode
-
-if TYPE_CHECKING:
-    from pyswarm.client import Client
+lazy from pyswarm.client import Client
 
 SECONDS = 4.0
 """How long the nodes probe each other."""

@@ -3,6 +3,7 @@
 import signal
 from collections.abc import Sequence
 from pathlib import Path
+lazy import asyncio
 
 import click
 
@@ -11,6 +12,10 @@ from cli.consent import accept_option
 from cli.interrupts import omit_interrupt_note
 from cli.parsing.parameters import DURATION
 from cli.ssh.remote_command import on_selected_machine
+lazy from cli.migration.report import state_line
+lazy from cli.migration.session import Session
+lazy from deployer.migration.inventory import DEFAULT_SOCKET
+lazy from deployer.migration.journal import Journal
 
 
 @click.command()
@@ -65,13 +70,6 @@ def migrate(
 
     Without --apply or --back, this only prints the plan and writes Compose files. Run it as root on a Swarm manager, or
     on the machine that runs the Compose projects; -H ssh://HOST runs it there. Docker's volumes are never deleted."""
-    import asyncio
-
-    from cli.migration.report import state_line
-    from cli.migration.session import Session
-    from deployer.migration.inventory import DEFAULT_SOCKET
-    from deployer.migration.journal import Journal
-
     if apply and back:
         raise click.UsageError("--apply and --back cannot be used together")
     if discard_changes and not back:

@@ -11,7 +11,6 @@ from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 import click
 
@@ -26,9 +25,7 @@ from pyswarm.docker.names import did_you_mean
 from pyswarm.errors import Conflict, Invalid, NotFound
 from pyswarm.host import durable
 from pyswarm.plumbing.clock import Clock
-
-if TYPE_CHECKING:
-    from pyswarm.client import Client
+lazy from pyswarm.client import Client
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

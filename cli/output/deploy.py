@@ -5,7 +5,6 @@ import sys
 from collections import Counter, defaultdict
 from collections.abc import AsyncGenerator, Sequence
 from contextlib import asynccontextmanager, closing
-from typing import TYPE_CHECKING
 
 import click
 
@@ -20,10 +19,9 @@ from pyswarm.remote.wait import closing_lines, notes
 from pyswarm.rules.domains.dns_status import records_line
 from pyswarm.rules.stacks.names import action_line
 from pyswarm.status.reasons import failed_image
-
-if TYPE_CHECKING:
-    from pyswarm.api import DeployAction
-    from pyswarm.rules.services.convergence.progress import Progress
+lazy from compose.plan import summary
+lazy from pyswarm.api import DeployAction
+lazy from pyswarm.rules.services.convergence.progress import Progress
 
 _SLOW_BUILD = 10.0
 """Seconds after which a build's steps are no longer held back."""
@@ -141,8 +139,6 @@ class _Display:
     def _show_accepted(self, stack: str, actions: Sequence[DeployAction]) -> None:
         self._changed = changes_anything(actions)
         if self._changed:
-            from compose.plan import summary
-
             self._release()
             self._progress(summary(stack, Counter(action.action for action in actions)))
         self._held = None

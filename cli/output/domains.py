@@ -2,7 +2,6 @@
 
 import asyncio
 from collections.abc import Callable, Iterable, Sequence
-from typing import TYPE_CHECKING
 
 import click
 
@@ -11,12 +10,10 @@ from cli.output.wrap import paragraph
 from pyswarm.rules.domains import descriptions, dns_status, domain_choices
 from pyswarm.status.codes import Code
 from pyswarm.status.notes import select_new
-
-if TYPE_CHECKING:
-    from pyswarm.api import Domain
-    from pyswarm.client import Client
-    from pyswarm.objects import Reason
-    from pyswarm.specs import ServiceSpec
+lazy from pyswarm.api import Domain
+lazy from pyswarm.client import Client
+lazy from pyswarm.objects import Reason
+lazy from pyswarm.specs import ServiceSpec
 
 WAIT = 60.0
 """Seconds for which a command waits for certificates and proxies. The cluster keeps trying afterwards."""

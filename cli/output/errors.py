@@ -4,6 +4,7 @@ import re
 import sys
 
 from pyswarm.errors import Invalid, NoSuchObject, PyswarmError, Unconfirmed, accept_flags
+lazy from cli.output.wrap import paragraph
 
 _GLUE = "\uffff"
 """A noncharacter, which stands for a space that must not end a line."""
@@ -23,8 +24,6 @@ def error_line(error: PyswarmError) -> str:
 
 def _wrapped(line: str) -> str:
     """Wrap a line of a report, but not inside a command. An indented line quotes a file or a log, and stays whole."""
-    from cli.output.wrap import paragraph
-
     if line.startswith(" "):
         return line
     glued = re.sub(r"`[^`]*`", lambda command: command[0].replace(" ", _GLUE), line)

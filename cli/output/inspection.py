@@ -3,7 +3,6 @@ end."""
 
 from collections.abc import Awaitable, Callable, Generator, Sequence
 from contextlib import contextmanager
-from typing import TYPE_CHECKING
 
 import click
 
@@ -13,10 +12,8 @@ from cli.output.table import inspected
 from pyswarm.api import RemoveRequest
 from pyswarm.docker.gotemplate import Struct
 from pyswarm.errors import Conflict, Invalid, NotFound, PyswarmError, reworded
-
-if TYPE_CHECKING:
-    from pyswarm.client import Client
-    from pyswarm.objects import Kind
+lazy from pyswarm.client import Client
+lazy from pyswarm.objects import Kind
 
 
 class Failures:

@@ -4,7 +4,6 @@ import json
 from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import asdict, replace
-from typing import TYPE_CHECKING
 
 import click
 
@@ -15,12 +14,10 @@ from cli.summaries import fetch_summary
 from pyswarm.errors import PyswarmError
 from pyswarm.identity.stack_names import member_key
 from pyswarm.plumbing.concurrency import both
-
-if TYPE_CHECKING:
-    from pyswarm.api import DeployResponse, Domain
-    from pyswarm.client import Client
-    from pyswarm.objects import Reason
-    from pyswarm.rules.domains.addresses import Address
+lazy from pyswarm.api import DeployResponse, Domain
+lazy from pyswarm.client import Client
+lazy from pyswarm.objects import Reason
+lazy from pyswarm.rules.domains.addresses import Address
 
 
 async def show_outcome(

@@ -7,6 +7,8 @@ from pyswarm.docker.time_parsing import seconds_text
 from pyswarm.objects import Config, Network, Node, Secret, Service
 from pyswarm.rules.services.schedule_summary import summarize_schedule
 from pyswarm.specs import Autoscale, ContainerSpec, Healthcheck, Resources, ServiceSpec, UpdateConfig
+lazy from pyswarm.docker.gotemplate import Time
+lazy from pyswarm.plumbing.clock import rfc3339
 
 
 def _joined(lines: Sequence[str]) -> str:
@@ -252,9 +254,6 @@ def _plugins(found: Node) -> list[str]:
 
 def _format_time(stamp: float) -> str:
     """Format a time as Docker's pretty output does: `2026-01-02 03:04:05.123 +0000 utc`."""
-    from pyswarm.docker.gotemplate import Time
-    from pyswarm.plumbing.clock import rfc3339
-
     return Time(rfc3339(stamp)).shown().replace("UTC", "utc")
 
 

@@ -9,7 +9,7 @@ import sys
 from collections.abc import Generator, Sequence
 from contextlib import closing, contextmanager
 from dataclasses import replace
-from typing import TYPE_CHECKING, TextIO
+from typing import TextIO
 
 from cli.output.terminal import control
 from cli.output.wrap import paragraph
@@ -29,9 +29,7 @@ from pyswarm.remote.wait import (
 from pyswarm.rules.services.convergence.progress import Lagging, Progress, Verb
 from pyswarm.status import wording
 from pyswarm.status.codes import Code
-
-if TYPE_CHECKING:
-    from pyswarm.client import Client
+lazy from pyswarm.client import Client
 
 BAR = 30
 _MIN_BAR = 10

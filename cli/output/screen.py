@@ -9,6 +9,8 @@ import sys
 import textwrap
 from collections.abc import Collection, Iterator, Sequence
 
+lazy import click
+
 MIN_CELL_WIDTH = 16
 """Minimum number of characters that a truncated cell keeps."""
 _GAP = 2
@@ -33,8 +35,6 @@ Table = dict[str, list[str]]
 
 def width() -> int:
     """Return the terminal's width, or 0 if standard output is not a terminal or `--no-trunc` was given."""
-    import click
-
     context = click.get_current_context(silent=True)
     if not sys.stdout.isatty() or (context is not None and context.params.get("no_trunc")):
         return 0

@@ -8,16 +8,16 @@ import re
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import wraps
-from typing import TYPE_CHECKING, Any
+from typing import Any
+
+lazy import yaml
 
 from cli.output import screen
 from cli.output.errors import InvalidTemplate
 from pyswarm.docker.gotemplate import Row, Struct, TemplateError, to_json
 from pyswarm.docker.gotemplate.values import printed
 from pyswarm.plumbing.printable import escape_controls, escaped
-
-if TYPE_CHECKING:
-    from pyswarm.docker.gotemplate import Template
+lazy from pyswarm.docker.gotemplate import HEADER_FUNCTIONS, Template
 
 MIN_WIDTH, PADDING = 10, 3
 
@@ -142,8 +142,6 @@ def _lines(rows: Sequence[Struct], layout: Layout, source: str) -> list[str]:
 
 def parsed(source: str, *, strict: bool = False) -> Template:
     """Parse a template from the command line, where `\\t` and `\\n` stand for tab and newline."""
-    from pyswarm.docker.gotemplate import Template
-
     try:
         return Template(source.replace("\\t", "\t").replace("\\n", "\n"), strict=strict)
     except TemplateError as error:
@@ -162,8 +160,6 @@ def executed(template: Template, data: object) -> str:
 
 
 def _header(source: str, layout: Layout) -> str:
-    from pyswarm.docker.gotemplate import HEADER_FUNCTIONS, Template
-
     template = Template(source.replace("\\t", "\t").replace("\\n", "\n"), functions=HEADER_FUNCTIONS)
     headers = {name: layout.header(name) for name in (*layout.columns, *layout.others)}
     names: dict[str, Any] = {**headers, "Label": _label_header}
@@ -227,8 +223,6 @@ def _plain(value: Any) -> Any:
 
 
 def _yaml(values: Sequence[Any]) -> str:
-    import yaml
-
     text = str(yaml.safe_dump(list(values), sort_keys=False, allow_unicode=True))
     # PyYAML escapes direction controls only if it escapes all that is not ASCII.
     return text if escape_controls(text) == text else str(yaml.safe_dump(list(values), sort_keys=False))

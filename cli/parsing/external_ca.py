@@ -1,15 +1,13 @@
 """Parses the `--external-ca` flag."""
 
 from collections.abc import Sequence
-from typing import TYPE_CHECKING
 
 import click
 
 from cli.parsing import text_input
 from pyswarm.errors import Invalid
-
-if TYPE_CHECKING:
-    from pyswarm.specs import ExternalCA
+lazy from pyswarm.specs import ExternalCA
+lazy from pyswarm.transport import pki
 
 external_ca_option = click.option(
     "--external-ca",
@@ -20,9 +18,6 @@ external_ca_option = click.option(
 
 def parse(text: str) -> ExternalCA:
     """Parse `protocol=cfssl,url=https://host:port/api/v1/cfssl/sign[,cacert=FILE]`, as in Docker. Raises Invalid."""
-    from pyswarm.specs import ExternalCA
-    from pyswarm.transport import pki
-
     given: dict[str, str] = {}
     for part in text.split(","):
         key, equals, value = part.partition("=")

@@ -6,6 +6,7 @@ from pathlib import Path
 from pyswarm.errors import Invalid
 from pyswarm.host import user_files
 from pyswarm.plumbing import user_text
+lazy from compose.read import MAX_BYTES
 
 
 def read_file(path: Path | str, option: str) -> str:
@@ -56,6 +57,4 @@ def read_stdin_line() -> str:
 
 def read_piped_compose_file() -> str:
     """Return standard input with every byte preserved, because the Compose loader decodes it."""
-    from compose.read import MAX_BYTES
-
     return read_stdin_bytes(MAX_BYTES).decode(errors="surrogateescape")

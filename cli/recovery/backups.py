@@ -3,7 +3,6 @@
 import math
 from collections.abc import Mapping
 from datetime import UTC, datetime
-from typing import TYPE_CHECKING
 
 import click
 
@@ -21,9 +20,7 @@ from pyswarm.operations.recovery import wording
 from pyswarm.rules.recovery.omissions import describe_omission
 from pyswarm.rules.recovery.times import format_time
 from pyswarm.rules.stacks.names import check_name
-
-if TYPE_CHECKING:
-    from pyswarm.client import Client
+lazy from pyswarm.client import Client
 
 BACKUPS = Layout(
     columns=("Time", "Kind", "Revision", "Volumes", "Notes"),

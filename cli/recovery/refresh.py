@@ -1,7 +1,6 @@
 """`pyswarm stack restore --from`: gives a stack a copy of another's data."""
 
 from collections.abc import Mapping
-from typing import TYPE_CHECKING
 
 import click
 
@@ -13,9 +12,7 @@ from pyswarm.operations.recovery.refresh import find_refresh_risks, plan_refresh
 from pyswarm.operations.recovery.wording import describe_origin
 from pyswarm.plumbing.printable import plain
 from pyswarm.rules.recovery.times import format_time
-
-if TYPE_CHECKING:
-    from pyswarm.client import Client
+lazy from pyswarm.client import Client
 
 _UNMATCHED: Mapping[UnmatchedCause, str] = {
     "not-in-source": "stays as it is: {source} has no data under that name",

@@ -1,7 +1,5 @@
 """`pyswarm stack restore`: returns a stack's code and data to an earlier time."""
 
-from typing import TYPE_CHECKING
-
 import click
 
 from cli.app import connected, current_app, show_warning, warn
@@ -16,9 +14,7 @@ from pyswarm.operations.recovery import wording
 from pyswarm.operations.recovery.restore import find_restore_risks, plan_restore, restore_stack
 from pyswarm.plumbing.printable import plain
 from pyswarm.rules.stacks.names import check_name
-
-if TYPE_CHECKING:
-    from pyswarm.client import Client
+lazy from pyswarm.client import Client
 
 
 @click.command()

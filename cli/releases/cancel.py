@@ -1,7 +1,5 @@
 """`pyswarm stack cancel`."""
 
-from typing import TYPE_CHECKING
-
 import click
 
 from cli.app import connected, warn
@@ -11,9 +9,7 @@ from cli.project import stack_argument
 from deployer.rollout import Rollout
 from pyswarm.remote import releases
 from pyswarm.rules.stacks.names import check_name
-
-if TYPE_CHECKING:
-    from pyswarm.client import Client
+lazy from pyswarm.client import Client
 
 
 @click.command(cls=GoCommand)

@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 from dataclasses import replace
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import click
 
@@ -35,10 +35,8 @@ from pyswarm.operations.databases.upgrade.writers import find_writers
 from pyswarm.operations.volumes.starting import wait_until_serving
 from pyswarm.rules.volumes.left_data import format_moment
 from pyswarm.specs import ServiceSpec, marked_as_built, tag_of
-
-if TYPE_CHECKING:
-    from deployer.loading import Stack
-    from pyswarm.client import Client
+lazy from deployer.loading import Stack
+lazy from pyswarm.client import Client
 
 
 @click.command()

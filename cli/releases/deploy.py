@@ -7,7 +7,8 @@ from contextlib import nullcontext, redirect_stdout
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
+lazy import asyncio
 
 import click
 from click.shell_completion import CompletionItem
@@ -25,11 +26,19 @@ from cli.releases.earlier_choice import EarlierChoice
 from pyswarm.api import DeployResponse, PlanReport, Release
 from pyswarm.identity.stack_names import stack_filter
 from pyswarm.rules.stacks.checkpoints import is_at_checkpoint
-
-if TYPE_CHECKING:
-    from deployer.deployment import Deployment, Options
-    from deployer.loading import Stack
-    from pyswarm.client import Client
+lazy from cli.output.outcome import outcome_json, show_outcome
+lazy from cli.releases.git import deploy_from_git, plan_from_git
+lazy from cli.releases.offline_plan import plan_offline
+lazy from cli.releases.watch import Watch
+lazy from compose.errors import ComposeErrors
+lazy from compose.start import find_files
+lazy from deployer import deployment
+lazy from deployer.deployment import Deployment, Options
+lazy from deployer.git_queries import checked_out
+lazy from deployer.loading import Stack
+lazy from deployer.plan_report import plan_report
+lazy from pyswarm.client import Client
+lazy from pyswarm.plumbing.concurrency import run_concurrently
 
 # `Any`: the values of a command's options.
 
@@ -118,8 +127,6 @@ image_options = option_set(
 
 
 def _options(options: Mapping[str, Any]) -> Options:
-    from deployer.deployment import Options
-
     return Options(
         prune=options["prune"],
         binds=options["bind"],
@@ -235,8 +242,6 @@ def deploy(arguments: Sequence[str], **options: Any) -> None:
     if not options["dry_run"]:
         _refuse_options(["reveal"], "needs --dry-run")
     if options["git"] is not None:
-        from cli.releases.git import deploy_from_git, plan_from_git
-
         _refuse_options((*_NOT_WITH_GIT, "format", "watch"), "cannot be combined with --git")
         options["files"] = sources.files
         if options["dry_run"]:
@@ -248,7 +253,6 @@ def deploy(arguments: Sequence[str], **options: Any) -> None:
     if options["watch"]:
         _watch(sources, name, options)
         return
-    from deployer import deployment
 
     async def work(client: Client, stack: Stack) -> None:
         settings = _deploy_options(stack, options)
@@ -271,8 +275,6 @@ def deploy(arguments: Sequence[str], **options: Any) -> None:
             else:
                 await _show_accepted(client, stack, response, settings.wait)
         if options["format"] == "json":
-            from cli.output.outcome import outcome_json
-
             click.echo(await outcome_json(client, stack.name, response))
 
     project.run_with_stack(sources, name, options["preview"], work, deploying=not options["dry_run"])
@@ -291,12 +293,6 @@ def _deploy_options(loaded: Stack, options: Mapping[str, Any]) -> Options:
 
 
 def _watch(sources: Sources, name: str | None, options: Mapping[str, Any]) -> None:
-    import asyncio
-
-    from cli.releases.watch import Watch
-    from compose.errors import ComposeErrors
-    from compose.start import find_files
-
     _refuse_options(
         ("detach", "dry_run", "format", "quiet", "renew_anon_volumes"), "cannot be combined with --watch"
     )
@@ -338,8 +334,6 @@ async def _show_deployed(client: Client, stack: Stack, response: DeployResponse,
     if not stack.preview and not any(spec.domains or spec.endpoint.ports for spec in stack.specs.services):
         click.echo(headline)
         return
-    from cli.output.outcome import show_outcome
-
     await show_outcome(
         client,
         stack.name,
@@ -366,16 +360,12 @@ async def _show_accepted(client: Client, stack: Stack, response: DeployResponse,
 
 
 def _release(stack: Stack, options: Mapping[str, Any]) -> Release:
-    from deployer.git_queries import checked_out
-
     assert stack.project is not None
     commit, subject = checked_out(Path(stack.project.directory))
     return Release(commit=commit, message=options["message"] or subject, atomic=options["atomic"])
 
 
 async def _dry_run(deployment: Deployment, format: str, reveal: bool) -> None:
-    from deployer.plan_report import plan_report
-
     _show_dry_run(await plan_report(deployment, format, unchanged=False, reveal=reveal))
     deployment.client = for_dry_run(deployment.client)  # the plan has the risks
     await deployment.check()
@@ -415,8 +405,6 @@ def plan(
     """
     sources, name = project.split_arguments(arguments, Sources.of(options))
     if options["git"] is not None:
-        from cli.releases.git import plan_from_git
-
         _refuse_options(_NOT_WITH_GIT, "cannot be combined with --git")
         report = plan_from_git(name, {**options, "files": sources.files}, format, unchanged=unchanged)
     else:
@@ -427,8 +415,6 @@ def plan(
             work = partial(_plan_from_files, options=options, format=format, unchanged=unchanged)
             report = project.run_with_stack(sources, name, options["preview"], work)
         else:
-            from cli.releases.offline_plan import plan_offline
-
             report = plan_offline(sources, name, _options(options), format)
     _show_plan(report)
     if detailed_exitcode and report.has_changes:
@@ -438,10 +424,6 @@ def plan(
 async def _plan_from_files(
     client: Client, stack: Stack, options: Mapping[str, Any], format: str, *, unchanged: bool
 ) -> PlanReport:
-    from deployer.deployment import Deployment
-    from deployer.plan_report import plan_report
-    from pyswarm.plumbing.concurrency import run_concurrently
-
     async with deploy_display() as show:
         settings = replace(_options(options), repeat_notes=True)
         deployment = await Deployment.prepare(client, stack, settings, show)

@@ -1,17 +1,16 @@
 """Offers the files, profiles and env files of a stack's last deploy, if a deploy at a terminal would read others."""
 
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 import click
 
 from cli.app import warn
 from cli.consent import will_ask
-
-if TYPE_CHECKING:
-    from deployer.earlier_selection import Difference
-    from deployer.loading import Loader
-    from pyswarm.client import Client
+lazy from compose.errors import ComposeErrors
+lazy from deployer.earlier_selection import Difference, compare
+lazy from deployer.fetching import fetch_inputs
+lazy from deployer.loading import Loader
+lazy from pyswarm.client import Client
 
 
 class EarlierChoice:
@@ -35,10 +34,6 @@ class EarlierChoice:
 
 
 async def _find_difference(client: Client, loader: Loader) -> Difference | None:
-    from compose.errors import ComposeErrors
-    from deployer.earlier_selection import compare
-    from deployer.fetching import fetch_inputs
-
     try:
         stack = loader.name()
         selection = loader.find_selection(await fetch_inputs(client, stack))

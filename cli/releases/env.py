@@ -3,7 +3,6 @@
 import os
 import sys
 from collections.abc import Mapping, Sequence
-from typing import TYPE_CHECKING
 
 import click
 
@@ -22,9 +21,11 @@ from pyswarm.identity.stack_names import owner_of
 from pyswarm.plumbing import user_text
 from pyswarm.rules.secrets.values import HIDDEN
 from pyswarm.rules.stacks.generated_values import ALPHABETS, DEFAULT_LENGTH, MAX_LENGTH, MIN_LENGTH
-
-if TYPE_CHECKING:
-    from pyswarm.client import Client
+lazy from cli.releases.git import deploy_running
+lazy from compose import dotenv
+lazy from compose.files import MAX_ENV_BYTES, read_env_file
+lazy from compose.read import decode
+lazy from pyswarm.client import Client
 
 LAYOUT = Layout(columns=("Name", "Value"), quiet="Name")
 deploy_option = click.option(
@@ -172,8 +173,6 @@ async def _change(
     if owner != stack:
         warn("This takes effect with each preview's next deploy")
     elif deploy and from_git:
-        from cli.releases.git import deploy_running
-
         await deploy_running(client, from_git)
     elif from_git:
         warn(f"This takes effect with the next commit, or with `pyswarm stack git deploy {stack}`")
@@ -193,10 +192,6 @@ def _parse_assignment(argument: str) -> tuple[str, str]:
 
 
 def _read_files(paths: Sequence[str]) -> dict[str, str]:
-    from compose import dotenv
-    from compose.files import read_env_file
-    from compose.read import decode
-
     values: dict[str, str] = {}
     blank: set[str] = set()
     with explained():
@@ -220,6 +215,4 @@ def _read_value(name: str) -> str:
 
 
 def _read_stdin() -> bytes:
-    from compose.files import MAX_ENV_BYTES
-
     return text_input.read_stdin_bytes(MAX_ENV_BYTES)

@@ -3,7 +3,6 @@
 import os
 import shlex
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 import click
 
@@ -17,9 +16,10 @@ from pyswarm.identity.stack_names import stack_of
 from pyswarm.objects import StackRevision
 from pyswarm.rules.secrets.values import lacks_values
 from pyswarm.rules.stacks.revisions import current
-
-if TYPE_CHECKING:
-    from pyswarm.client import Client
+lazy from cli.releases.generated import sources_of
+lazy from compose.read import decode_yaml
+lazy from deployer.outside_changes import stack_files
+lazy from pyswarm.client import Client
 
 VARIABLES_FILE = "variables.sh"
 """The exported file that holds the shell variables which the Compose files used."""
@@ -57,8 +57,6 @@ async def export(client: Client, name: str, number: int | None, output: Path | N
         )
     sources = (None if number else await _edited_files(client, found.revision, secrets)) or sources
     if sources is None:
-        from cli.releases.generated import sources_of
-
         sources, losses = sources_of(name, found.content)
         warn(
             f"note: revision {found.revision.number} was not deployed from files, so this Compose "
@@ -81,8 +79,6 @@ async def export(client: Client, name: str, number: int | None, output: Path | N
 async def _edited_files(client: Client, revision: StackRevision, secrets: bool) -> StackSources | None:
     """Return the stack's files with the changes that were made outside them. Returns None if a file that is
     generated from the revision would have more of them."""
-    from deployer.outside_changes import stack_files
-
     files = await stack_files(client, revision.stack, secrets=secrets)
     if not files.edited or not (revision.has_sources or files.is_complete):
         return None
@@ -93,8 +89,6 @@ async def _edited_files(client: Client, revision: StackRevision, secrets: bool) 
 
 
 def _print(sources: StackSources) -> None:
-    from compose.read import decode_yaml
-
     data = {file.name: file.data for file in sources.files}
     if len(sources.compose_files) == 1 and not is_terminal():
         click.echo(data.get(sources.compose_files[0], b""), nl=False)

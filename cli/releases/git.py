@@ -7,7 +7,7 @@ from contextlib import suppress
 from dataclasses import replace
 from functools import cache
 from pathlib import PurePosixPath
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import click
 
@@ -55,9 +55,12 @@ from pyswarm.rules.stacks.repositories import (
 )
 from pyswarm.rules.stacks.revisions import describe_image_changes
 from pyswarm.status.notes import select_new
-
-if TYPE_CHECKING:
-    from pyswarm.client import Client
+lazy from cli.releases.git_inputs import read_env_files, with_kept_settings
+lazy from cli.releases.webhook import webhook_origin
+lazy from compose.load import project_name
+lazy from deployer.ownership import name_taken
+lazy from pyswarm.client import Client
+lazy from pyswarm.specs import ClusterSpec
 
 # `Any`: the values of a command's options.
 
@@ -118,8 +121,6 @@ async def _connection(
     client: Client, stack_name: str | None, options: Mapping[str, Any]
 ) -> ConnectGitRequest:
     """Return the request for the options that `deploy` and `plan` share."""
-    from cli.releases.git_inputs import read_env_files, with_kept_settings
-
     settings = GitSettings(
         url=options["git"],
         ref=options["ref"],
@@ -161,8 +162,6 @@ async def _stack_name(client: Client, request: ConnectGitRequest) -> str:
 
 def _derived_name(settings: GitSettings) -> str:
     """Return the name of the project's directory in a clone of the repository."""
-    from compose.load import project_name
-
     repository = settings.url.rstrip("/").replace(":", "/").rpartition("/")[2].removesuffix(".git")
     return project_name(PurePosixPath(repository, settings.path).name)
 
@@ -170,8 +169,6 @@ def _derived_name(settings: GitSettings) -> str:
 async def _refuse_other_project(
     client: Client, name: str, settings: GitSettings, previous: GitSource | None
 ) -> None:
-    from deployer.ownership import name_taken
-
     if previous is None:
         if name in await client.stacks():
             raise name_taken(name, "was not deployed from git")
@@ -402,9 +399,6 @@ async def disconnect(client: Client, name: str) -> None:
 @connected
 async def webhook(client: Client, name: str, rotate: bool) -> None:
     """Show the webhook URL and secret to enter in the git server's settings."""
-    from cli.releases.webhook import webhook_origin
-    from pyswarm.specs import ClusterSpec
-
     key, info = await client.git_webhook_key(name, rotate=rotate), await client.info()
     spec = info.cluster.spec if info.cluster is not None else ClusterSpec()
     origin, warning = webhook_origin(spec, info.node_addr, await client.domains() if spec.ui_domain else ())

@@ -2,7 +2,7 @@
 
 from collections.abc import Sequence
 from datetime import UTC, datetime
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import click
 
@@ -39,9 +39,14 @@ from pyswarm.rules.stacks.revisions import (
     warnings,
     with_broken_commits,
 )
-
-if TYPE_CHECKING:
-    from pyswarm.client import Client
+lazy from cli.output.deploy import deploy_display
+lazy from cli.output.outcome import show_outcome
+lazy from cli.recovery.restore import plan_and_restore
+lazy from compose.plan import plan_stack, render_text
+lazy from compose.revisions import file_diffs, plan_inputs
+lazy from compose.short_digests import with_short_digests
+lazy from deployer.rollout import Rollout
+lazy from pyswarm.client import Client
 
 HISTORY = Layout(
     columns=("Revision", "Deployed", "Status", "Author", "Commit", "Description", "Error"),
@@ -150,10 +155,6 @@ def _show_changes(
     reveal: bool,
 ) -> bool:
     """Print the changes to the files and then to the specs, and return whether there are any."""
-    from compose.plan import plan_stack, render_text
-    from compose.revisions import file_diffs, plan_inputs
-    from compose.short_digests import with_short_digests
-
     diffs = file_diffs(old, new, labels, reveal=reveal)
     for lines in diffs.values():
         for line in lines:
@@ -197,10 +198,6 @@ async def rollback(
     if options["with_data"]:
         await _roll_back_with_data(client, name, number or 0, dry_run, reveal=reveal, **options)
         return
-    from cli.output.deploy import deploy_display
-    from cli.output.outcome import show_outcome
-    from deployer.rollout import Rollout
-
     revisions = await history_of(client, name)
     keep_secrets, skipped = options["keep_secrets"], options["skipped_steps"]
     planned = await client.rollback_stack(
@@ -237,8 +234,6 @@ async def rollback(
 async def _roll_back_with_data(
     client: Client, name: str, number: int, dry_run: bool, *, quiet: bool, with_data: bool, **others: Any
 ) -> None:
-    from cli.recovery.restore import plan_and_restore
-
     if any(others.values()):
         raise click.UsageError(
             "--with-data cannot be combined with --detach, --keep-secrets, --skip-step, --timeout or --reveal"

@@ -11,6 +11,8 @@ from cli.app import is_terminal, warn
 from cli.lazy import GoCommand
 from pyswarm.errors import Invalid
 from pyswarm.host import user_files
+lazy from compose.importing.conversion import import_file
+lazy from compose.read import MAX_BYTES, decode_yaml
 
 
 @click.command("import", cls=GoCommand)
@@ -28,9 +30,6 @@ def import_(file: BinaryIO, domains: tuple[str, ...]) -> None:
     Prints the new file, and lists on standard error what was not converted. FILE may be - for standard input.
     Needs no cluster.
     """
-    from compose.importing.conversion import import_file
-    from compose.read import MAX_BYTES, decode_yaml
-
     name = getattr(file, "name", "<stdin>")
     source = decode_yaml(user_files.read_stream(file, name, MAX_BYTES), name)
     imported = import_file(source, domains, partial(read_beside, Path(source.name)))
@@ -41,8 +40,6 @@ def import_(file: BinaryIO, domains: tuple[str, ...]) -> None:
 
 def read_beside(file: Path, relative: str) -> bytes | None:
     """Return a file beside the Compose file, or None if it cannot be read."""
-    from compose.read import MAX_BYTES
-
     path = file.parent / relative
     with suppress(OSError, ValueError, Invalid):
         if path.is_file():

@@ -1,15 +1,11 @@
 """`pyswarm stack key`: the public key to which a stack's SOPS files are encrypted."""
 
-from typing import TYPE_CHECKING
-
 import click
 
 from cli.app import connected
 from cli.project import stack_argument
 from cli.releases.project import previews_option, stored_name
-
-if TYPE_CHECKING:
-    from pyswarm.client import Client
+lazy from pyswarm.client import Client
 
 
 @click.command()

@@ -1,6 +1,6 @@
 """`pyswarm stack logs` and `pyswarm stack deploy-log`."""
 
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import click
 
@@ -17,9 +17,7 @@ from pyswarm.plumbing.printable import plain_lines
 from pyswarm.remote.log_lines import has_logs
 from pyswarm.rules.stacks.checkpoints import STEP
 from pyswarm.rules.stacks.names import check_name
-
-if TYPE_CHECKING:
-    from pyswarm.client import Client
+lazy from pyswarm.client import Client
 
 _HEADINGS = {
     "build": "Build",

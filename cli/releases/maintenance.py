@@ -1,7 +1,5 @@
 """`pyswarm stack maintenance`."""
 
-from typing import TYPE_CHECKING
-
 import click
 
 from cli.app import connected, warn
@@ -11,9 +9,7 @@ from pyswarm.api import MaintenanceRequest, MaintenanceResponse
 from pyswarm.operations.maintenance import switch_maintenance
 from pyswarm.rules.domains.maintenance_page import MAX_MESSAGE
 from pyswarm.rules.stacks.names import check_name
-
-if TYPE_CHECKING:
-    from pyswarm.client import Client
+lazy from pyswarm.client import Client
 
 
 @click.group(cls=LazyGroup, entries={})

@@ -2,7 +2,7 @@
 
 import asyncio
 from collections.abc import Sequence
-from typing import TYPE_CHECKING, Literal
+from typing import Literal
 
 import click
 
@@ -19,9 +19,7 @@ from pyswarm.errors import PermissionDenied
 from pyswarm.objects import NodeState, Preview
 from pyswarm.operations.removal import wait_until_gone
 from pyswarm.rules.domains.descriptions import utc
-
-if TYPE_CHECKING:
-    from pyswarm.client import Client
+lazy from pyswarm.client import Client
 
 LAYOUT = Layout(
     columns=("Name", "Stack", "State", "Created", "URL"),

@@ -5,7 +5,6 @@ from contextlib import suppress
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 import click
 
@@ -15,11 +14,16 @@ from cli.parsing import text_input
 from cli.releases.earlier_choice import EarlierChoice
 from pyswarm.errors import Invalid, PyswarmError, Unreachable
 from pyswarm.identity.stack_names import shared_name, stack_filter
-
-if TYPE_CHECKING:
-    from deployer.loading import Loader, Stack
-    from pyswarm.client import Client
-
+lazy from compose.files import shown_path
+lazy from compose.start import DEFAULT_FILES
+lazy from deployer.fetching import fetch_inputs, load_stack, reading_ahead
+lazy from deployer.inputs import StackInputs
+lazy from deployer.loading import Loader, Stack, unused_override
+lazy from deployer.notes import lasting_notice
+lazy from pyswarm.client import Client
+lazy from pyswarm.identity.workloads import ONE_OFF, workload_of
+lazy from pyswarm.remote.resuming import outlast_outages
+lazy from pyswarm.status.note_codes import NoteCode
 
 previews_option = click.option(
     "--previews", is_flag=True, help="Use what all the stack's previews share instead."
@@ -67,10 +71,6 @@ def run_with_stack[T](
     deploying: bool = False,
 ) -> T:
     """Connect, load the stack or its preview, print what is used, and run `work`. Raises Invalid with all errors."""
-    from deployer.fetching import reading_ahead
-    from deployer.inputs import StackInputs
-    from pyswarm.remote.resuming import outlast_outages
-
     loader: Loader | None = None
     loaded: list[Stack] = []
     offer = EarlierChoice()
@@ -103,11 +103,6 @@ def run_with_stack[T](
 
 
 async def load(client: Client, loader: Loader, preview: str | None = None) -> Stack:
-    from deployer.fetching import fetch_inputs, load_stack
-    from deployer.loading import unused_override
-    from deployer.notes import lasting_notice
-    from pyswarm.status.note_codes import NoteCode
-
     with explained():
         stack = await load_stack(client, loader, await fetch_inputs(client, loader.name(), preview))
     assert stack.project is not None
@@ -120,9 +115,6 @@ async def load(client: Client, loader: Loader, preview: str | None = None) -> St
 
 @explained()
 def make_loader(sources: Sources, name: str | None) -> Loader:
-    from compose.start import DEFAULT_FILES
-    from deployer.loading import Loader
-
     if name and not sources.files and any(Path(name, file).is_file() for file in DEFAULT_FILES):
         warn(f"note: {name} is taken as the stack's name: write ./{name} for the project in that directory")
     loader = Loader(
@@ -140,8 +132,6 @@ def make_loader(sources: Sources, name: str | None) -> Loader:
 
 
 def show_loaded(stack: Stack, cluster: str = "") -> None:
-    from compose.files import shown_path
-
     assert stack.project is not None
     files = ("standard input" if file == "-" else shown_path(file) for file in stack.project.given_files)
     show_target(" and ".join(files), stack.name, cluster)
@@ -172,8 +162,6 @@ async def refuse_foreign_file(client: Client, sources: Sources, stack: Stack) ->
     file = Path(stack.project.files[0]).absolute()
     if file.parent not in Path.cwd().parents:
         return
-    from pyswarm.identity.workloads import ONE_OFF, workload_of
-
     services = await client.services([stack_filter(stack.name)])
     deployed = {service.spec.name for service in services if workload_of(service.spec) is not ONE_OFF}
     if missing := sorted(deployed - {spec.name for spec in stack.specs.services}):

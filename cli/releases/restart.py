@@ -1,6 +1,6 @@
 """`pyswarm stack restart`: replaces the tasks of a stack's services without changing their settings."""
 
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import click
 
@@ -15,9 +15,7 @@ from cli.releases.services import find_services
 from pyswarm.errors import Invalid, reworded
 from pyswarm.operations.events import RestartBegun, RestartEvent, RestartSkipped
 from pyswarm.operations.restarting import restart_services, runs_once
-
-if TYPE_CHECKING:
-    from pyswarm.client import Client
+lazy from pyswarm.client import Client
 
 
 @click.command(cls=GoCommand)

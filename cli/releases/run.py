@@ -6,7 +6,7 @@ from collections import Counter
 from collections.abc import Mapping
 from contextlib import AsyncExitStack, suppress
 from dataclasses import replace
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import click
 
@@ -36,10 +36,7 @@ from pyswarm.rules.tasks.pending_reasons import current_step
 from pyswarm.rules.tasks.states import of_service
 from pyswarm.rules.tasks.up_to_date import Known
 from pyswarm.specs import ServiceSpec, with_container
-
-if TYPE_CHECKING:
-    from pyswarm.client import Client
-
+lazy from pyswarm.client import Client
 
 _SEPARATE = "if it belongs to the container's command, put -- before that command"
 

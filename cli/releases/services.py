@@ -1,7 +1,6 @@
 """Finds a stack's services by the names that a user typed."""
 
 from collections.abc import Sequence
-from typing import TYPE_CHECKING
 
 from cli.commands.stack import suggestion
 from pyswarm.docker.names import did_you_mean
@@ -10,9 +9,7 @@ from pyswarm.identity.stack_names import member_key, member_name, stack_filter
 from pyswarm.identity.workloads import recorded_stack
 from pyswarm.objects import Service
 from pyswarm.rules.stacks.names import check_name
-
-if TYPE_CHECKING:
-    from pyswarm.client import Client
+lazy from pyswarm.client import Client
 
 
 async def find_services(client: Client, stack: str, names: Sequence[str]) -> list[Service]:

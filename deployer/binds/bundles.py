@@ -7,7 +7,6 @@ from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from deployer.builds.context_sync import DigestCache
 from deployer.events import Listener, Uploading, ignore
@@ -26,9 +25,7 @@ from pyswarm.rules.bundles.bundle_format import (
 )
 from pyswarm.rules.bundles.names import exceeded_limit
 from pyswarm.transport.meter import TransferMeter
-
-if TYPE_CHECKING:
-    from pyswarm.client import Client
+lazy from pyswarm.client import Client
 
 Source = Path | bytes | None
 """An entry on disk, which is neither followed nor searched, and whose parents are no symlinks; a file's content; or an

@@ -9,7 +9,6 @@ from collections.abc import AsyncGenerator, Mapping, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, replace
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from compose.convert import StackSpecs
 from deployer.binds.archive import archive
@@ -27,9 +26,7 @@ from pyswarm.remote import node_client
 from pyswarm.rules.tasks.states import holds_resources, wanted
 from pyswarm.rules.tasks.stopping import stop_time
 from pyswarm.specs import VolumeSpec
-
-if TYPE_CHECKING:
-    from pyswarm.client import Client
+lazy from pyswarm.client import Client
 
 UNFINISHED_LABEL = "pyswarm.bind.unfinished"
 _STOP_TIMEOUT = 600.0

@@ -3,7 +3,6 @@
 import asyncio
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
 
 from compose.convert import StackSpecs
 from deployer.binds.placement import NodeSurvey, PathPlacement, node_binds
@@ -15,10 +14,8 @@ from pyswarm.objects import Node, NodeState
 from pyswarm.operations.volumes.copies import AT_ONCE
 from pyswarm.remote import node_client
 from pyswarm.specs import ServiceSpec
-
-if TYPE_CHECKING:
-    from compose.project import Project
-    from pyswarm.client import Client
+lazy from compose.project import Project
+lazy from pyswarm.client import Client
 
 _PROBE_TIMEOUT = 15.0
 

@@ -5,7 +5,6 @@ from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from compose.convert import StackSpecs
 from deployer.binds import bundles, device_volumes, nodes, wording
@@ -28,9 +27,7 @@ from pyswarm.sops.keyring import MAX_BYTES
 from pyswarm.specs import ServiceSpec
 from pyswarm.status.note_codes import NoteCode
 from pyswarm.status.notes import lasting_note
-
-if TYPE_CHECKING:
-    from pyswarm.client import Client
+lazy from pyswarm.client import Client
 
 
 @dataclass(frozen=True, slots=True)

@@ -5,7 +5,6 @@ A bind mount holds on to the original, and git and many editors replace a file i
 import asyncio
 from collections.abc import Sequence
 from contextlib import suppress
-from typing import TYPE_CHECKING
 
 from pyswarm.api.node_commands import ReplacedBinds
 from pyswarm.errors import PyswarmError
@@ -16,9 +15,7 @@ from pyswarm.rules.data.mounts import file_binds
 from pyswarm.rules.tasks.states import running
 from pyswarm.rules.tasks.up_to_date import same_work
 from pyswarm.specs import ServiceSpec
-
-if TYPE_CHECKING:
-    from pyswarm.client import Client
+lazy from pyswarm.client import Client
 
 _TIMEOUT = 5.0
 

@@ -2,7 +2,6 @@
 
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
-from typing import TYPE_CHECKING
 
 from compose.builds import Build, in_order
 from compose.convert import StackSpecs
@@ -33,9 +32,7 @@ from pyswarm.rules.masking import Masker
 from pyswarm.specs import ServiceSpec, with_images
 from pyswarm.status.note_codes import NoteCode
 from pyswarm.transport.meter import TransferMeter
-
-if TYPE_CHECKING:
-    from pyswarm.client import Client
+lazy from pyswarm.client import Client
 
 
 async def build_images(

@@ -5,7 +5,6 @@ running images were built: anywhere else, an unchanged project would restart its
 
 import asyncio
 from collections.abc import Sequence
-from typing import TYPE_CHECKING
 
 from compose.builds import Build, in_order
 from deployer.builds.submit import needs_local_paths
@@ -15,9 +14,7 @@ from pyswarm.objects import Node, NodeState
 from pyswarm.rules.stacks.revisions import current
 from pyswarm.rules.tasks.constraints import normal_architecture
 from pyswarm.status.note_codes import NoteCode
-
-if TYPE_CHECKING:
-    from pyswarm.client import Client
+lazy from pyswarm.client import Client
 
 _RESTARTS = "can restart unchanged services"
 

@@ -1,7 +1,6 @@
 """Predicts the platforms of the images that a deploy will build, for the decisions that come before the builds."""
 
 from dataclasses import replace
-from typing import TYPE_CHECKING
 
 from compose.builds import Build
 from compose.convert import StackSpecs
@@ -11,9 +10,7 @@ from pyswarm.images.references import tagged
 from pyswarm.rules.services.skipped_workers import notes_on_platforms
 from pyswarm.rules.tasks.constraints import WIDER_ARCHITECTURES, normal_architecture
 from pyswarm.specs import Platform, ServiceSpec
-
-if TYPE_CHECKING:
-    from pyswarm.client import Client
+lazy from pyswarm.client import Client
 
 
 async def with_build_platforms(client: Client, specs: StackSpecs) -> StackSpecs:

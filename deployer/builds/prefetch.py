@@ -2,7 +2,6 @@
 
 import asyncio
 from collections.abc import Collection, Sequence
-from typing import TYPE_CHECKING
 
 from pyswarm.api.node_commands import PrefetchLayers
 from pyswarm.images.references import tagged
@@ -11,9 +10,7 @@ from pyswarm.plumbing.concurrency import both
 from pyswarm.remote import node_client
 from pyswarm.rules.tasks.constraints import is_eligible
 from pyswarm.specs import ServiceSpec
-
-if TYPE_CHECKING:
-    from pyswarm.client import Client
+lazy from pyswarm.client import Client
 
 MAX_NODES = 8
 """The build node alone sends these layers. A finished image spreads faster, because each node passes it on."""

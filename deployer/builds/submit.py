@@ -8,7 +8,7 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
-from typing import IO, TYPE_CHECKING
+from typing import IO
 
 from deployer.builds.context_sync import LocalContext
 from pyswarm.api import BuildEvent
@@ -18,11 +18,11 @@ from pyswarm.images.dockerfiles import PACKED
 from pyswarm.images.dockerignore import dockerfile_text, require_directories
 from pyswarm.remote import node_client
 from pyswarm.transport.meter import TransferMeter
-
-if TYPE_CHECKING:
-    from compose.builds import Build
-    from deployer.builds.kept_listings import KeptListings
-    from pyswarm.client import Client
+lazy from compose.builds import Build
+lazy from deployer.builds import context_archive
+lazy from deployer.builds.context_archive import read_chunks
+lazy from deployer.builds.kept_listings import KeptListings
+lazy from pyswarm.client import Client
 
 
 def request_for(build: Build) -> BuildImage:
@@ -101,8 +101,6 @@ async def build_on(
         )
         if built is not None:
             return built
-    from deployer.builds.context_archive import read_chunks  # most builds need neither tarfile nor tempfile
-
     file, name = _pack_context(request, extra_contexts)
     with file:
         question = replace(request, context="-", dockerfile=name)
@@ -178,8 +176,6 @@ def _agent(entry: str) -> str:
 
 def _pack_context(request: BuildImage, extra_contexts: Sequence[tuple[str, Path]]) -> tuple[IO[bytes], str]:
     """Return the archive to send, and the Dockerfile's name in it."""
-    from deployer.builds import context_archive
-
     context, dockerfile = request.context, request.dockerfile
     if context == "-":
         return context_archive.pack_stream(sys.stdin.buffer, dockerfile)

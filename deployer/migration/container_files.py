@@ -9,7 +9,7 @@ import shlex
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
-from typing import TYPE_CHECKING, Protocol
+from typing import Protocol
 
 from pyswarm.api.node_commands import BindState, CompareDockerBinds
 from pyswarm.docker import dockerd
@@ -17,9 +17,7 @@ from pyswarm.docker.dockerd import Json
 from pyswarm.errors import NotFound, PyswarmError
 from pyswarm.remote import node_client
 from pyswarm.rules.containers import docker_socket
-
-if TYPE_CHECKING:
-    from pyswarm.client import Client
+lazy from pyswarm.client import Client
 
 SECRETS = "/run/secrets"
 _FOLLOW_THE_HOST = ("/etc/localtime", "/etc/timezone", "/etc/resolv.conf", "/etc/hosts")

@@ -10,7 +10,7 @@ from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from datetime import UTC, datetime
-from typing import TYPE_CHECKING, TypedDict
+from typing import TypedDict
 
 from compose.convert import StackSpecs
 from deployer import loading
@@ -39,9 +39,7 @@ from pyswarm.rules.tasks.states import running
 from pyswarm.specs import with_container
 from pyswarm.status.codes import Code
 from pyswarm.status.risks import LEFT_DATA, RiskCode, risk_name
-
-if TYPE_CHECKING:
-    from pyswarm.client import Client
+lazy from pyswarm.client import Client
 
 PROBATION = 5.0
 """Seconds that all tasks must keep running after they become healthy, for the migration to succeed."""

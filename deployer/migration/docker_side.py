@@ -7,7 +7,6 @@ import graphlib
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
 from functools import partial
-from typing import TYPE_CHECKING
 
 from deployer.migration import container_files
 from deployer.migration.inventory import RUNNING, SERVICE_ID_LABEL
@@ -19,9 +18,7 @@ from deployer.migration.swarm_plan import active_tasks
 from pyswarm.docker.dockerd import Json, filtered
 from pyswarm.errors import Conflict, NotFound, PyswarmError, Unavailable
 from pyswarm.plumbing.retrying import retry
-
-if TYPE_CHECKING:
-    from pyswarm.client import Client
+lazy from pyswarm.client import Client
 
 POLL = 0.1
 STOP_MARGIN = 60.0

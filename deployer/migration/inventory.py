@@ -5,7 +5,6 @@ import json
 from collections.abc import Mapping, Sequence
 from contextlib import aclosing, suppress
 from dataclasses import dataclass, field, replace
-from typing import TYPE_CHECKING
 
 from deployer.migration import container_files
 from pyswarm.api.node_commands import CallDocker
@@ -15,9 +14,7 @@ from pyswarm.errors import Invalid, NotFound, PyswarmError, Unavailable
 from pyswarm.objects import Config, Node, Secret, Service
 from pyswarm.remote import node_client
 from pyswarm.specs import PROJECT_LABEL
-
-if TYPE_CHECKING:
-    from pyswarm.client import Client
+lazy from pyswarm.client import Client
 
 DEFAULT_SOCKET = "/var/run/docker.sock"
 TASK_LABEL = "com.docker.swarm.task.id"

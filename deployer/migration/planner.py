@@ -3,7 +3,6 @@
 import itertools
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import replace
-from typing import TYPE_CHECKING
 
 import networkx
 
@@ -19,9 +18,7 @@ from pyswarm.errors import Invalid
 from pyswarm.identity.stack_names import read_stack_label, stack_of
 from pyswarm.rules.stacks.names import check_name
 from pyswarm.specs import PROJECT_LABEL, SecretSpec
-
-if TYPE_CHECKING:
-    from pyswarm.client import Client
+lazy from pyswarm.client import Client
 
 
 def plan(

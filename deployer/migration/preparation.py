@@ -4,7 +4,6 @@ still runs the stacks."""
 from collections.abc import Callable, Sequence
 from contextlib import aclosing
 from dataclasses import replace
-from typing import TYPE_CHECKING
 
 from deployer.credentials import registry_auth
 from deployer.migration import desired
@@ -17,9 +16,7 @@ from pyswarm.images.references import tagged
 from pyswarm.objects import Node
 from pyswarm.remote import node_client
 from pyswarm.specs import SecretSpec, ServiceSpec
-
-if TYPE_CHECKING:
-    from pyswarm.client import Client
+lazy from pyswarm.client import Client
 
 
 class Preparation:

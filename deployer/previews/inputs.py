@@ -3,7 +3,6 @@
 import re
 from collections.abc import Collection, Mapping
 from dataclasses import replace
-from typing import TYPE_CHECKING
 
 from compose.errors import ComposeErrors, Problem
 from deployer import variables
@@ -15,9 +14,7 @@ from pyswarm.api import PreviewRequest
 from pyswarm.identity.stack_names import member_key, shared_name
 from pyswarm.objects import Preview, PreviewSettings
 from pyswarm.specs import ServiceSpec
-
-if TYPE_CHECKING:
-    from pyswarm.client import Client
+lazy from pyswarm.client import Client
 
 _HOST_VARIABLE = "PYSWARM_PREVIEW_HOST"
 _UNKNOWN = PreviewSettings(domain="previews.invalid")

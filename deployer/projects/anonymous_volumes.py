@@ -9,7 +9,6 @@ import posixpath
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import replace
 from graphlib import TopologicalSorter
-from typing import TYPE_CHECKING
 
 from deployer.projects.scope import Scope
 from pyswarm.docker.labels import ANONYMOUS
@@ -20,9 +19,7 @@ from pyswarm.operations.volumes.deletion import remove_anonymous, remove_volume
 from pyswarm.plumbing.clock import RandomIds
 from pyswarm.rules.tasks.node_paths import pinned_node
 from pyswarm.specs import Mount, ServiceSpec, with_container
-
-if TYPE_CHECKING:
-    from compose.convert import StackSpecs
+lazy from compose.convert import StackSpecs
 
 
 def name_anonymous_volumes(

@@ -3,12 +3,11 @@
 from collections.abc import Callable, Sequence
 from contextlib import AbstractAsyncContextManager
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Protocol
+from typing import Protocol
 
-if TYPE_CHECKING:
-    from compose.builds import Build
-    from compose.project import Project
-    from deployer.events import Listener
+lazy from compose.builds import Build
+lazy from compose.project import Project
+lazy from deployer.events import Listener
 
 
 @dataclass(frozen=True, slots=True)

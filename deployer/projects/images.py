@@ -3,7 +3,6 @@
 import asyncio
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
-from typing import TYPE_CHECKING
 
 from deployer.projects.apply import apply
 from deployer.projects.options import UpOptions
@@ -20,9 +19,9 @@ from deployer.projects.steps import BuildImages, PullImage
 from pyswarm.api.node_commands import InspectImage
 from pyswarm.errors import Invalid, NoSuchObject, NotFound, PyswarmError
 from pyswarm.remote import node_client
-
-if TYPE_CHECKING:
-    from compose.convert import Build, StackSpecs
+lazy from compose.builds import in_order
+lazy from compose.convert import Build, StackSpecs
+lazy from deployer.unfetched import Unfetched
 
 
 @dataclass(frozen=True, slots=True)
@@ -112,9 +111,6 @@ async def build_images(
     """Build the images and their bases. With `for_deploy`, they are removed once they are superseded."""
     if not builds:
         return
-    from compose.builds import in_order  # slow to import, and most commands build nothing
-    from deployer.unfetched import Unfetched
-
     unfetched = Unfetched(scope.observed.loaded().directory, is_local=True)
     await asyncio.to_thread(unfetched.add_builds, builds)
     unfetched.refuse()

@@ -20,7 +20,7 @@ import shutil
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field, replace
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, cast
+from typing import Any, cast
 
 from deployer.projects.events import Display, Status
 from deployer.projects.steps import PROVIDER_PROGRESS
@@ -29,11 +29,9 @@ from pyswarm.host.subprocesses import spawn
 from pyswarm.identity.stack_names import member_key
 from pyswarm.plumbing.concurrency import within
 from pyswarm.specs import with_container
-
-if TYPE_CHECKING:
-    from compose.convert import StackSpecs
-    from compose.model import Provider
-    from compose.project import Project
+lazy from compose.convert import StackSpecs
+lazy from compose.model import Provider
+lazy from compose.project import Project
 
 PLUGIN_DIRECTORIES = (
     "~/.docker/cli-plugins",

@@ -10,15 +10,17 @@ from deployer.projects.observed import Observed
 from deployer.projects.options import ProjectOptions
 from deployer.projects.specs import with_bound_files
 from pyswarm.identity.stack_names import stack_filter
+lazy from compose.deployment import request_of
+lazy from pyswarm.api import DeployRequest
+lazy from pyswarm.objects import Task
+lazy from pyswarm.specs import ServiceSpec
 
 if TYPE_CHECKING:
     from compose.convert import StackSpecs
     from compose.project import Project
-    from pyswarm.api import DeployRequest
     from pyswarm.client import Client
-    from pyswarm.objects import Service, Task
+    from pyswarm.objects import Service
     from pyswarm.plumbing.clock import Clock
-    from pyswarm.specs import ServiceSpec
 
 
 @dataclass(slots=True, kw_only=True)
@@ -111,8 +113,6 @@ class Scope:
 
     def request(self, specs: StackSpecs) -> DeployRequest:
         """Return the request that deploys the specs, or in a dry run only checks them."""
-        from compose.deployment import request_of  # slow to import, and most commands deploy nothing
-
         request = request_of(specs, resolve_image="never")
         return replace(request, dry_run=self.options.dry_run, without_start=True)
 

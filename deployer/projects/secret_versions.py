@@ -2,15 +2,12 @@
 
 from collections.abc import Sequence
 from dataclasses import replace
-from typing import TYPE_CHECKING
 
 from deployer.projects.scope import Scope
 from pyswarm.errors import Invalid
 from pyswarm.identity.workloads import is_project_service
 from pyswarm.specs import FileReference, ServiceSpec, base_name, with_container
-
-if TYPE_CHECKING:
-    from compose.convert import StackSpecs
+lazy from compose.convert import StackSpecs
 
 
 async def deploy_resources(scope: Scope, specs: StackSpecs, spec: ServiceSpec) -> ServiceSpec:

@@ -5,11 +5,13 @@ from typing import TYPE_CHECKING
 
 from pyswarm.identity.stack_names import member_key
 from pyswarm.images.references import tagged
+lazy from compose.builds import image_name
+lazy from compose.convert import StackSpecs
+lazy from compose.model import Service
+lazy from compose.project import Project
 
 if TYPE_CHECKING:
-    from compose.convert import Build, StackSpecs
-    from compose.model import Service
-    from compose.project import Project
+    from compose.convert import Build
 
 DEFAULT_PLATFORM = "DOCKER_DEFAULT_PLATFORM"
 """The variable that holds the platform of services without `platform`."""
@@ -39,8 +41,6 @@ def declared_service(project: Project, name: str) -> Service:
 
 def written_name(project: Project, service: str) -> str:
     """Return the name of a service's image, with a tag only if the Compose file gives one."""
-    from compose.builds import image_name
-
     generated = image_name(project.name, service).removesuffix(":latest")
     return declared_service(project, service).image or generated
 

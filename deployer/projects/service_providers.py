@@ -1,10 +1,8 @@
 """Finds a project's provider services. `deployer.projects.provider` runs their programs. Does no I/O."""
 
 from collections.abc import Sequence
-from typing import TYPE_CHECKING
 
-if TYPE_CHECKING:
-    from compose.project import Project
+lazy from compose.project import Project
 
 
 def providers(project: Project, names: Sequence[str] | None = None) -> list[str]:

@@ -7,7 +7,7 @@ restarted only if `restart` asks for it, and containers get Docker Compose's lab
 
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
-from typing import TYPE_CHECKING, Literal
+from typing import Literal
 
 from deployer.projects.errors import UnknownService
 from pyswarm import __version__
@@ -32,11 +32,10 @@ from pyswarm.specs import (
     UpdateConfig,
     docker_restart,
 )
-
-if TYPE_CHECKING:
-    from compose.convert import StackSpecs
-    from compose.model import Service as ComposeService
-    from compose.project import Project
+lazy from compose.convert import StackSpecs
+lazy from compose.file_binds import has_stored_copies
+lazy from compose.model import Service as ComposeService
+lazy from compose.project import Project
 
 SERVICE_LABEL = "com.docker.compose.service"
 NETWORK_LABEL = "com.docker.compose.network"
@@ -108,10 +107,6 @@ def with_bound_files(project: Project, deployed: Iterable[ServiceSpec] = ()) -> 
 
     A `deployed` service that has stored copies of them, as from a remote client, keeps those. Otherwise
     an unchanged `up` would recreate its containers, whose user may be unable to read the files themselves."""
-    from compose.file_binds import (
-        has_stored_copies,
-    )  # commands without a Compose file do not import `compose`
-
     by_name = {member_key(project.name, spec.name): spec.task.container for spec in deployed}
     storing = {
         name

@@ -6,13 +6,11 @@ import io
 import os
 import tarfile
 from collections.abc import AsyncIterator, Sequence
-from typing import IO, TYPE_CHECKING
+from typing import IO
 
 from pyswarm.api import ExecInputMessage, ExecStart
 from pyswarm.errors import PyswarmError, Unavailable
-
-if TYPE_CHECKING:
-    from pyswarm.client import Client
+lazy from pyswarm.client import Client
 
 _CHUNK = 64 * 1024
 

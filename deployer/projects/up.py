@@ -3,7 +3,6 @@
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
-from typing import TYPE_CHECKING
 
 from deployer.build_secrets import stored_copy_warnings
 from deployer.projects import anonymous_volumes
@@ -31,9 +30,7 @@ from pyswarm.errors import NotFound, PyswarmError
 from pyswarm.remote import node_client
 from pyswarm.rules.data.versions import select_variables
 from pyswarm.specs import ServiceSpec
-
-if TYPE_CHECKING:
-    from compose.convert import StackSpecs
+lazy from compose.convert import StackSpecs
 
 
 async def bring_up(scope: Scope, specs: StackSpecs, options: UpOptions) -> None:

@@ -5,7 +5,7 @@ import os
 from collections.abc import Callable, Sequence
 from contextlib import closing
 from pathlib import Path
-from typing import TYPE_CHECKING, Protocol
+from typing import Protocol
 
 from deployer.file_watch import new_tree
 from deployer.projects import specs as local
@@ -19,10 +19,8 @@ from deployer.projects.up import bring_up
 from deployer.projects.watch_rules import PendingActions, Rule, plan
 from pyswarm.errors import PyswarmError
 from pyswarm.plumbing.concurrency import within
-
-if TYPE_CHECKING:
-    from compose.convert import StackSpecs
-    from pyswarm.objects import Service, Task
+lazy from compose.convert import StackSpecs
+lazy from pyswarm.objects import Service, Task
 
 log = logging.getLogger(__name__)
 

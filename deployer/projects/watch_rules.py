@@ -7,15 +7,13 @@ import posixpath
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
-from typing import TYPE_CHECKING, Literal
+from typing import Literal
 
 from deployer.file_watch import is_temporary
 from deployer.projects import specs as local
 from pyswarm.errors import Invalid
 from pyswarm.images.dockerignore import Pattern, excluded, ignored_by, patterns_in
-
-if TYPE_CHECKING:
-    from compose.project import Project
+lazy from compose.project import Project
 
 _ACTIONS = ("sync", "rebuild", "restart", "sync+restart", "sync+exec")
 Patterns = Sequence[tuple[Pattern, bool]]

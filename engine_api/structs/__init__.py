@@ -11,82 +11,72 @@ express from the service's current spec.
 
 Reference: https://docs.docker.com/reference/api/engine/version/v1.50/"""
 
-# These imports are for type checkers; at run time `__getattr__` provides the same names.
-# ruff: noqa: F401
-# pyright: reportUnusedImport=false, reportUnsupportedDunderAll=false
+lazy from engine_api.structs.containers import (
+    container_spec,
+    healthcheck_json,
+    mount_json,
+    read_healthcheck,
+    read_mount,
+    read_ulimit,
+)
+lazy from engine_api.structs.data import config, config_spec, secret, secret_spec, volume, volume_spec
+lazy from engine_api.structs.errors import HTTP_STATUS, http_status
+lazy from engine_api.structs.images import image
+lazy from engine_api.structs.images import select as select_images
+lazy from engine_api.structs.networks import VXLAN_OPTION, network, network_services, network_spec
+lazy from engine_api.structs.nodes import node, node_spec, node_spec_json, task
+lazy from engine_api.structs.services import service, service_spec, service_spec_json
+lazy from engine_api.structs.swarm import (
+    Login,
+    NewRoot,
+    cluster,
+    cluster_spec,
+    cluster_spec_json,
+    info,
+    login,
+    new_cluster_spec,
+    new_root,
+    unlock_key,
+)
+lazy from engine_api.structs.tasks import task_spec
 
-import importlib
-from typing import TYPE_CHECKING
-
-if TYPE_CHECKING:
-    from engine_api.structs.containers import (
-        container_spec,
-        healthcheck_json,
-        mount_json,
-        read_healthcheck,
-        read_mount,
-        read_ulimit,
-    )
-    from engine_api.structs.data import config, config_spec, secret, secret_spec, volume, volume_spec
-    from engine_api.structs.errors import HTTP_STATUS, http_status
-    from engine_api.structs.images import image
-    from engine_api.structs.images import select as select_images
-    from engine_api.structs.networks import VXLAN_OPTION, network, network_services, network_spec
-    from engine_api.structs.nodes import node, node_spec, node_spec_json, task
-    from engine_api.structs.services import service, service_spec, service_spec_json
-    from engine_api.structs.swarm import (
-        Login,
-        NewRoot,
-        cluster,
-        cluster_spec,
-        cluster_spec_json,
-        info,
-        login,
-        new_cluster_spec,
-        new_root,
-        unlock_key,
-    )
-    from engine_api.structs.tasks import task_spec
-
-_MODULES = {
-    "containers": (
-        "container_spec",
-        "healthcheck_json",
-        "mount_json",
-        "read_healthcheck",
-        "read_mount",
-        "read_ulimit",
-    ),
-    "data": ("config", "config_spec", "secret", "secret_spec", "volume", "volume_spec"),
-    "errors": ("HTTP_STATUS", "http_status"),
-    "images": ("image", "select_images"),
-    "networks": ("VXLAN_OPTION", "network", "network_services", "network_spec"),
-    "nodes": ("node", "node_spec", "node_spec_json", "task"),
-    "services": ("service", "service_spec", "service_spec_json"),
-    "swarm": (
-        "Login",
-        "NewRoot",
-        "cluster",
-        "cluster_spec",
-        "cluster_spec_json",
-        "info",
-        "login",
-        "new_cluster_spec",
-        "new_root",
-        "unlock_key",
-    ),
-    "tasks": ("task_spec",),
-}
-_RENAMED = {"select_images": "select"}
-__all__ = [name for names in _MODULES.values() for name in names]
-
-
-def __getattr__(name: str) -> object:
-    """Import the submodule that defines `name` on first use. Imports are lazy because a CLI command needs only one or
-    two of the submodules."""
-    for module, names in _MODULES.items():
-        if name in names:
-            found = getattr(importlib.import_module(f"{__name__}.{module}"), _RENAMED.get(name, name))
-            globals()[name] = found
-            return found
-    raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
+__all__ = [
+    "HTTP_STATUS",
+    "VXLAN_OPTION",
+    "Login",
+    "NewRoot",
+    "cluster",
+    "cluster_spec",
+    "cluster_spec_json",
+    "config",
+    "config_spec",
+    "container_spec",
+    "healthcheck_json",
+    "http_status",
+    "image",
+    "info",
+    "login",
+    "mount_json",
+    "network",
+    "network_services",
+    "network_spec",
+    "new_cluster_spec",
+    "new_root",
+    "node",
+    "node_spec",
+    "node_spec_json",
+    "read_healthcheck",
+    "read_mount",
+    "read_ulimit",
+    "secret",
+    "secret_spec",
+    "select_images",
+    "service",
+    "service_spec",
+    "service_spec_json",
+    "task",
+    "task_spec",
+    "unlock_key",
+    "volume",
+    "volume_spec",
+]

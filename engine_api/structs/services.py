@@ -49,6 +49,7 @@ from pyswarm.specs import (
     UpdateConfig,
     attached,
 )
+lazy from pyswarm.rules.services.schedule_summary import summarize_schedule
 
 _UPDATE_EXTRA = (("progress_deadline", "ProgressDeadline"),)
 
@@ -362,10 +363,6 @@ def _update_status(status: UpdateStatus | None) -> Struct | None:
 
 
 def _schedule_status(job: Service, now: float) -> dict[str, object]:
-    from pyswarm.rules.services.schedule_summary import (
-        summarize_schedule,  # slow to import, and lists do not need it
-    )
-
     if (schedule := summarize_schedule(job, now)) is None:
         return {}
     times = {

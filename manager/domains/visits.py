@@ -8,6 +8,8 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from urllib.parse import quote
 
+lazy from joserfc import jwk, jwt
+
 from manager.auth.rbac import access_of, session_digest
 from manager.core.controller import Controller
 from manager.core.state import View
@@ -54,8 +56,6 @@ class VisitService:
         return await self.controller.read_latest(read)
 
     def _ticket(self, request: VisitRequest, session: str, proxy_credentials: bytes) -> str:
-        from joserfc import jwk, jwt  # most managers never need it
-
         path = quote(request.path, safe=string.punctuation)
         claims = {
             "aud": request.host,

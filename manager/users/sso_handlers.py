@@ -7,7 +7,6 @@ import secrets
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
-from typing import TYPE_CHECKING
 
 from manager.auth import reserved_hosts
 from manager.auth.permissions import Permissions
@@ -28,9 +27,7 @@ from pyswarm.rules.domains.sign_in import CALLBACK_PATH
 from pyswarm.rules.users.sso import MAX_TEXT, check_settings
 from pyswarm.specs import ClusterSpec, SecretSpec, SsoProvider, SsoSettings
 from pyswarm.transport.rpc import Peer
-
-if TYPE_CHECKING:
-    from manager.users.oidc import OidcClient
+lazy from manager.users.oidc import OidcClient, derived
 
 log = logging.getLogger(__name__)
 MAX_WAITING = 32
@@ -126,8 +123,6 @@ class SsoService:
         return SignInResponse(session=token, ends=self._clock.now() + handlers.IDLE_TIMEOUT)
 
     async def _identify(self, request: SsoRequest) -> tuple[SsoAccount, str]:
-        from manager.users.oidc import derived
-
         client, state = await self._current_client(request), derived(request.browser_secret, "state")
         if not hmac.compare_digest(request.state.encode(), state.encode()):
             raise PermissionDenied(
@@ -166,8 +161,6 @@ class SsoService:
 
 
 def _client(view: View, settings: SsoSettings, client_secret: bytes) -> OidcClient:
-    from manager.users.oidc import OidcClient  # most managers never need its libraries
-
     if not (host := view.settings.ui_domain):
         raise Invalid(
             "single sign-on needs a domain for the web UI: run `pyswarm swarm update --ui-domain HOST`"

@@ -10,6 +10,8 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
+lazy import yaml
+
 from node_agent.runtime.oci_spec.context import DeviceNode, Json
 from pyswarm.errors import Invalid
 from pyswarm.objects import Task
@@ -85,8 +87,6 @@ def read(directories: Iterable[Path] = ()) -> Devices:
 
 def parse(text: str) -> Sequence[Device]:
     """Parse the devices of one spec file (JSON or YAML). Raises Invalid."""
-    import yaml  # imported late, because most nodes have no CDI devices
-
     try:
         spec = yaml.safe_load(text)
         if str(spec["cdiVersion"]).partition(".")[0] not in ("0", "1"):

@@ -12,6 +12,7 @@ from collections.abc import Callable, Generator, Iterable, Mapping, Sequence
 from contextlib import ExitStack, suppress
 from pathlib import Path
 from typing import NamedTuple
+lazy from concurrent.futures import ThreadPoolExecutor
 
 from pyswarm.errors import Fatal
 from pyswarm.host.descriptors import closing_fd
@@ -104,8 +105,6 @@ def rebind(source: Path, pid: int, target: str, *, read_only: bool) -> None:
     """Replace the mount at `target` in the mount namespace of process `pid` with a bind mount of `source`.
 
     This runs in a short-lived thread, because a thread that has changed its namespace must not be reused."""
-    from concurrent.futures import ThreadPoolExecutor  # slow to import, and every `cp` loads this module
-
     with ThreadPoolExecutor(1, "mount") as thread:
         thread.submit(_rebind, source, pid, target, read_only).result()
 
@@ -247,7 +246,6 @@ def with_short_paths(directories: Sequence[Path], use: Callable[[Sequence[Path]]
     """Call `use` with a relative path of a few characters for each directory. mount(2) reads only 4 KiB of options.
 
     The paths are numbers of descriptors. `use` runs in a short-lived thread with its own working directory."""
-    from concurrent.futures import ThreadPoolExecutor  # slow to import, and every `cp` loads this module
 
     def call() -> None:
         with ExitStack() as stack:

@@ -29,6 +29,8 @@ from functools import cache, partial
 from pathlib import Path
 from typing import Any, BinaryIO
 
+lazy from cryptography.hazmat.primitives.ciphers.aead import AESGCM
+
 BLOCK = 4096
 FAILED, DIVERGED = 2, 3
 """The program's exit codes. DIVERGED means that the receiver does not have the version of a file on which the changed
@@ -233,8 +235,6 @@ def _hasher() -> Callable[[bytes | memoryview], bytes]:
     if the file system cannot clone files (reflinks), the live files are hashed, and their containers stay paused until
     that is done.
     """
-    from cryptography.hazmat.primitives.ciphers.aead import AESGCM
-
     return partial(AESGCM(b"pyswarm blocks 1").encrypt, bytes(12), b"")
 
 

@@ -11,12 +11,12 @@ import os
 import re
 from dataclasses import asdict, dataclass
 from pathlib import Path
-from typing import TYPE_CHECKING, cast
+from typing import cast
+lazy import shutil
 
 from pyswarm.errors import Conflict, Invalid, NotFound
-
-if TYPE_CHECKING:
-    from pyswarm.transport.rpc import TLS
+lazy from pyswarm.host import durable
+lazy from pyswarm.transport.rpc import TLS
 
 DEFAULT = "default"
 KNOWN_NODES = "nodes.json"
@@ -89,8 +89,6 @@ def has_certificate(name: str) -> bool:
 
 def tls_of(name: str) -> TLS:
     """Load a context's TLS credentials for `pyswarm.client.Client`."""
-    from pyswarm.transport.rpc import TLS
-
     context_dir = directory(load(name).name)
     try:
         ca, cert, key = ((context_dir / f"{part}.pem").read_bytes() for part in ("ca", "cert", "key"))
@@ -143,8 +141,6 @@ def forget_cluster(name: str) -> None:
 
 def write_private(path: Path, data: bytes) -> None:
     """Replace a file atomically, because other commands may be reading it. Only its owner can read it."""
-    from pyswarm.host import durable
-
     durable.write(path.resolve(), data)  # through a symlink, which a dotfile manager may have created
 
 
@@ -199,7 +195,5 @@ def remove(name: str, *, force: bool = False) -> None:
 
 
 def _delete_directory(name: str) -> None:
-    import shutil
-
     with contextlib.suppress(FileNotFoundError):
         shutil.rmtree(directory(name))

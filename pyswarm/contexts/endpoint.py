@@ -7,7 +7,6 @@ from collections.abc import AsyncGenerator, Callable, Sequence
 from dataclasses import replace
 from functools import cached_property
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from pyswarm.client import Client
 from pyswarm.contexts import context_store, known_nodes
@@ -20,9 +19,10 @@ from pyswarm.plumbing import hostport
 from pyswarm.plumbing.clock import SystemClock
 from pyswarm.rules.networks.node_addresses import api_addresses
 from pyswarm.transport.sync_grpc import NotUnderstood, without_loop
-
-if TYPE_CHECKING:
-    from pyswarm.contexts.ssh.tunnel import Tunnel
+lazy from pyswarm.contexts.ssh.connection import direct_destination
+lazy from pyswarm.contexts.ssh.tunnel import Tunnel
+lazy from pyswarm.rules.users import context_expiry
+lazy from pyswarm.transport import pki
 
 PROBE_TIMEOUT = 1.0
 LEARN_TIMEOUT = 2.0
@@ -61,8 +61,6 @@ class Endpoint:
         """The host name or IP address at which this machine reaches the server, with an SSH alias resolved.
         It is "" for a Unix socket, a jump host, or if another address may have answered."""
         if self.login is not None:
-            from pyswarm.contexts.ssh.connection import direct_destination
-
             destination = direct_destination(self.login)
             return destination[0] if destination else ""
         if self._over_ssh or self._host.startswith("unix://") or "," in self._host:
@@ -95,9 +93,6 @@ class Endpoint:
         """Raise Unavailable if the certificate has expired, because the managers would hang up without saying why."""
         if self._tls is None:
             return
-        from pyswarm.rules.users import context_expiry
-        from pyswarm.transport import pki
-
         context, now = (
             context_expiry.of_certificate(self._certificate_of, self._tls.cert),
             SystemClock().now(),
@@ -133,8 +128,6 @@ class Endpoint:
         return Client(grpc_target([*rest.split(","), *self._known.managers]), tls=self._tls)
 
     async def _connect_over_ssh(self, synchronous: bool) -> Client:
-        from pyswarm.contexts.ssh.tunnel import Tunnel
-
         if synchronous and self._tls is not None:
             raise NotUnderstood(f"cannot connect to {self._host} with TLS in synchronous mode")
         addresses = ssh_candidates(self._host, self._known)

@@ -6,6 +6,8 @@ from collections.abc import Callable, Iterator
 from functools import lru_cache
 from typing import cast
 
+lazy import re2
+
 from pyswarm.errors import Invalid
 
 Matcher = Callable[[bytes], bool]
@@ -57,8 +59,6 @@ def literal(text: str) -> str:
 
 
 def _compile(expression: str, *, never_nl: bool = False) -> re.Pattern[bytes]:
-    import re2  # only here, because most commands and agents never need it
-
     options = re2.Options()
     options.log_errors = False
     options.never_capture = True

@@ -1,6 +1,7 @@
 """Object names: generating random ones, suggesting corrections for misspelled ones, and filtering by name."""
 
 from collections.abc import Iterable
+lazy import difflib
 
 from pyswarm.docker import expressions
 from pyswarm.plumbing.clock import IdSource
@@ -43,8 +44,6 @@ def random_name(ids: IdSource) -> str:
 
 def similar_names(word: str, names: Iterable[str]) -> list[str]:
     """Return the names that are `word` with a stack's prefix or a bind's, or else the closest match, if any."""
-    import difflib
-
     known = list(names)
     prefixed = sorted({name for name in known if name.endswith((f"_{word}", f"_bind-{word}"))})
     return prefixed or difflib.get_close_matches(word, known, n=1)

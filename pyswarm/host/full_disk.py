@@ -3,6 +3,7 @@
 import errno
 import os
 from pathlib import Path
+lazy import tempfile
 
 MIN_BYTES = 4 << 20
 MIN_INODES = 16
@@ -26,8 +27,6 @@ def is_full(directory: Path) -> bool:
         if disk.f_files and disk.f_ffree < MIN_INODES:
             return True
         if disk.f_bavail * disk.f_frsize < MIN_BYTES:
-            import tempfile
-
             # Only an attempt shows whether the blocks that ext4 keeps for root are gone too.
             with tempfile.TemporaryFile(dir=directory) as file:
                 os.posix_fallocate(file.fileno(), 0, MIN_BYTES)

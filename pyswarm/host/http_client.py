@@ -11,15 +11,16 @@ from collections.abc import AsyncGenerator, Callable, Mapping
 from contextlib import asynccontextmanager
 from dataclasses import dataclass
 from functools import partial
-from typing import TYPE_CHECKING, Protocol
+from typing import Protocol
 from urllib.parse import unquote_to_bytes, urlsplit
+
+lazy import aiohttp
+lazy from aiohttp import AddrInfoType, ClientHandlerType, ClientRequest, ClientResponse
+lazy from aiohttp.http import HttpProcessingError
+lazy from yarl import URL
 
 from pyswarm import __version__
 from pyswarm.host.cloud_metadata import refuse_metadata
-
-if TYPE_CHECKING:
-    from aiohttp import AddrInfoType, ClientHandlerType, ClientRequest, ClientResponse
-    from yarl import URL
 
 USER_AGENT = f"pyswarm/{__version__}"
 """Cloudflare's browser check refuses Python's default User-Agent."""
@@ -100,9 +101,6 @@ class HttpClient:
         """Yield the response, whatever its status. Raises RequestFailed, also while its body is read.
 
         A redirect to another scheme, host or port drops the Authorization header, and a login in the URL."""
-        import aiohttp
-        from aiohttp.http import HttpProcessingError
-
         timeout = aiohttp.ClientTimeout(self.total_timeout, connect=self.timeout, sock_read=self.timeout)
         try:
             url, login = _split_login(url, "Authorization")
@@ -173,8 +171,6 @@ async def _route(proxies: Proxies | None, request: ClientRequest, send: ClientHa
 
 def _encoded(url: str) -> URL:
     """Percent-encode a URL, unless it is encoded already: another spelling would break a signature in it."""
-    from yarl import URL
-
     return URL(url, encoded=url.isascii() and url.isprintable() and " " not in url)
 
 
@@ -190,8 +186,6 @@ def _split_login(url: str, header: str) -> tuple[str, Mapping[str, str]]:
 
 def _describe(error: BaseException) -> str:
     """Return the cause of a failure. aiohttp's own messages quote URLs, even a proxy's with its password."""
-    import aiohttp
-
     match error:
         case aiohttp.ClientConnectorError():
             return _describe(error.os_error)

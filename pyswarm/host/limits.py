@@ -7,6 +7,7 @@ import resource
 import threading
 from contextlib import suppress
 from pathlib import Path
+lazy import asyncio
 
 from pyswarm.plumbing.clock import in_step
 
@@ -95,8 +96,6 @@ async def restart_after_thread_exhaustion() -> None:
     The restart is needed because gRPC does not recover from a failure to start a thread: its calls hang forever, even
     past their deadlines. A daemon loses no state by restarting.
     """
-    import asyncio  # slow to import, and `ps` loads this module
-
     refused = False
     while True:
         await asyncio.sleep(in_step(THREAD_CHECK_PERIOD))

@@ -13,10 +13,8 @@ from collections.abc import Generator, Iterator
 from contextlib import contextmanager
 from io import BufferedReader
 from pathlib import Path
-from typing import TYPE_CHECKING, cast
-
-if TYPE_CHECKING:
-    import tarfile
+from typing import cast
+lazy import tarfile
 
 
 def open_file(path: Path | str) -> BufferedReader:

@@ -7,6 +7,7 @@ from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
+lazy from urllib.request import getproxies, proxy_bypass
 
 from pyswarm.errors import Invalid
 from pyswarm.images.references import insecure
@@ -38,8 +39,6 @@ class RegistryAccess:
 
     def proxy_for(self, scheme: str, address: str) -> str | None:
         """Return the URL of the proxy for `host[:port]`, or None if it is contacted directly."""
-        from urllib.request import getproxies, proxy_bypass  # slow to import
-
         proxy = self.proxy or getproxies().get(scheme)
         if not proxy or self.is_direct(address) or proxy_bypass(address):
             return None

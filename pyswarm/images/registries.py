@@ -6,6 +6,7 @@ from collections.abc import Mapping
 
 from pyswarm.errors import PermissionDenied, Unavailable
 from pyswarm.images.references import HUB_DOMAIN, HUB_HOST, HUB_INDEX, insecure, normal_domain, serving_host
+lazy from pyswarm.images.registry_http import Credentials, ErrorStatus, RegistryHost
 
 HUB = f"https://{HUB_INDEX}/v1/"
 """The key of Docker Hub's credentials in Docker's configuration."""
@@ -35,12 +36,6 @@ def header(login: Mapping[str, object]) -> str:
 
 def check(server: str, username: str, password: str) -> None:
     """Check a login at the registry. Raises PermissionDenied or Unavailable."""
-    from pyswarm.images.registry_http import (  # imported lazily: slow, and not needed for a deploy
-        Credentials,
-        ErrorStatus,
-        RegistryHost,
-    )
-
     host = serving_host(domain(key(server)))
     local = insecure(host, ())
     login = Credentials(username, password)

@@ -9,12 +9,9 @@ import posixpath
 import re
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
-from typing import TYPE_CHECKING
 
 from pyswarm.specs import ContainerSpec, Mount
-
-if TYPE_CHECKING:
-    from pyswarm.objects.tasks import Task
+lazy from pyswarm.objects.tasks import Task
 
 ANONYMOUS = "com.docker.volume.anonymous"
 """Docker's label for anonymous volumes. `volume prune` removes the unused ones."""

@@ -4,7 +4,6 @@ import asyncio
 import contextlib
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
-from typing import TYPE_CHECKING
 
 from pyswarm.api import HeldVolumesResponse, Withdrawal
 from pyswarm.errors import Conflict, PermissionDenied
@@ -35,9 +34,7 @@ from pyswarm.rules.volumes.held_volumes import (
     tasks_to_drain,
 )
 from pyswarm.specs import NodeSpec
-
-if TYPE_CHECKING:
-    from pyswarm.client import Client
+lazy from pyswarm.client import Client
 
 POLL_INTERVAL = 0.5
 ROUTES_TIMEOUT = 30.0

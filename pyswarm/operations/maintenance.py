@@ -1,13 +1,10 @@
 """Turns a stack's maintenance page on or off, and waits until the proxies confirm it."""
 
 import asyncio
-from typing import TYPE_CHECKING
 
 from pyswarm.api import MaintenanceRequest, MaintenanceResponse
 from pyswarm.errors import Conflict
-
-if TYPE_CHECKING:
-    from pyswarm.client import Client
+lazy from pyswarm.client import Client
 
 CONFIRM_TIMEOUT = 20.0
 _CHECK_PERIOD = 0.2

@@ -2,7 +2,6 @@
 
 import asyncio
 from collections.abc import Sequence
-from typing import TYPE_CHECKING
 
 from pyswarm.api import RebootNodesRequest
 from pyswarm.errors import PyswarmError, Unavailable
@@ -10,9 +9,7 @@ from pyswarm.objects import Node
 from pyswarm.operations.events import ManagersAway, NodeRebooted, NodeRebooting, OnRebootEvent, ignore
 from pyswarm.plumbing.clock import Clock
 from pyswarm.rules.nodes.reboots import sort_for_reboot
-
-if TYPE_CHECKING:
-    from pyswarm.client import Client
+lazy from pyswarm.client import Client
 
 POLL_INTERVAL = 0.5
 MAX_SILENCE = 900.0

@@ -1,12 +1,8 @@
 """Deploys the commit that a stack from git runs again, so that it gets new variables."""
 
-from typing import TYPE_CHECKING
-
 from pyswarm.api import ChangeGitRequest, ConnectGitRequest
 from pyswarm.objects import GitSource
-
-if TYPE_CHECKING:
-    from pyswarm.client import Client
+lazy from pyswarm.client import Client
 
 
 async def redeploy_commit(client: Client, source: GitSource, *, asks: bool) -> None:

@@ -3,7 +3,6 @@
 import asyncio
 from collections.abc import Callable, Collection, Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
 
 from pyswarm.errors import Conflict
 from pyswarm.identity.stack_names import stack_filter
@@ -11,9 +10,7 @@ from pyswarm.objects import Task
 from pyswarm.plumbing.clock import Clock
 from pyswarm.rules.tasks.states import lost
 from pyswarm.rules.tasks.stopping import describe_finishing, stop_time
-
-if TYPE_CHECKING:
-    from pyswarm.client import Client
+lazy from pyswarm.client import Client
 
 STOP_MARGIN = 60.0
 """Seconds to wait for a container to stop after its stop grace period has ended. This is enough time for a working node

@@ -7,6 +7,7 @@ both.
 import time
 from datetime import UTC, datetime
 from typing import Protocol
+lazy import random
 
 _ALPHABET = "0123456789abcdefghijklmnopqrstuvwxyz"
 ID_LENGTH = 25
@@ -57,8 +58,6 @@ class RandomIds:
     """Identifiers from the operating system's entropy."""
 
     def __init__(self) -> None:
-        import random
-
         self._random = random.SystemRandom()
 
     def new_id(self) -> str:
@@ -69,8 +68,6 @@ class SeededIds(RandomIds):
     """Reproducible identifiers for tests and the simulation."""
 
     def __init__(self, seed: int = 0) -> None:
-        import random
-
         self._random = random.Random(seed)
 
 

@@ -2,7 +2,6 @@
 
 from collections.abc import Callable, Iterable, Sequence
 from datetime import UTC, datetime
-from typing import TYPE_CHECKING
 
 from pyswarm.errors import PyswarmError
 from pyswarm.objects import Reason, Task
@@ -11,9 +10,7 @@ from pyswarm.rules.tasks.states import ended_at
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import is_among, task_error
 from pyswarm.status.wording import plain_text
-
-if TYPE_CHECKING:
-    from pyswarm.client import Client
+lazy from pyswarm.client import Client
 
 _EXPLAINS_EXIT_CODE = (Code.EXITED, Code.OOM_KILLED, Code.NODE_OUT_OF_MEMORY)
 

@@ -5,7 +5,6 @@ from collections.abc import Callable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from itertools import groupby
-from typing import TYPE_CHECKING
 
 from pyswarm.api import LogMessage, LogsRequest
 from pyswarm.docker import human
@@ -17,9 +16,7 @@ from pyswarm.logs.ordering import Line
 from pyswarm.objects import Service, Task
 from pyswarm.remote.failures import past_failure
 from pyswarm.specs import keeps_logs
-
-if TYPE_CHECKING:
-    from pyswarm.client import Client
+lazy from pyswarm.client import Client
 
 Label = Callable[[LogMessage], str]
 """Returns the text to put before the lines of a message's task."""

@@ -5,15 +5,16 @@ asyncio is imported only where it is needed, because `pyswarm ps` sends commands
 import json
 from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Iterable
 from contextlib import aclosing, suppress
-from typing import TYPE_CHECKING, Any
+from typing import Any
+lazy import asyncio
 
 from pyswarm.api import BuildEvent, Empty, NodeCommand, NodeReply
 from pyswarm.api.node_commands import AwaitRemoval, ForwardPort, NodeRequest, RemoveImages
 from pyswarm.errors import Outage, PyswarmError
 from pyswarm.objects import Node, NodeState, Task
-
-if TYPE_CHECKING:
-    from pyswarm.client import Client
+lazy from pyswarm.client import Client
+lazy from pyswarm.plumbing.concurrency import run_concurrently, until_first
+lazy from pyswarm.transport.compression import pack_pieces
 
 CHUNK = 256 * 1024
 """Bytes per message of an archive."""
@@ -86,10 +87,6 @@ async def converse[Answer](
     `dialogue` is an async generator function that yields the data to send. It is called with one argument: a function
     that returns the agent's next message. Any error of the agent or of `dialogue` is raised.
     """
-    import asyncio
-
-    from pyswarm.plumbing.concurrency import run_concurrently, until_first
-
     received: asyncio.Queue[bytes] = asyncio.Queue()
     outgoing: asyncio.Queue[bytes | None] = asyncio.Queue(2)
 
@@ -115,8 +112,6 @@ async def converse[Answer](
 async def removal(client: Client, tasks: Iterable[Task]) -> None:
     """Wait until the nodes have cleaned up these removed tasks, so that their images and volumes can be removed.
     Unreachable nodes are skipped."""
-    import asyncio
-
     by_node: dict[str, list[str]] = {}
     for task in tasks:
         by_node.setdefault(task.node_id, []).append(task.id)
@@ -181,8 +176,6 @@ async def _replies(
         yield command
         if data is None:
             return
-        from pyswarm.transport.compression import pack_pieces
-
         pieces = (("", chunk) async for chunk in data)
         # A forwarded connection may mix secrets with a stranger's text, which compressed sizes would reveal.
         async for name, chunk in pieces if command.verb == ForwardPort.verb else pack_pieces(pieces):

@@ -1,13 +1,10 @@
 """Fetches the paths between nodes from the managers."""
 
 from collections.abc import Sequence
-from typing import TYPE_CHECKING
 
 from pyswarm.objects import Node
 from pyswarm.rules.networks.peer_paths import PathMap
-
-if TYPE_CHECKING:
-    from pyswarm.client import Client
+lazy from pyswarm.client import Client
 
 
 async def fetch_paths(client: Client, nodes: Sequence[Node]) -> PathMap:

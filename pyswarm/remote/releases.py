@@ -2,7 +2,6 @@
 
 import asyncio
 from collections.abc import Callable, Sequence
-from typing import TYPE_CHECKING
 
 from pyswarm.errors import NotFound
 from pyswarm.objects import StackRevision
@@ -10,9 +9,7 @@ from pyswarm.plumbing.printable import plain_lines
 from pyswarm.remote.resuming import MAX_OUTAGE, RetryWindow
 from pyswarm.rules.stacks.failed_releases import failure_text, output_origin
 from pyswarm.rules.stacks.revisions import in_progress
-
-if TYPE_CHECKING:
-    from pyswarm.client import Client
+lazy from pyswarm.client import Client
 
 POLL = 0.2
 """Seconds between two polls of a revision's state."""

@@ -4,7 +4,7 @@ import asyncio
 from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Sequence
 from contextlib import aclosing
 from dataclasses import replace
-from typing import TYPE_CHECKING, cast
+from typing import cast
 
 from pyswarm.api import EventMessage, LogMessage, LogsRequest
 from pyswarm.errors import Disconnected, Outage, Unavailable, reworded
@@ -12,9 +12,7 @@ from pyswarm.logs import ordering
 from pyswarm.logs.batches import unpacked
 from pyswarm.logs.position import Position
 from pyswarm.plumbing.clock import SystemClock
-
-if TYPE_CHECKING:
-    from pyswarm.client import Client
+lazy from pyswarm.client import Client
 
 MAX_OUTAGE = 120.0
 """Seconds for which a command waits for a lost connection to return."""

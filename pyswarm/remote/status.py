@@ -2,7 +2,7 @@
 
 from collections.abc import Awaitable, Callable, Coroutine, Sequence
 from contextlib import suppress
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from pyswarm.diagnosis.explanations import Snapshot
 from pyswarm.errors import PyswarmError
@@ -12,11 +12,9 @@ from pyswarm.rules.backups.rehearsal import is_rehearsal
 from pyswarm.rules.domains.descriptions import has_domains
 from pyswarm.rules.tasks.up_to_date import Known
 from pyswarm.rules.volumes.volume_state import with_settings
-
-if TYPE_CHECKING:
-    from pyswarm.api import DnsResponse, Domain, InfoResponse
-    from pyswarm.client import Client
-    from pyswarm.objects import Channel
+lazy from pyswarm.api import DnsResponse, Domain, InfoResponse
+lazy from pyswarm.client import Client
+lazy from pyswarm.objects import Channel
 
 Gather = Callable[..., Awaitable[Sequence[Any]]]
 """Runs requests and returns their results, which are `Any` because each has its own type."""

@@ -3,7 +3,7 @@
 import asyncio
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass, replace
-from typing import TYPE_CHECKING, Any, Protocol
+from typing import Any, Protocol
 
 from pyswarm.api import LogsRequest
 from pyswarm.errors import Disconnected, PyswarmError
@@ -25,9 +25,7 @@ from pyswarm.rules.services.convergence.progress import Lagging, Progress, Verb,
 from pyswarm.rules.tasks.stopping import describe_kill, kill_warning
 from pyswarm.rules.tasks.up_to_date import Known
 from pyswarm.status.wording import advice, plain_text
-
-if TYPE_CHECKING:
-    from pyswarm.client import Client
+lazy from pyswarm.client import Client
 
 TICK = 0.2
 """Seconds between checks while no event arrives."""

@@ -11,6 +11,8 @@ from functools import cached_property
 from typing import cast
 from urllib.parse import quote, quote_plus, unquote
 
+lazy import re2
+
 from pyswarm.plumbing.grouping import group_by
 from pyswarm.plumbing.url_passwords import find_passwords
 
@@ -129,8 +131,6 @@ class Masker:
     @cached_property
     def _beginnings(self) -> re.Pattern[bytes]:
         """Finds where a form may start. Its cost grows with its size, so it has less of each if there are many."""
-        import re2  # only here, because most commands never need it
-
         length = max(_MIN_BEGINNING, _PATTERN_SIZE // len(self._forms))
         pattern = b"|".join(map(re2.escape, sorted({form[:length] for form in self._forms})))
         options = re2.Options()

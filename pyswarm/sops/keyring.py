@@ -8,6 +8,7 @@ from pathlib import Path
 
 from pyswarm.errors import Invalid
 from pyswarm.sops import Plaintext, age, is_encrypted, is_misencoded, text_of
+lazy from pyswarm.sops import formats, values
 
 MAX_BYTES = 1024 * 1024
 _REMEDY = "encrypt it to the key that `pyswarm stack key STACK` prints, or use the output of `sops --decrypt`"
@@ -68,8 +69,6 @@ class Keyring:
         text = text_of(data)
         if not is_encrypted(text):
             return None
-        from pyswarm.sops import formats, values
-
         if len(data) > MAX_BYTES:
             raise self._lock(f"it is larger than {MAX_BYTES >> 20} MiB", {})
         try:

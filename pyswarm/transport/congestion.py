@@ -9,10 +9,9 @@ import stat
 import sys
 import time
 from contextlib import suppress
-from typing import TYPE_CHECKING
-
-if TYPE_CHECKING:
-    import socket  # imported on use, because every command loads this module at its start
+lazy import fcntl
+lazy import socket
+lazy import termios
 
 _BULK = 32 * 1024
 """The size of a message, and of a socket's backlog, that indicates bulk data."""
@@ -21,8 +20,6 @@ _SEARCH_INTERVAL = 0.5
 
 
 def request_bbr(connection: socket.socket) -> None:
-    import socket
-
     with suppress(OSError):  # the kernel may lack it, or allow it only to root
         connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_CONGESTION, b"bbr")
 
@@ -41,8 +38,6 @@ class BulkSockets:
     def note_message(self, size: int) -> None:
         if not self._is_enabled or size < _BULK or time.monotonic() < self._next_search:
             return
-        import socket
-
         self._next_search = time.monotonic() + _SEARCH_INTERVAL
         for descriptor in map(int, os.listdir("/proc/self/fd")):  # noqa: PTH208 (only the names)
             with suppress(OSError):  # it has been closed, or is a listener
@@ -61,7 +56,4 @@ def _is_own_socket(descriptor: int) -> bool:
 
 def _backlog(descriptor: int) -> int:
     """Return the number of bytes in a socket's send queue."""
-    import fcntl
-    import termios
-
     return int.from_bytes(fcntl.ioctl(descriptor, termios.TIOCOUTQ, bytes(4)), sys.byteorder)

@@ -14,6 +14,8 @@ from pyswarm.api import (
 )
 from pyswarm.errors import Unconfirmed
 from pyswarm.objects import Reason, User
+lazy from pyswarm.status.phrases import split
+lazy from pyswarm.status.risks import is_refusing, require_accepted, risk_id, select_questions
 
 type WriteResponse = (
     ObjectBox | RisksResponse | RefillResponse | DeployResponse | SetUpBackupsResponse | User | Empty
@@ -56,8 +58,6 @@ class Consent:
 
     def record_answer(self, risks: Sequence[Reason]) -> None:
         """Note that the user has seen and accepted these risks."""
-        from pyswarm.status.risks import risk_id  # every connection has a Consent, but few commands write
-
         self._told.update(map(risk_id, risks))
 
     async def expect(self, writes: Sequence[Write], find: FindRisks) -> None:
@@ -99,9 +99,6 @@ class Consent:
 
     def _review(self, risks: Sequence[Reason]) -> None:
         """Have the user accept the risks. Raises if that does not happen."""
-        from pyswarm.status.phrases import split
-        from pyswarm.status.risks import is_refusing, require_accepted, select_questions
-
         askable = risks if self.checks_first else filter(is_refusing, risks)
         if self.ask is None:
             try:
@@ -115,8 +112,6 @@ class Consent:
         self._warn(risks)
 
     def _warn(self, risks: Sequence[Reason]) -> None:
-        from pyswarm.status.risks import risk_id
-
         if new := [risk for risk in risks if risk_id(risk) not in self._told]:
             self.warn(new)
             self.record_answer(new)

@@ -2,7 +2,7 @@
 
 from collections.abc import AsyncGenerator, AsyncIterator, Sequence
 from contextlib import aclosing
-from typing import TYPE_CHECKING, NoReturn
+from typing import NoReturn
 
 from pyswarm.api import (
     CheckRisksRequest,
@@ -16,11 +16,9 @@ from pyswarm.api import (
 from pyswarm.api import node_commands as commands
 from pyswarm.api.methods import AnyMethod, Duplex, ServerStream, Unary
 from pyswarm.api.planned_methods import PLANNED_METHODS
-
-if TYPE_CHECKING:
-    from pyswarm.transport.rpc import Peer, Stub
-    from pyswarm.transport.shared_reads import SharedReads
-    from pyswarm.transport.started_work import StartedWork
+lazy from pyswarm.transport.rpc import Peer, Stub
+lazy from pyswarm.transport.shared_reads import SharedReads
+lazy from pyswarm.transport.started_work import StartedWork
 
 TIMEOUT = 120.0
 _OTHER_READS = (methods.PLAN_GIT, methods.EVENTS, methods.LOGS, methods.FIGURES)

@@ -51,6 +51,9 @@ from pyswarm.transport.congestion import BULK_SOCKETS
 from pyswarm.transport.error_metadata import CLASS_KEY
 from pyswarm.transport.server_status import NOT_SENT, ServerStatus
 from pyswarm.transport.started_work import StartedWork
+lazy from pyswarm.status.phrases import split
+lazy from pyswarm.transport import local_socket
+lazy from pyswarm.transport.pki import peer_identity
 
 log = logging.getLogger(__name__)
 
@@ -189,9 +192,7 @@ def identify_local(context: grpc.aio.ServicerContext[Any, Any]) -> Peer:
     Any user whom the socket admits is an administrator. The manager's own helper processes, such as the web UI, connect
     to a private socket instead, and may name in the call's metadata the caller on whose behalf they act.
     """
-    from pyswarm.transport.local_socket import account
-
-    if name := account(context.peer()):
+    if name := local_socket.account(context.peer()):
         return Peer("admin", by=name)
     metadata = _metadata(context)
     return _original(metadata) if FOR_KEY in metadata else Peer("admin")
@@ -205,8 +206,6 @@ def _metadata(context: grpc.aio.ServicerContext[Any, Any]) -> Mapping[str, str]:
 def identify_tls(context: grpc.aio.ServicerContext[Any, Any]) -> Peer:
     """Identify a caller by its client certificate, which the cluster's CA issued. In the certificate's subject, CN is
     the node id, OU is the role and O is the cluster id."""
-    from pyswarm.transport.pki import peer_identity
-
     identity = peer_identity(cast("Any", context.auth_context()))
     if identity is None:
         return Peer("anyone", address=source_address(context.peer()))
@@ -294,8 +293,6 @@ class Servicer(Protocol):
 
 
 async def _abort(context: grpc.aio.ServicerContext[Any, Any], error: Exception, method: AnyMethod) -> None:
-    from pyswarm.status.phrases import split  # only servers need it
-
     code, name = grpc.StatusCode.INTERNAL, "PyswarmError"
     for cls, status in CODES:
         if isinstance(error, cls):

@@ -2,15 +2,13 @@
 
 import asyncio
 from collections.abc import AsyncGenerator, AsyncIterator
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from pyswarm.api import DeployRequest, DeployResponse, methods
 from pyswarm.api.methods import Duplex, ServerStream, Unary
 from pyswarm.errors import Unavailable
-
-if TYPE_CHECKING:
-    from pyswarm.transport.rpc import Peer, Stub
-    from pyswarm.transport.started_work import StartedWork
+lazy from pyswarm.transport.rpc import Peer, Stub
+lazy from pyswarm.transport.started_work import StartedWork
 
 _READS = (methods.INFO, methods.LIST, methods.GET, methods.REVISIONS, methods.GET_REVISION, methods.VARIABLES)
 

@@ -1,13 +1,10 @@
 """Remembers the work that a client's calls have started in the cluster. See `Client.recording`."""
 
 from collections.abc import Awaitable
-from typing import TYPE_CHECKING
 
 from pyswarm.errors import Conflict, Invalid, NotFound, PermissionDenied
-
-if TYPE_CHECKING:
-    from pyswarm.api.lasting_work import LastingWork
-    from pyswarm.api.methods import Method
+lazy from pyswarm.api.lasting_work import LastingWork
+lazy from pyswarm.api.methods import Method
 
 
 class StartedWork:

@@ -25,6 +25,7 @@ from pyswarm.errors import Invalid
 from pyswarm.objects import INTERNAL_KINDS, KINDS, Assignments, Kind, Object
 from pyswarm.plumbing.message import default_of, own_fields
 from pyswarm.specs import PortConfig, TaskSpec
+lazy from pyswarm.v1 import api_pb2, objects_pb2
 
 # `Any` here: the codec is generic over every message class and field type by design.
 
@@ -128,8 +129,6 @@ _Reader = Callable[[Any], Any]
 
 @cache
 def _message_class(cls: type) -> Any:
-    from pyswarm.v1 import api_pb2, objects_pb2
-
     return getattr(objects_pb2, cls.__name__, None) or getattr(api_pb2, cls.__name__)
 
 

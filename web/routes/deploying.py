@@ -17,6 +17,7 @@ from typing import TYPE_CHECKING, Any, cast
 
 from aiohttp import web
 
+from compose.errors import ComposeErrors, MissingVariable, Problem
 from deployer.events import BindDecided, Event, Notice
 from pyswarm.api import Release, StackSources
 from pyswarm.errors import Invalid
@@ -26,14 +27,20 @@ from pyswarm.rules.stacks.revisions import author_of, description, in_progress
 from web.forms import Form
 from web.request import Call, Route, json_response
 from web.views.form_terms import with_form_terms
+lazy from compose.convert import StackSpecs
+lazy from compose.files import MemoryDisk
+lazy from compose.importing.conversion import import_file
+lazy from compose.plan import render_json
+lazy from compose.project import Project
+lazy from compose.read import decode_yaml
+lazy from compose.short_digests import with_short_digests
+lazy from deployer import fetching, loading
+lazy from deployer.binds.content import UploadReader
+lazy from deployer.deployment import Deployment, Options
+lazy from pyswarm.client import Client
 
 if TYPE_CHECKING:
-    from compose.convert import StackSpecs
-    from compose.errors import MissingVariable, Problem
-    from compose.project import Project
-    from deployer.deployment import Deployment
     from deployer.loading import Stack
-    from pyswarm.client import Client
 
 UPLOAD_DIR = "/.files-of-the-page"
 """The virtual directory that holds the uploaded files."""
@@ -205,10 +212,6 @@ class Loaded:
 
 async def load(client: Client, given: Submission) -> Loaded:
     """Load the uploaded files the same way as `pyswarm stack deploy`."""
-    from compose.errors import ComposeErrors
-    from compose.files import MemoryDisk
-    from deployer import fetching, loading
-    from deployer.binds.content import UploadReader
 
     class Sent(MemoryDisk):
         """Serves the uploaded files to the loader, and records each file that the loader asks for but that was not
@@ -260,7 +263,6 @@ async def load(client: Client, given: Submission) -> Loaded:
 
 
 def _unbuilt(project: Project, specs: StackSpecs) -> list[Problem]:
-    from compose.errors import Problem
 
     return [
         Problem(
@@ -314,9 +316,6 @@ async def check(call: Call) -> web.StreamResponse:
 
 async def import_(call: Call) -> web.StreamResponse:
     """Convert the main Compose file as `pyswarm stack import` does. `domains` holds the values of `--domain`."""
-    from compose.importing.conversion import import_file
-    from compose.read import decode_yaml
-
     body = await call.body()
     given = read(body)
 
@@ -335,8 +334,6 @@ async def _prepare(client: Client, given: Submission) -> tuple[Loaded, Deploymen
     If the upload edits the files of an earlier deploy and does not ask to resolve images, a service stays pinned to its
     image digest as long as its image name is the same.
     """
-    from deployer.deployment import Deployment, Options
-
     check_name(given.stack)
     found = await load(client, given)
     if found.problems or found.stack is None:
@@ -355,9 +352,6 @@ async def _prepare(client: Client, given: Submission) -> tuple[Loaded, Deploymen
 
 async def plan(call: Call) -> web.StreamResponse:
     """Return what a deploy would change, in order, without changing anything."""
-    from compose.plan import render_json
-    from compose.short_digests import with_short_digests
-
     found, deployment = await _prepare(call.client, read(await call.body()))
     changes = await deployment.plan(skips_builds=True, reveal=call.text("reveal") == "true")
     history = await call.client.revisions(deployment.stack.name)

@@ -18,6 +18,7 @@ from pyswarm.rules.tasks.route_ports import first_http, image_port, published_po
 from web.forms import Form
 from web.request import Call, Route, json_response
 from web.views import dismissal
+lazy from deployer.outside_changes import change_domains, fetch_exposed_port
 
 
 async def domains(call: Call) -> web.StreamResponse:
@@ -61,16 +62,12 @@ def _domain(domain: Domain, node_addresses: Sequence[str], now: float) -> Mappin
 async def _change(
     call: Call, service: Service, change: Callable[[Sequence[specs.Route]], Sequence[specs.Route]]
 ) -> None:
-    from deployer.outside_changes import change_domains
-
     await change_domains(call.client, service, change)
 
 
 async def _choose_port(call: Call, service: Service) -> int:
     """Return the port for a form without one: the one that a Compose file would get, unless the service listens
     elsewhere. Raises Invalid if that leaves a choice."""
-    from deployer.outside_changes import fetch_exposed_port
-
     exposed = await fetch_exposed_port(call.client, service.spec)
     seen = find_open_ports(service.spec, await call.client.tasks([("service", service.id)]))
     if seen is None or not seen.ports:

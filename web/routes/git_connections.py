@@ -20,6 +20,7 @@ from web.request import Call, Route, json_response
 from web.routes.repositories import version_of
 from web.routes.variables import parse_variables
 from web.views.form_terms import with_form_terms
+lazy from compose import dotenv
 
 CREDENTIALS_LABEL = "pyswarm.git-credentials"
 """Marks a secret that was created from the form's token or key. It is removed with its last connection."""
@@ -89,8 +90,6 @@ async def _save(call: Call, previous: GitSettings) -> None:
 
 async def _read_inputs(text: str, settings: GitSettings) -> GitInputs:
     """Treat the pasted variables like `--env-file .env`, so that they also stand in for an uncommitted `.env`."""
-    from compose import dotenv
-
     variables = await parse_variables(text)
     if not variables:
         return GitInputs()

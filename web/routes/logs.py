@@ -9,7 +9,6 @@ import math
 from collections.abc import AsyncGenerator
 from contextlib import aclosing
 from dataclasses import replace
-from typing import TYPE_CHECKING
 
 from aiohttp import web
 
@@ -26,9 +25,7 @@ from pyswarm.remote.wait import last_lines
 from web.request import Call, Route, Socket, json_response
 from web.views.log_pages import half_a_page_after, read_back, search_back
 from web.views.log_rows import Row, Rows
-
-if TYPE_CHECKING:
-    from pyswarm.client import Client
+lazy from pyswarm.client import Client
 
 MAX_TAIL_LINE = 300
 BATCH_DELAY = 0.05

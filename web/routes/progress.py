@@ -14,6 +14,7 @@ from pyswarm.remote.wait import MOST_REASONS, NotConverged, notes, reason_of
 from pyswarm.rules.services.convergence.progress import Progress
 from web.request import Call, Route
 from web.routes.releases import revision_number
+lazy from deployer.rollout import Rollout
 
 
 class _Latest:
@@ -49,8 +50,6 @@ def _serialize_progress(progress: Progress) -> dict[str, Any]:
 
 
 async def _wait(call: Call, number: int, latest: _Latest) -> None:
-    from deployer.rollout import Rollout
-
     revision = await releases.until(call.client, call.text("stack"), number, lambda _: True)
     await Rollout(call.client, latest.on_event).follow(revision)
 

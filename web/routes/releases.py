@@ -27,6 +27,10 @@ from pyswarm.rules.stacks.revisions import (
 )
 from web.forms import Form
 from web.request import Call, Route, json_response
+lazy from compose.plan import plan_stack, render_json
+lazy from compose.revisions import file_diffs, plan_inputs
+lazy from compose.short_digests import with_short_digests
+lazy from deployer.outside_changes import StackFiles, stack_files
 
 # `Any`: JSON.
 
@@ -115,10 +119,6 @@ async def diff(call: Call) -> web.StreamResponse:
 async def _changes(
     call: Call, old: RevisionContent, new: RevisionContent, labels: tuple[str, str]
 ) -> dict[str, Any]:
-    from compose.plan import plan_stack, render_json
-    from compose.revisions import file_diffs, plan_inputs
-    from compose.short_digests import with_short_digests
-
     stack = call.part("name")
     plan = await asyncio.to_thread(plan_stack, *plan_inputs(stack, old, new), reveal=_reveals(call))
     diffs = await asyncio.to_thread(file_diffs, old, new, labels, reveal=_reveals(call))
@@ -217,8 +217,6 @@ async def fetch_files(
 ) -> dict[str, Any]:
     """Return the files of a revision, in the format that the editor uploads. By default, return those that the
     stack runs, with the changes that were made outside them unless `unedited` is set."""
-    from deployer.outside_changes import StackFiles, stack_files
-
     now, found = current(await client.revisions(name)), StackFiles()
     if number is not None:
         sources = (await client.revision(name, number)).content.sources
@@ -260,9 +258,6 @@ async def fetch_files(
 async def outside_files(call: Call) -> web.StreamResponse:
     """Return what the stack's files lack: the changes that were made outside them, with the lines that would add
     those, and the stored variables that they never name."""
-    from compose.revisions import file_diffs
-    from deployer.outside_changes import stack_files
-
     name = call.part("name")
     found = await stack_files(call.client, name)
     old, new = RevisionContent(sources=found.deployed), RevisionContent(sources=found.edited)

@@ -2,7 +2,7 @@
 
 from collections.abc import AsyncGenerator
 from contextlib import aclosing
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from aiohttp import web
 
@@ -10,9 +10,7 @@ from pyswarm.plumbing.concurrency import together
 from web.request import Call, Route
 from web.time_range import range_start
 from web.views.event_text import EventFormatter
-
-if TYPE_CHECKING:
-    from pyswarm.client import Client
+lazy from pyswarm.client import Client
 
 BATCH_DELAY = 0.05
 """Seconds for which events are batched."""

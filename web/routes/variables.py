@@ -13,14 +13,13 @@ from web.forms import Form
 from web.request import Call, Changed, Route, json_response
 from web.routes import deploying
 from web.routes.releases import fetch_files
+lazy from compose import dotenv
+lazy from compose.errors import Source
+lazy from compose.files import MAX_ENV_BYTES
 
 
 async def parse_variables(text: str) -> dict[str, str]:
     """Parse text in the format of `.env`, without this process's environment. Raises Invalid with the line number."""
-    from compose import dotenv
-    from compose.errors import Source
-    from compose.files import MAX_ENV_BYTES
-
     if len(text.encode()) > MAX_ENV_BYTES:
         raise Invalid(
             f"the variables are larger than {MAX_ENV_BYTES >> 10} KiB: use secrets for large values"

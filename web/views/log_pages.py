@@ -4,7 +4,7 @@ import math
 from collections.abc import AsyncGenerator
 from contextlib import aclosing
 from dataclasses import dataclass, replace
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 
 from pyswarm.api import LogMessage, LogsRequest
 from pyswarm.logs.batches import TIME, Moments
@@ -13,9 +13,7 @@ from pyswarm.logs.tails import replica_of
 from pyswarm.plumbing.grouping import group_by
 from pyswarm.remote.resuming import log_parts
 from web.views.log_rows import Rows
-
-if TYPE_CHECKING:
-    from pyswarm.client import Client
+lazy from pyswarm.client import Client
 
 PAGE_SIZE = 1_000
 """The approximate number of lines in a page of history."""

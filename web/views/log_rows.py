@@ -3,15 +3,12 @@
 import re
 from collections.abc import Sequence
 from itertools import islice
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 
 from pyswarm.api import LogMessage, LogSearch
 from pyswarm.logs.batches import STREAM, TEXT, time_of
 from pyswarm.logs.levels import level_of
 from pyswarm.logs.search import Search, plain
-
-if TYPE_CHECKING:
-    pass
 
 MAX_MARKS = 50
 """The maximum number of highlighted matches per line."""

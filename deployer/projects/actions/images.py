@@ -9,6 +9,7 @@ from pyswarm.api.node_commands import PullImage, PushImage, RemoveImages
 from pyswarm.errors import NotFound, PyswarmError
 from pyswarm.images.references import tagged
 from pyswarm.remote import node_client
+lazy from deployer.builds.images import build_images
 
 
 async def pull(scope: Scope, step: steps.PullImage) -> None:
@@ -24,8 +25,6 @@ async def pull(scope: Scope, step: steps.PullImage) -> None:
 
 
 async def build(scope: Scope, step: steps.BuildImages) -> None:
-    from deployer.builds.images import build_images  # slow to import, and most commands build nothing
-
     async with scope.display.building(scope.observed.loaded(), step.builds, quiet=step.quiet) as show:
         await build_images(
             scope.client, step.builds, show, node=await scope.node(), for_deploy=step.for_deploy

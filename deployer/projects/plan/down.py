@@ -1,7 +1,6 @@
 """The plan of `down`, in two parts: the services, and then what is left once they are gone."""
 
 from collections.abc import Iterator
-from typing import TYPE_CHECKING
 
 from deployer.projects.containers import short_name
 from deployer.projects.events import Status
@@ -13,9 +12,8 @@ from pyswarm.docker.labels import KEPT_OF
 from pyswarm.identity.stack_names import read_stack_label, stack_of
 from pyswarm.images.references import tagged
 from pyswarm.objects import SLOT_OF_LABEL, Service, Volume
-
-if TYPE_CHECKING:
-    from compose.project import Project
+lazy from compose.builds import image_name
+lazy from compose.project import Project
 
 
 def select_removed(observed: Observed, options: DownOptions) -> list[Service]:
@@ -107,8 +105,6 @@ def _volumes_used_in_file(project: Project) -> set[str]:
 def _images_to_remove(observed: Observed, options: DownOptions) -> set[str]:
     """Return the images of the removed services and of the selected ones in the file. For `--rmi local`, return only
     those that were named automatically (`<project>-<service>`)."""
-    from compose.builds import image_name  # slow to import, and only `--rmi` needs it
-
     images = {service.spec.task.container.image for service in select_removed(observed, options)}
     if observed.project is None:
         auto_named = {image for image in images if image.startswith(f"{observed.name}-")}

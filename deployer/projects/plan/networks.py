@@ -2,16 +2,13 @@
 
 from collections.abc import Collection, Sequence
 from dataclasses import replace
-from typing import TYPE_CHECKING
 
 from deployer.projects.containers import is_one_off
 from deployer.projects.observed import Observed, Resources
 from deployer.projects.steps import RemoveNetwork
 from pyswarm.errors import Conflict
 from pyswarm.objects import Network, Service
-
-if TYPE_CHECKING:
-    from compose.convert import StackSpecs
+lazy from compose.convert import StackSpecs
 
 
 def find_outdated(networks: Sequence[Network], specs: StackSpecs) -> list[Network]:

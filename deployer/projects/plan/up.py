@@ -3,7 +3,6 @@
 from collections.abc import Collection, Iterator
 from dataclasses import replace
 from functools import partial
-from typing import TYPE_CHECKING
 
 from deployer.projects import specs as local
 from deployer.projects.containers import (
@@ -27,9 +26,7 @@ from pyswarm.objects.anonymous_volumes import ANONYMOUS, SLOT
 from pyswarm.rules.containers import docker_socket
 from pyswarm.rules.tasks.node_paths import pinned_node
 from pyswarm.specs import ServiceSpec
-
-if TYPE_CHECKING:
-    from compose.convert import StackSpecs
+lazy from compose.convert import StackSpecs
 
 
 def with_flags(

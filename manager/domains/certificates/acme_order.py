@@ -16,9 +16,10 @@ from pyswarm.objects import CertificateOrder, ProxyChallenge
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
 from pyswarm.transport import pki
+lazy from manager.domains.certificates.acme_client import Order
 
 if TYPE_CHECKING:
-    from manager.domains.certificates.acme_client import AcmeClient, Order
+    from manager.domains.certificates.acme_client import AcmeClient
 
 
 STEP_TIMEOUT = 600.0

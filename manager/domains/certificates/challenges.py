@@ -26,6 +26,7 @@ from pyswarm.rules.domains.syntax import HTTP_PORT
 from pyswarm.specs import AcmeSettings
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
+lazy from manager.domains.dns_records.process import name_servers
 
 log = logging.getLogger(__name__)
 
@@ -115,10 +116,6 @@ async def resolve(host: str) -> list[str]:
 
 
 def _ask_name_servers(host: str) -> list[str]:
-    from manager.domains.dns_records.process import (
-        name_servers,  # dnspython is slow to import, and rarely needed
-    )
-
     return sorted(set(name_servers.find_addresses(host)))
 
 

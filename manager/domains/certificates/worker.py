@@ -11,7 +11,6 @@ from collections.abc import AsyncGenerator, Awaitable, Callable, Mapping, Sequen
 from contextlib import AbstractAsyncContextManager, AsyncExitStack, asynccontextmanager, closing, suppress
 from dataclasses import dataclass, field, replace
 from functools import partial
-from typing import TYPE_CHECKING
 from weakref import WeakValueDictionary
 
 from manager.core.controller import Controller
@@ -33,9 +32,7 @@ from pyswarm.specs import AcmeSettings
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
 from pyswarm.transport import pki
-
-if TYPE_CHECKING:
-    from manager.domains.certificates.acme_client import AcmeClient
+lazy from manager.domains.certificates.acme_client import AcmeClient
 
 log = logging.getLogger(__name__)
 
@@ -275,8 +272,6 @@ class CertificateWorker:
             return found
 
         def connect(key: bytes) -> AcmeClient:
-            from manager.domains.certificates.acme_client import AcmeClient
-
             return AcmeClient(directory, settings, key)
 
         key = self.unseal((await self.controller.submit(account)).key)

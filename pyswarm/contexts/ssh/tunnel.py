@@ -7,16 +7,14 @@ import subprocess
 import threading
 from collections.abc import Callable, Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING
+lazy import asyncio
 
 from pyswarm.client import Client
 from pyswarm.contexts.ssh import connection, relay
 from pyswarm.contexts.ssh.address import Address
 from pyswarm.errors import PyswarmError, Unavailable
 from pyswarm.transport.sync_grpc import LocalStub
-
-if TYPE_CHECKING:
-    from pyswarm.transport.rpc import TLS
+lazy from pyswarm.transport.rpc import TLS
 
 API_PORT = "2378"
 TIMEOUT = 30.0
@@ -58,8 +56,6 @@ class Tunnel:
 
     async def client(self) -> Client:
         """Return a client, which is valid until `close`. Raises Unavailable."""
-        import asyncio
-
         first = await asyncio.to_thread(self.dial)  # Ctrl-C must work while `ssh` waits
         path = connection.socket_directory() / f"tunnel-{os.urandom(8).hex()}"
         self._listener = socket.socket(socket.AF_UNIX)

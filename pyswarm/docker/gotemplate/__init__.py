@@ -9,9 +9,6 @@ Data consists of plain Python values. A `dict` is a Go map (a missing key prints
 struct (an unknown field is an error), and a callable in either is a method. `Time` and `Duration` print as in Go, and
 remain a string and a number in JSON."""
 
-from importlib import import_module
-from typing import TYPE_CHECKING, Any
-
 from pyswarm.docker.gotemplate.values import (
     Duration,
     Row,
@@ -20,10 +17,8 @@ from pyswarm.docker.gotemplate.values import (
     Time,
     to_json,
 )
-
-if TYPE_CHECKING:
-    from pyswarm.docker.gotemplate.executor import Template, render
-    from pyswarm.docker.gotemplate.functions import HEADER_FUNCTIONS
+lazy from pyswarm.docker.gotemplate.executor import Template, render
+lazy from pyswarm.docker.gotemplate.functions import HEADER_FUNCTIONS
 
 __all__ = [
     "HEADER_FUNCTIONS",
@@ -36,13 +31,3 @@ __all__ = [
     "render",
     "to_json",
 ]
-
-
-_LATER = {"Template": "executor", "render": "executor", "HEADER_FUNCTIONS": "functions"}
-"""Names imported lazily, since most commands only print values and never need the template engine."""
-
-
-def __getattr__(name: str) -> Any:  # Any: a class, a function or a mapping
-    if name not in _LATER:
-        raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
-    return getattr(import_module(f"{__name__}.{_LATER[name]}"), name)

@@ -3,6 +3,7 @@
 import re
 from collections.abc import Mapping
 from typing import Any
+lazy import json
 
 from pyswarm.docker.time_parsing import duration_text
 from pyswarm.errors import Invalid
@@ -125,8 +126,6 @@ def _float(value: float) -> str:
 def to_json(value: Value, indent: int | None = None) -> str:
     """Encode JSON as Go does without HTML escaping: maps sorted by key, and structs in field order."""
     separators = (",", ": ") if indent else (",", ":")
-    import json
-
     text = escape_controls(
         json.dumps(_sorted(value), ensure_ascii=False, indent=indent, separators=separators)
     )

@@ -1,12 +1,9 @@
 """Fetches the status of the cluster's backups from the managers."""
 
 from collections.abc import Sequence
-from typing import TYPE_CHECKING
 
 from pyswarm.diagnosis.backup_protection import Protection, protection
-
-if TYPE_CHECKING:
-    from pyswarm.client import Client
+lazy from pyswarm.client import Client
 
 
 async def fetch_protection(client: Client, now: float) -> Sequence[Protection]:

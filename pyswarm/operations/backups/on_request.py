@@ -5,7 +5,6 @@ from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from itertools import takewhile
-from typing import TYPE_CHECKING
 
 from pyswarm.api.node_commands import ListBackups
 from pyswarm.errors import Conflict, NotFound, PyswarmError
@@ -32,9 +31,7 @@ from pyswarm.rules.volumes.volume_owners import display_name
 from pyswarm.specs import ClusterSpec
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import backup_failure
-
-if TYPE_CHECKING:
-    from pyswarm.client import Client
+lazy from pyswarm.client import Client
 
 IMAGE_POLL = 0.5
 

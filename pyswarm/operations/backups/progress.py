@@ -3,16 +3,13 @@
 import asyncio
 from collections.abc import Callable, Sequence
 from contextlib import suppress
-from typing import TYPE_CHECKING
 
 from pyswarm.api.node_commands import TransferProgress
 from pyswarm.errors import PyswarmError
 from pyswarm.operations.backups.events import Transferring
 from pyswarm.remote import node_client
-
-if TYPE_CHECKING:
-    from pyswarm.client import Client
-    from pyswarm.objects import Volume
+lazy from pyswarm.client import Client
+lazy from pyswarm.objects import Volume
 
 POLL = 1.0
 TIMEOUT = 5.0

@@ -3,7 +3,6 @@
 import asyncio
 from collections.abc import Collection, Sequence
 from contextlib import suppress
-from typing import TYPE_CHECKING
 
 from pyswarm.errors import Unavailable
 from pyswarm.objects import Service, Volume, alive
@@ -21,9 +20,7 @@ from pyswarm.rules.tasks.states import PAUSED_UPDATE, is_job, live
 from pyswarm.rules.volumes.volume_owners import display_name
 from pyswarm.status.risks import RiskCode
 from pyswarm.status.wording import advice
-
-if TYPE_CHECKING:
-    from pyswarm.client import Client
+lazy from pyswarm.client import Client
 
 BLOCKED_WAIT = 10.0
 """Seconds after which the wait ends if all remaining services need something else, such as the next restore."""

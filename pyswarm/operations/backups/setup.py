@@ -2,7 +2,6 @@
 
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
-from typing import TYPE_CHECKING
 
 from pyswarm.api import SetUpBackupsRequest, SetUpBackupsResponse
 from pyswarm.objects import Volume
@@ -16,9 +15,7 @@ from pyswarm.rules.volumes.changed_files import holds_unchanged_file
 from pyswarm.rules.volumes.volume_groups import users_by_volume
 from pyswarm.rules.volumes.volume_owners import display_name
 from pyswarm.specs import BackupSpec
-
-if TYPE_CHECKING:
-    from pyswarm.client import Client
+lazy from pyswarm.client import Client
 
 
 @dataclass(frozen=True, slots=True)

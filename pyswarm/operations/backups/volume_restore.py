@@ -4,7 +4,6 @@ import asyncio
 from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
 
 from pyswarm.api.node_commands import Backup, ListBackups
 from pyswarm.errors import Conflict, NotFound, PyswarmError
@@ -26,9 +25,7 @@ from pyswarm.rules.volumes.backup_rules import (
 )
 from pyswarm.rules.volumes.volume_owners import display_name
 from pyswarm.transport.consent import Consent
-
-if TYPE_CHECKING:
-    from pyswarm.client import Client
+lazy from pyswarm.client import Client
 
 LIST_TIMEOUT = 20.0
 

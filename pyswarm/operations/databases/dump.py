@@ -1,7 +1,6 @@
 """Streams a dump of a service's database: a new one, or one from a backup."""
 
 from collections.abc import AsyncGenerator, Callable
-from typing import TYPE_CHECKING
 
 from pyswarm.api.node_commands import Backup, DumpDatabase, Dumped, ExtractBackup
 from pyswarm.errors import NotFound
@@ -10,9 +9,7 @@ from pyswarm.objects.anonymous_volumes import mounts_of
 from pyswarm.operations.databases.tools import Database
 from pyswarm.remote import node_client
 from pyswarm.rules.volumes.backup_rules import backup_settings
-
-if TYPE_CHECKING:
-    from pyswarm.client import Client
+lazy from pyswarm.client import Client
 
 
 def _request(database: Database, *, app_only: bool) -> tuple[DumpDatabase, str]:

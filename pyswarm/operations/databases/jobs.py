@@ -3,7 +3,6 @@
 from collections.abc import AsyncGenerator
 from contextlib import asynccontextmanager, suppress
 from dataclasses import replace
-from typing import TYPE_CHECKING
 
 from pyswarm.errors import NotFound, PyswarmError
 from pyswarm.identity.one_off import one_off
@@ -16,9 +15,7 @@ from pyswarm.rules.services.convergence.progress import assess
 from pyswarm.rules.tasks.states import holds_resources, running
 from pyswarm.rules.tasks.up_to_date import Known
 from pyswarm.specs import ContainerSpec, Placement, Resources, ServiceSpec
-
-if TYPE_CHECKING:
-    from pyswarm.client import Client
+lazy from pyswarm.client import Client
 
 REMOVAL_TIMEOUT = 5.0
 

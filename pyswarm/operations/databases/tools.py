@@ -4,7 +4,6 @@ import asyncio
 from collections.abc import AsyncIterator, Callable, Sequence
 from contextlib import aclosing
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
 
 from pyswarm.api import ExecInputMessage, ExecStart
 from pyswarm.docker.container_state import state
@@ -17,9 +16,7 @@ from pyswarm.rules.data.contents import contents_of_service
 from pyswarm.rules.databases.dumps.framing import DumpHeader
 from pyswarm.rules.databases.dumps.scripts import ERROR_LIMIT, Tools, describe_failure
 from pyswarm.rules.databases.dumps.tools import SUPPORTED, TOOLS, dumpable
-
-if TYPE_CHECKING:
-    from pyswarm.client import Client
+lazy from pyswarm.client import Client
 
 REPORT_WAIT = 20.0
 """Seconds after a task's start within which its node has reported a new database."""

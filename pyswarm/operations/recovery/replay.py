@@ -7,7 +7,6 @@ import posixpath
 from collections.abc import Mapping
 from dataclasses import replace
 from datetime import UTC, datetime
-from typing import TYPE_CHECKING
 
 from pyswarm.api.node_commands import FetchedLog
 from pyswarm.errors import Invalid
@@ -16,9 +15,7 @@ from pyswarm.operations.databases.jobs import on_node
 from pyswarm.rules.recovery.log_scripts import FETCHED_LOG
 from pyswarm.rules.recovery.log_windows import format_position
 from pyswarm.specs import Mount, ServiceSpec, with_container
-
-if TYPE_CHECKING:
-    from pyswarm.client import Client
+lazy from pyswarm.client import Client
 
 _VOLUME = "/pyswarm/replay"
 _PAGE_SIZE, _PAGE_HEADER = 8192, 24

@@ -5,7 +5,6 @@ from collections.abc import Coroutine, Sequence
 from contextlib import aclosing
 from dataclasses import dataclass
 from functools import partial
-from typing import TYPE_CHECKING
 
 from pyswarm.api import DownloadRequest, PlanRestoreRequest, RestoredVolume, RestorePlan
 from pyswarm.api.node_commands import FetchedLog, FetchLog, SeedVolume
@@ -29,9 +28,7 @@ from pyswarm.remote.resuming import outlast_outages
 from pyswarm.rules.data.mounts import database_sources
 from pyswarm.specs import ServiceSpec
 from pyswarm.status.risks import require_accepted
-
-if TYPE_CHECKING:
-    from pyswarm.client import Client
+lazy from pyswarm.client import Client
 
 
 @dataclass(frozen=True, slots=True)

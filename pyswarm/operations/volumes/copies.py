@@ -3,7 +3,7 @@
 import asyncio
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from pyswarm.api.node_commands import VolumeCopies
 from pyswarm.docker.labels import KEPT_OF, KEPT_SOURCE
@@ -16,9 +16,7 @@ from pyswarm.rules.volumes.volume_owners import display_name
 from pyswarm.rules.volumes.volume_state import move_outcome
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import move_failure
-
-if TYPE_CHECKING:
-    from pyswarm.client import Client
+lazy from pyswarm.client import Client
 
 AT_ONCE = 32
 """Number of nodes queried concurrently."""

@@ -11,7 +11,6 @@ Removals that no user asked for do not use this module. They move the data to th
 from collections.abc import Callable, Collection, Iterable, Sequence
 from contextlib import AbstractContextManager, suppress
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
 
 from pyswarm.api.node_commands import ListVolumes, Pruned, PruneVolumes, RemoveVolume
 from pyswarm.docker.labels import ANONYMOUS
@@ -21,9 +20,7 @@ from pyswarm.objects import Node, NodeState, Volume
 from pyswarm.operations.volumes.copies import Copy, copy_from_row
 from pyswarm.remote import node_client
 from pyswarm.rules.volumes.data_loss import mounted_names
-
-if TYPE_CHECKING:
-    from pyswarm.client import Client
+lazy from pyswarm.client import Client
 
 
 async def remove_volume(client: Client, volume: Volume, *, force: bool = False) -> Sequence[Copy]:

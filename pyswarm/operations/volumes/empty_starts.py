@@ -4,7 +4,6 @@ import asyncio
 import json
 from collections.abc import Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
 
 from pyswarm.api.node_commands import VolumeCopies, WaiveDisk
 from pyswarm.errors import Conflict, Unavailable
@@ -15,9 +14,7 @@ from pyswarm.rules.tasks.states import awaited_disk
 from pyswarm.rules.volumes.generations import has_data
 from pyswarm.status.codes import DiskProblem
 from pyswarm.status.risks import RiskCode
-
-if TYPE_CHECKING:
-    from pyswarm.client import Client
+lazy from pyswarm.client import Client
 
 POLL_PERIOD = 0.5
 TIMEOUT = 30.0

@@ -7,7 +7,6 @@ from collections.abc import AsyncGenerator
 from contextlib import asynccontextmanager, suppress
 from dataclasses import replace
 from functools import partial
-from typing import TYPE_CHECKING
 
 from pyswarm.api import RefillRequest
 from pyswarm.errors import PyswarmError
@@ -17,9 +16,7 @@ from pyswarm.operations.volumes.refilling import ABANDON_TIMEOUT, RENEW_PERIOD, 
 from pyswarm.plumbing.clock import RandomIds
 from pyswarm.plumbing.concurrency import run_concurrently, within
 from pyswarm.remote.resuming import outlast_outages
-
-if TYPE_CHECKING:
-    from pyswarm.client import Client
+lazy from pyswarm.client import Client
 
 
 @asynccontextmanager

@@ -7,7 +7,7 @@ from collections.abc import Awaitable, Callable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from functools import partial
-from typing import TYPE_CHECKING, Literal
+from typing import Literal
 
 from pyswarm.api import LEASE, RefillRequest, RestoredCode
 from pyswarm.api.node_commands import FindSwapObstacle
@@ -30,9 +30,7 @@ from pyswarm.rules.volumes.generations import generation_of
 from pyswarm.rules.volumes.volume_owners import display_name
 from pyswarm.rules.volumes.volume_state import describe_stuck_swap, is_committed
 from pyswarm.specs import ServiceSpec
-
-if TYPE_CHECKING:
-    from pyswarm.client import Client
+lazy from pyswarm.client import Client
 
 RENEW_PERIOD = LEASE / 6
 ABANDON_TIMEOUT = 5.0

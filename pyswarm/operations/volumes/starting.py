@@ -4,7 +4,6 @@ from collections.abc import Container, Iterable, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from graphlib import TopologicalSorter
-from typing import TYPE_CHECKING
 
 from pyswarm.errors import NotFound
 from pyswarm.identity.one_off import one_off
@@ -16,9 +15,7 @@ from pyswarm.remote.wait import NotConverged, Wait, converged
 from pyswarm.rules.data.mounts import database_sources
 from pyswarm.rules.services.convergence.progress import Progress
 from pyswarm.rules.tasks.states import is_job
-
-if TYPE_CHECKING:
-    from pyswarm.client import Client
+lazy from pyswarm.client import Client
 
 
 class _Unseen:

@@ -3,7 +3,7 @@
 import asyncio
 from collections.abc import Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, cast
+from typing import cast
 
 from pyswarm.api.node_commands import DeleteTrash, ListTrash, RestoreTrash
 from pyswarm.errors import Conflict, NoSuchObject, PermissionDenied, PyswarmError
@@ -12,9 +12,7 @@ from pyswarm.operations.volumes.copies import AT_ONCE
 from pyswarm.remote import node_client
 from pyswarm.rules import validate
 from pyswarm.specs import Driver, VolumeSpec
-
-if TYPE_CHECKING:
-    from pyswarm.client import Client
+lazy from pyswarm.client import Client
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -2,15 +2,12 @@
 
 from collections.abc import AsyncGenerator, Callable, Sequence
 from contextlib import asynccontextmanager, suppress
-from typing import TYPE_CHECKING
 
 from pyswarm.errors import PyswarmError
 from pyswarm.objects import Reason, Service
 from pyswarm.rules.volumes import left_data
 from pyswarm.rules.volumes.data_loss import anonymous_paths, anonymous_volume_warning
-
-if TYPE_CHECKING:
-    from pyswarm.client import Client
+lazy from pyswarm.client import Client
 
 
 async def anonymous_volume_warnings(client: Client, names: Sequence[str]) -> list[Reason]:

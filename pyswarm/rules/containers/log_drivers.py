@@ -7,6 +7,7 @@ from collections.abc import Mapping
 from urllib.parse import urlsplit
 
 from pyswarm.specs import Driver
+lazy from pyswarm.rules.containers import log_tags
 
 KEEPING = ("json-file", "local", "k8s-file", "none")
 _COMMON = frozenset(("max-size", "max-file", "compress", "mode", "max-buffer-size")) | {
@@ -58,11 +59,8 @@ def problem(driver: Driver) -> str:
         if key in _ADDRESSES and _scheme(key, value) not in _ADDRESSES[key]:
             schemes = ", ".join(f"{scheme}://" for scheme in _ADDRESSES[key])
             return f"{key} must begin with one of {schemes}"
-        if key == "tag":
-            from pyswarm.rules.containers import log_tags  # its template engine is slow to import
-
-            if text := log_tags.problem(value):
-                return f"tag: {text}"
+        if key == "tag" and (text := log_tags.problem(value)):
+            return f"tag: {text}"
         if key in _CHOICES and value not in _CHOICES[key]:
             return f"{key} is not one of {', '.join(_CHOICES[key])}"
     if facility_number(driver.options.get("syslog-facility", "daemon")) is None:

@@ -5,7 +5,6 @@ import re
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
-from typing import TYPE_CHECKING
 
 from pyswarm.docker.gotemplate import Struct
 from pyswarm.errors import FieldPath, FieldProblem, Invalid, InvalidFields, invalid_field
@@ -21,9 +20,8 @@ from pyswarm.specs import (
     Platform,
     ServiceSpec,
 )
-
-if TYPE_CHECKING:
-    from pyswarm.docker.gotemplate.executor import Allowance
+lazy from pyswarm.docker.gotemplate.executor import Allowance, Template
+lazy from pyswarm.docker.gotemplate.values import TemplateSyntaxError
 
 Functions = Mapping[str, Callable[..., str]]
 Expand = Callable[[FieldPath, str], str]
@@ -66,10 +64,6 @@ def _expander(task: Task, node: Node, functions: Functions | None = None) -> Exp
         nonlocal allowance
         if "{{" not in text:
             return text
-        # The template engine is slow to import, and most deploys have no template.
-        from pyswarm.docker.gotemplate.executor import Allowance, Template
-        from pyswarm.docker.gotemplate.values import TemplateSyntaxError
-
         allowance = allowance or Allowance()
         try:
             return Template(text, functions=functions).execute(context, allowance)

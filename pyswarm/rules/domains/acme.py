@@ -5,6 +5,7 @@ from collections.abc import Iterator
 
 from pyswarm.errors import FieldProblem, Invalid
 from pyswarm.specs import AcmeSettings
+lazy from pyswarm.transport.pki import load_certificates
 
 MAX_DNS_WAIT = 3600.0
 
@@ -32,10 +33,6 @@ def acme_problems(settings: AcmeSettings, *, has_dns_provider: bool = False) -> 
 
 
 def _has_certificates(text: str) -> bool:
-    from pyswarm.transport.pki import (
-        load_certificates,  # every command imports this module, and few need X.509
-    )
-
     try:
         return bool(load_certificates(text))
     except Invalid:

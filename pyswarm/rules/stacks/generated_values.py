@@ -6,13 +6,10 @@ from base64 import b64encode
 from binascii import crc_hqx
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import fields, is_dataclass, replace
-from typing import TYPE_CHECKING, Any, cast
+from typing import Any, cast
+lazy from random import Random
 
 from pyswarm.errors import Invalid
-
-if TYPE_CHECKING:
-    from random import Random
-
 
 MIN_LENGTH, DEFAULT_LENGTH, MAX_LENGTH = 8, 32, 1024
 MAX_VARIABLES = 200

@@ -5,14 +5,13 @@ import shlex
 from pyswarm.errors import Invalid, PermissionDenied
 from pyswarm.objects import IssuedContext
 from pyswarm.rules.domains.descriptions import utc
+lazy from pyswarm.transport import pki
 
 WARN_BEFORE = 14 * 86_400.0
 
 
 def of_certificate(name: str, certificate: bytes | str) -> IssuedContext | None:
     """Return the validity of a context's certificate (PEM), or None if it is unreadable."""
-    from pyswarm.transport import pki
-
     try:
         identity = pki.identity(certificate)
     except Invalid, PermissionDenied:

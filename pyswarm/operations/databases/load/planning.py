@@ -3,7 +3,6 @@
 import asyncio
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
-from typing import TYPE_CHECKING
 
 from pyswarm.errors import Conflict, Invalid, NotFound
 from pyswarm.objects import Service, Task, Volume
@@ -27,9 +26,7 @@ from pyswarm.rules.databases.dumps.recognition import Dump
 from pyswarm.rules.databases.server_commands import names_replica_set
 from pyswarm.rules.tasks.states import age_order
 from pyswarm.specs import Mount
-
-if TYPE_CHECKING:
-    from pyswarm.client import Client
+lazy from pyswarm.client import Client
 
 START_WAIT = 120.0
 """Seconds after a task's start for which a load waits until the server answers."""

@@ -1,7 +1,6 @@
 """Carries out a load, and the return to the files that one has kept."""
 
 from dataclasses import replace
-from typing import TYPE_CHECKING
 
 from pyswarm.api.node_commands import SeedVolume
 from pyswarm.docker.labels import KEPT_OF
@@ -18,9 +17,7 @@ from pyswarm.operations.volumes.events import OnEvent
 from pyswarm.operations.volumes.refilling import Fill, Replaced, Replacement, Scratch, replace_data
 from pyswarm.remote import node_client
 from pyswarm.specs import Mount
-
-if TYPE_CHECKING:
-    from pyswarm.client import Client
+lazy from pyswarm.client import Client
 
 
 async def load_database(

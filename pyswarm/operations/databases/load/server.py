@@ -4,7 +4,6 @@ import asyncio
 from collections.abc import AsyncGenerator
 from contextlib import aclosing, suppress
 from dataclasses import dataclass, replace
-from typing import TYPE_CHECKING
 
 from pyswarm.errors import Conflict, Invalid, NotFound, Unavailable, reworded
 from pyswarm.objects import Task
@@ -22,9 +21,7 @@ from pyswarm.rules.databases.dumps.framing import DumpHeader
 from pyswarm.rules.databases.dumps.loading import Load, check_fit
 from pyswarm.rules.tasks.states import running
 from pyswarm.specs import Mount
-
-if TYPE_CHECKING:
-    from pyswarm.client import Client
+lazy from pyswarm.client import Client
 
 START_TIMEOUT = 600.0
 RETRY_DELAY = 0.5

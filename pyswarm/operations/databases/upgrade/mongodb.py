@@ -4,7 +4,6 @@ A server opens only files whose featureCompatibilityVersion is its own or the on
 to its own version, which an earlier change of the image may have left out, and then the new server does the same."""
 
 import json
-from typing import TYPE_CHECKING
 
 from pyswarm.objects import Task
 from pyswarm.operations.databases.idle_jobs import Job
@@ -12,9 +11,7 @@ from pyswarm.operations.databases.servers import start_mongodb
 from pyswarm.operations.databases.upgrade.methods import Change, RowCounts, in_place, refuse
 from pyswarm.operations.volumes.events import OnEvent, Step, StepBegun
 from pyswarm.rules.databases.server_commands import names_replica_set
-
-if TYPE_CHECKING:
-    from pyswarm.client import Client
+lazy from pyswarm.client import Client
 
 _REPLICATED = (
     "it is in a replica set. Run `setFeatureCompatibilityVersion` with the old version on the primary, deploy "

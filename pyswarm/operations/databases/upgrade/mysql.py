@@ -6,7 +6,6 @@ MariaDB and older versions of MySQL need their upgrade program too."""
 import re
 from collections.abc import Sequence
 from contextlib import suppress
-from typing import TYPE_CHECKING
 
 from pyswarm.objects import Task
 from pyswarm.objects.anonymous_volumes import is_within
@@ -20,9 +19,7 @@ from pyswarm.rules.data.engines import MYSQL, version_numbers
 from pyswarm.rules.data.versions import Server
 from pyswarm.rules.databases.dumps.mysql import MYSQL_TOOLS
 from pyswarm.specs import ContainerSpec
-
-if TYPE_CHECKING:
-    from pyswarm.client import Client
+lazy from pyswarm.client import Client
 
 _CONVERTS_ITSELF = (8, 0, 16)
 

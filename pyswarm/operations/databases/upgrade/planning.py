@@ -5,7 +5,6 @@ import re
 from collections.abc import AsyncGenerator, Mapping, Sequence
 from contextlib import aclosing, suppress
 from dataclasses import dataclass, replace
-from typing import TYPE_CHECKING
 
 from pyswarm.docker import human
 from pyswarm.errors import Invalid, NoSpace, NotFound
@@ -62,9 +61,7 @@ from pyswarm.rules.databases.database_remedies import (
 from pyswarm.rules.databases.sort_order import find_other_order
 from pyswarm.rules.tasks.states import live, running
 from pyswarm.specs import Mount, ServiceSpec, TaskSpec, tag_of, with_container
-
-if TYPE_CHECKING:
-    from pyswarm.client import Client
+lazy from pyswarm.client import Client
 
 METHODS: Mapping[str, Method] = {
     engines.POSTGRESQL.name: postgresql.METHOD,

@@ -9,7 +9,7 @@ import re
 from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from pyswarm.objects import Task
 from pyswarm.objects.anonymous_volumes import clean_path, is_within, mount_at
@@ -26,9 +26,7 @@ from pyswarm.rules.databases.dumps.postgresql import TOOLS
 from pyswarm.rules.databases.server_commands import find_server_command
 from pyswarm.rules.recovery.log_scripts import SLOT
 from pyswarm.specs import tag_of
-
-if TYPE_CHECKING:
-    from pyswarm.client import Client
+lazy from pyswarm.client import Client
 
 Query = Callable[[str, str], Awaitable[list[Any]]]  # `Any`: JSON
 """Runs statements, whose rows are JSON values, in the database with a name."""

@@ -4,7 +4,6 @@ from collections.abc import Mapping, Sequence
 from contextlib import AsyncExitStack
 from dataclasses import dataclass, replace
 from functools import partial
-from typing import TYPE_CHECKING
 
 from pyswarm.api.node_commands import SeedVolume
 from pyswarm.docker import human
@@ -33,9 +32,7 @@ from pyswarm.plumbing.concurrency import both
 from pyswarm.remote import node_client
 from pyswarm.rules.data.mounts import written_sources
 from pyswarm.specs import Mount, ServiceSpec
-
-if TYPE_CHECKING:
-    from pyswarm.client import Client
+lazy from pyswarm.client import Client
 
 _SCRATCH = "/pyswarm/new"
 _SHOWN_DIFFERENCES = 5

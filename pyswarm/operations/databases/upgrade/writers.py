@@ -1,16 +1,12 @@
 """Finds the services that pause while their database is upgraded."""
 
-from typing import TYPE_CHECKING
-
 from pyswarm.errors import Invalid
 from pyswarm.identity.stack_names import stack_filter, stack_of
 from pyswarm.objects import Service
 from pyswarm.rules.databases.database_remedies import OWN_TOOLS, can_pause, has_one_set_of_data
 from pyswarm.rules.databases.database_users import uses_database
 from pyswarm.rules.tasks.states import is_job, live
-
-if TYPE_CHECKING:
-    from pyswarm.client import Client
+lazy from pyswarm.client import Client
 
 
 def require_one_replica(service: Service) -> None:

@@ -114,7 +114,7 @@ def test_a_purge_needs_force_unless_the_leader_can_spare_the_images(
 
 def test_commands_find_the_running_nodes_state(config, monkeypatch):
     monkeypatch.delenv("PYSWARM_STATE_DIR", raising=False)
-    monkeypatch.setattr("cli.app.DEFAULT_STATE_DIR", f"{config.run}/default")
+    monkeypatch.setattr("cli.main.DEFAULT_STATE_DIR", f"{config.run}/default")
     app = App()
     main.run(["--run-dir", config.run_dir, "leave", "--help"], app)
     assert app.state_dir == config.state

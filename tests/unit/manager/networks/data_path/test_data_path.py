@@ -302,7 +302,7 @@ def test_status_names_the_command_that_encrypts_until_a_mode_is_chosen(stored, c
         pyswarm("swarm", "update", "--task-history-limit", "3")
         assert pyswarm.objects(lambda view: view.settings.data_path_encryption) == stored
         assert reminded()
-        with mock.patch("cli.output.encryption.follow_switch"):  # these nodes have no agents
+        with mock.patch("cli.commands.swarm.follow_switch"):  # these nodes have no agents
             pyswarm("swarm", "update", "--data-path-encryption", choice)
         assert not reminded()
 
