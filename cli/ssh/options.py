@@ -4,7 +4,7 @@ import functools
 import ipaddress
 import sys
 from collections.abc import Collection
-from typing import TYPE_CHECKING, cast
+from typing import cast
 
 import click
 from click.core import ParameterSource
@@ -12,9 +12,7 @@ from click.core import ParameterSource
 from cli.lazy import option_set
 from cli.parsing import text_input
 from pyswarm.errors import Invalid
-
-if TYPE_CHECKING:
-    from pyswarm.contexts.ssh.address import Address
+lazy from pyswarm.contexts.ssh.address import Address
 
 
 def _networks(

@@ -34,6 +34,7 @@ from pyswarm.operations.upgrades.downloads import fetch_pinned
 from pyswarm.plumbing import hostport
 from pyswarm.rules.networks import node_addresses
 from pyswarm.self_update import own_wheel
+lazy from cli.machine import tunnels
 
 MAX_PARALLEL = 8
 """The maximum number of workers that are installed concurrently."""
@@ -325,7 +326,6 @@ def _path_problems(managers: Sequence[Sequence[tuple[str, str]]], facts: Facts) 
 
 async def _check_paths(client: Client, new: set[str]) -> None:
     """Show the new nodes' paths. This runs after the join, because the nodes' agents do the probing."""
-    from cli.machine import tunnels
 
     if new:
         paths, findings = await tunnels.check_paths(client, await client.nodes(), new)

@@ -3,16 +3,14 @@
 import functools
 import sys
 from collections.abc import Callable
-from typing import TYPE_CHECKING
 
 import click
 
 from cli.app import current_app
 from pyswarm.errors import Invalid
-
-if TYPE_CHECKING:
-    from pyswarm.contexts.ssh.address import Address
-
+lazy from cli.ssh.options import given_arguments, given_flags
+lazy from pyswarm.contexts.ssh import connection
+lazy from pyswarm.contexts.ssh.address import Address, parse_list
 
 _AS_ROOT = (
     'PATH=$PATH:/usr/local/bin:/opt/pyswarm/bin; program=$(command -v pyswarm) || { echo "Error: pyswarm is not '
@@ -38,8 +36,6 @@ def on_selected_machine[**P, T](command: Callable[P, T]) -> Callable[P, T]:
         host = current_app().host
         if not host.startswith("ssh://"):
             return command(*args, **kwargs)
-        from cli.ssh.options import given_arguments, given_flags
-        from pyswarm.contexts.ssh.address import parse_list
 
         ctx, addresses = click.get_current_context(), parse_list(host)
         if len(addresses) > 1:
@@ -55,7 +51,6 @@ def _run(address: Address, arguments: list[str]) -> int:
 
     The SSH session is attached to the local terminal, so that sudo and pyswarm can prompt the user.
     """
-    from pyswarm.contexts.ssh import connection
 
     terminal = sys.stdin.isatty() and sys.stdout.isatty()
     return connection.attach(address, ["sh", "-c", _AS_ROOT, "sh", *arguments], terminal=terminal)

@@ -6,6 +6,7 @@ from contextlib import contextmanager, suppress
 from itertools import islice
 from pathlib import Path
 from typing import BinaryIO
+lazy from concurrent.futures import ThreadPoolExecutor
 
 _THREADS = 16
 """Concurrent syncs share a commit of the file system's journal."""
@@ -87,7 +88,6 @@ def sync_all(paths: Iterable[Path]) -> None:
 
 def sync_each[Name](sync_one: Callable[[Name], None], names: Iterable[Name]) -> None:
     """Call `sync_one` for each name, several at a time."""
-    from concurrent.futures import ThreadPoolExecutor  # slow to import, and every command loads this module
 
     def sync_share(share: Iterable[Name]) -> None:
         for name in share:

@@ -22,8 +22,10 @@ from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
 from pathlib import Path
 from types import FrameType
+lazy import asyncio
 
 from pyswarm.host import durable, syscalls, tmpfs
+lazy from pyswarm.plumbing.concurrency import readable
 
 BACKOFF_MIN, BACKOFF_MAX = 0.1, 10.0
 STABLE = 10.0
@@ -185,9 +187,6 @@ def ensure(state: Path, run: Path) -> None:
 
 async def keep(state: Path, run: Path) -> None:
     """Start a new supervisor whenever the current one exits. Every daemon runs this as a background task."""
-    import asyncio
-
-    from pyswarm.plumbing.concurrency import readable
 
     while True:
         await asyncio.to_thread(ensure, state, run)

@@ -6,7 +6,6 @@ import hashlib
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from pyswarm import __version__
 from pyswarm.api.node_commands import ConfirmUpgrade, DescribeProgram, TakePackage
@@ -21,9 +20,7 @@ from pyswarm.plumbing.concurrency import run_concurrently
 from pyswarm.protocol import mismatch, release_numbers
 from pyswarm.remote.node_client import ask
 from pyswarm.self_update.packages import choose
-
-if TYPE_CHECKING:
-    from pyswarm.client import Client
+lazy from pyswarm.client import Client
 
 SETTLE_TIMEOUT = 120.0
 """Seconds that a node's installer has to finish, once it is decided whether to keep the new version or roll back."""

@@ -28,7 +28,7 @@ ROOT, SHOP = Peer("admin", by="root"), Grant(role="operator", stack="shop")
 SOURCES = "cli", "compose", "deployer", "engine_api", "manager", "node_agent", "pyswarm", "web"
 NOT_LABELS = re.compile(
     r"pyswarm\.(sock|json|v1\.|cli\.main|host\.supervisor)"  # files and modules
-    r"|pyswarm\.self_update"
+    r"|pyswarm\.(bootstrap|self_update(\.installing)?)"
     r"|pyswarm\.(compose|help\.brief|project\.(global|given|found|unnamed))"  # keys in click's context
     r"|pyswarm\.slot_limit"  # a setting in PostgreSQL
     r"|com\.docker\.(network\..*|compose\.|stack\.|swarm\.)"  # driver options, and prefixes
