@@ -70,7 +70,7 @@ def _open(path: str | Path, *, keep_members: bool) -> Generator[tuple[TarFile, S
     with (
         Path(path).open("rb") as file,
         _decompressed(file) as stream,
-        TarFile.open(fileobj=stream, mode="r:", tarinfo=_CheckedHeader, stream=not keep_members) as archive,
+        TarFile(fileobj=stream, tarinfo=_CheckedHeader, stream=not keep_members) as archive,
     ):
         yield archive, stream
 
