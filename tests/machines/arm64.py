@@ -1,12 +1,10 @@
 """A Debian 13 guest on arm64. Its image is built without emulation, so no package's installation script runs."""
 
 import shutil
-import tempfile
 from pathlib import Path
 
-from pyswarm.self_update import own_wheel
-from tests.machines import images, packages
-from tests.machines.debian import CHECKOUT, DEBIAN_13, HERE, MIRROR, base_system, cached, copy, enter, run
+from tests.machines import images
+from tests.machines.debian import CHECKOUT, DEBIAN_13, MIRROR, base_system, cached, copy, enter, run
 from tests.machines.guest import Guest
 
 _SYSTEM_PACKAGES = (
@@ -34,15 +32,12 @@ systemctl --root "$PWD" enable systemd-networkd ssh
 systemctl --root "$PWD" mask serial-getty@ttyAMA0 systemd-firstboot systemd-hwdb-update ldconfig
 mkdir etc/systemd/system.conf.d
 printf '[Manager]\nDefaultTimeoutStartSec=30min\nDefaultDeviceTimeoutSec=30min\n' > etc/systemd/system.conf.d/slow.conf
-printf '[global]\nno-index = true\nfind-links = /wheels\n' > etc/pip.conf
 
 kernel=$(ls usr/lib/modules)
 depmod --basedir "$PWD" "$kernel"
 ln -s "boot/vmlinuz-$kernel" vmlinuz
 
 python3 -m compileall -q -s "$PWD" -p / -x /test/ usr/lib/python3.*
-cp /run/tests/shared_bytecode.py etc/python3.*/sitecustomize.py
-python3 -B /run/tests/shared_bytecode.py var/cache/bytecode /run/wheel/*.whl wheels/*.whl usr/share/python-wheels/pip-*
 """
 """Does what the packages' scripts would, as far as a node needs it. It runs in Debian's root for amd64."""
 _MAKE_INITRD = r"""
@@ -91,21 +86,16 @@ def unpacked_system() -> Path:
 
 
 def bare_server() -> images.Image:
-    """Return a server with a node's system packages and no pyswarm. /wheels stands in for the package index."""
+    """Return a server with a node's system packages and no pyswarm. It reaches no package index."""
     system, public_key = unpacked_system(), images.ssh_key().with_suffix(".pub")
-    wheels = packages.wheels(DEBIAN_13, "arm64", packages.DEPENDENCIES, machine="aarch64")
 
     def build(directory: Path) -> None:
         root = directory / "root"
         copy(system, root)
-        copy(wheels, root / "wheels")
-        with tempfile.TemporaryDirectory() as scratch:
-            own_wheel.pack(Path(scratch))
-            mounts = {"/run/target": root, "/run/tests": HERE, "/run/wheel": Path(scratch)}
-            run(*enter(base_system(DEBIAN_13), _CONFIGURE, mounts))
+        run(*enter(base_system(DEBIAN_13), _CONFIGURE, {"/run/target": root}))
         run("env", "-C", root, "bash", "-euo", "pipefail", "-c", _MAKE_INITRD)
         images._configure_network(root, public_key)
         images.convert_to_disk(root, directory)
 
-    inputs = (str(system), str(wheels), public_key, _CONFIGURE, _MAKE_INITRD, HERE / "shared_bytecode.py")
+    inputs = (str(system), public_key, _CONFIGURE, _MAKE_INITRD)
     return images.Image(DEBIAN_13, cached("arm64-image", inputs, build))

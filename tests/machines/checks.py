@@ -1,5 +1,6 @@
 """Checks that apply to a cluster of any size that runs the stack SITE. Each leaves the cluster as it found it."""
 
+from tests import pinned
 from tests.machines import registry
 from tests.machines.cluster import Cluster, server_pid
 from tests.machines.guest import Guest, until
@@ -10,6 +11,13 @@ def check_site(cluster: Cluster) -> None:
     cluster.wait_for_site()
     for node in cluster.nodes:
         assert until(lambda node=node: cluster.get(node), "the index page") == "built"
+
+
+def check_pinned_python(node: Guest) -> None:
+    """The agent runs on the Python that pyswarm brings."""
+    python = node.run("readlink /proc/$(systemctl show -P MainPID pyswarm-agent)/exe")
+    assert python.startswith("/usr/lib/pyswarm/versions/")
+    assert node.run(f"{python} --version") == f"Python {pinned.version_of('python')}"
 
 
 def check_confinement(node: Guest) -> None:

@@ -19,14 +19,13 @@ MIRROR = os.environ.get("PYSWARM_DEBIAN_MIRROR", "http://deb.debian.org")
 class Debian:
     version: int
     suite: str
-    python: str
 
     def __str__(self) -> str:
         return f"debian{self.version}"
 
 
-DEBIAN_12 = Debian(12, "bookworm", "3.11")
-DEBIAN_13 = Debian(13, "trixie", "3.13")
+DEBIAN_12 = Debian(12, "bookworm")
+DEBIAN_13 = Debian(13, "trixie")
 SUPPORTED = (DEBIAN_12, DEBIAN_13)
 
 _SYSTEM_PACKAGES = (

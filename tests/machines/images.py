@@ -1,11 +1,11 @@
 """Disk images for the guests. All slow installation that is not itself under test happens here, in a chroot."""
 
 import shutil
-import tempfile
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
+from tests import pinned
 from tests.e2e.versions import PREVIOUS_RELEASE
 from tests.machines import packages
 from tests.machines.debian import CACHE, CHECKOUT, Debian, base_system, cached, copy, enter, remove, run
@@ -64,42 +64,28 @@ def fresh_server(debian: Debian, *, docker: bool = False) -> Image:
         client = "docker-cli" if debian.version >= 13 else ""
         script = f"apt-get install -y --no-install-recommends docker.io {client}\n{script}"
     name = "docker" if docker else "fresh"
-    return _build(debian, name, script, packages.debian_package(debian))
+    return _build(debian, name, script, [packages.debian_package(debian)])
 
 
 def bare_server(debian: Debian) -> Image:
-    """Return a server with a node's system packages and no pyswarm. /wheels stands in for the package index."""
+    """Return a server with a node's system packages and no pyswarm. /wheels stands in for PyPI."""
     script = r"""
         /root/install-deps.sh
+        mkdir /wheels
+        mv /root/*.whl /wheels
         printf '[global]\nno-index = true\nfind-links = /wheels\n' > /etc/pip.conf
-        cp -rT /run/wheels /wheels
     """
-    wheels = packages.wheels(debian, "dependencies", packages.DEPENDENCIES)
-    return _build(debian, "bare", script, packages.CONSTRAINTS, {"/run/wheels": wheels})
+    return _build(debian, "bare", script, [file for file in pinned.files() if file.suffix == ".whl"])
 
 
 def installed_server(debian: Debian) -> Image:
     """Return a server with pyswarm's package installed, which would take an emulated guest minutes."""
     script = "apt-get install -y --no-install-recommends /root/pyswarm_*.deb"
-    return _build(debian, "installed", script, packages.debian_package(debian))
+    return _build(debian, "installed", script, [packages.debian_package(debian)])
 
 
-def pip_server(debian: Debian) -> Image:
-    """Return a server with the checkout's pyswarm in /opt/pyswarm. /wheels stands in for the package index."""
-    script = r"""
-        /root/install-deps.sh
-        printf '[global]\nno-index = true\nfind-links = /wheels\n' > /etc/pip.conf
-        cp -rT /run/wheels /wheels
-        python3 -m venv /opt/pyswarm
-        /opt/pyswarm/bin/pip install /root/pyswarm-*.whl
-        ln -s /opt/pyswarm/bin/pyswarm /usr/local/bin/
-    """
-    wheels = packages.wheels(debian, "dependencies", packages.DEPENDENCIES)
-    return _build(debian, "pip", script, packages.current_wheel(debian), {"/run/wheels": wheels})
-
-
-def upgrade_distribution(directory: Path, old: Debian, new: Debian, files: Mapping[str, Path]) -> Image:
-    """Run apt's distribution upgrade in a chroot on the directory's disk.raw, and copy `files` to the given paths."""
+def upgrade_distribution(directory: Path, old: Debian, new: Debian) -> Image:
+    """Run apt's distribution upgrade in a chroot on the directory's disk.raw."""
     script = f"""
         {NO_SERVICE_STARTS}
         sed -i s/{old.suite}/{new.suite}/ /etc/apt/sources.list
@@ -117,8 +103,6 @@ def upgrade_distribution(directory: Path, old: Debian, new: Debian, files: Mappi
     run("mount", "--mkdir", "-o", "loop,nobarrier", directory / "disk.raw", root)
     try:
         print(run(*enter(root, script, online=True)))
-        for target, source in files.items():
-            copy(source, root / target.lstrip("/"))
         for link in ("vmlinuz", "initrd.img"):
             shutil.copy(root / link, directory)
     finally:
@@ -127,44 +111,35 @@ def upgrade_distribution(directory: Path, old: Debian, new: Debian, files: Mappi
 
 
 def released_server(debian: Debian) -> Image:
-    """Return a server with the previous release in /opt/pyswarm, and the checkout's wheel in /root.
-
-    /wheels stands in for the package index.
-    """
-    script = r"""
+    """Return a server with the previous release in /opt/pyswarm, and the checkout's package in /root."""
+    script = f"""
         /root/install-deps.sh
-        printf '[global]\nno-index = true\nfind-links = /wheels\n' > /etc/pip.conf
-        cp -rT /run/wheels /wheels
+        {packages.OFFLINE_PIP}
         python3 -m venv /opt/pyswarm
-        /opt/pyswarm/bin/pip install /run/previous
+        /opt/pyswarm/bin/pip install /run/wheels/pyswarm-*.whl
         ln -s /opt/pyswarm/bin/pyswarm /usr/local/bin/
     """
-    with tempfile.TemporaryDirectory() as scratch:
-        packages.unpack_previous_release(Path(scratch, "project"))
-        mounts = {
-            "/run/wheels": packages.wheels(debian, "previous", [*packages.DEPENDENCIES, "setuptools"]),
-            "/run/previous": Path(scratch, "project"),
-        }
-        return _build(debian, PREVIOUS_RELEASE, script, packages.current_wheel(debian), mounts)
+    mounts = {"/run/wheels": packages.previous_wheels(debian)}
+    return _build(debian, PREVIOUS_RELEASE, script, [packages.debian_package(debian)], mounts)
 
 
 def _build(
-    debian: Debian, name: str, script: str, package: Path, mounts: Mapping[str, Path] | None = None
+    debian: Debian, name: str, script: str, files: Sequence[Path], mounts: Mapping[str, Path] | None = None
 ) -> Image:
-    """Copy the base system, put the package into /root, run the script in it and make a disk of the result."""
+    """Copy the base system, put the files into /root, run the script in it and make a disk of the result."""
     base, public_key = base_system(debian), ssh_key().with_suffix(".pub")
 
     def build(directory: Path) -> None:
         root = directory / "root"
         copy(base, root)
-        for file in (package, _INSTALL_DEPENDENCIES):
+        for file in (*files, _INSTALL_DEPENDENCIES):
             shutil.copy(file, root / "root")
         steps = "\n".join((NO_SERVICE_STARTS, "apt-get update", script, MAKE_BOOTABLE))
         run(*enter(root, steps, mounts, online=True))
         _configure_network(root, public_key)
         convert_to_disk(root, directory)
 
-    inputs = (str(base.relative_to(CACHE)), Path(__file__), public_key, _INSTALL_DEPENDENCIES, package)
+    inputs = (str(base.relative_to(CACHE)), Path(__file__), public_key, _INSTALL_DEPENDENCIES, *files)
     return Image(debian, cached(f"{debian}-image-{name}", (script, *inputs), build))
 
 

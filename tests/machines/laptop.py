@@ -7,7 +7,7 @@ import subprocess
 import sys
 from pathlib import Path
 
-from tests import ssh_connections
+from tests import pinned, ssh_connections
 from tests.machines import images
 from tests.machines.cluster import SITE
 from tests.machines.debian import CHECKOUT
@@ -20,12 +20,15 @@ _SSH_OPTIONS = (
 
 
 class Laptop:
-    """Runs the checkout's command line on the guests' LAN, in a directory with the files of SITE."""
+    """Runs the checkout's command line on the guests' LAN, in a directory with the files of SITE.
+
+    It has downloaded the pinned files for amd64 before."""
 
     def __init__(self, lan: Lan, home: Path) -> None:
         self._lan, self.home = lan, home
         for name, text in SITE.items():
             (home / name).write_text(text)
+        pinned.fill_cache(home)
         shutil.copy(images.ssh_key(), home / "key")
         options = (f"-o{each}" for each in (*_SSH_OPTIONS, f"UserKnownHostsFile={home}/known_hosts"))
         self._environment = {

@@ -5,15 +5,13 @@ python -m tests.machines.newest [PYTEST ARGUMENTS]
 
 import shlex
 import shutil
-import subprocess
 import sys
 import tempfile
 from pathlib import Path
 
-from tests.machines import distribution, packages
-from tests.machines.debian import CACHE, CHECKOUT, MIRROR, Debian, cached, copy, enter, run
+from tests.machines import distribution
+from tests.machines.debian import CACHE, CHECKOUT, MIRROR, cached, copy, enter, run
 
-SID = Debian(14, "sid", "3.14")
 _PACKAGES = (
     "busybox-static ca-certificates curl docker-registry e2fsprogs iproute2 mount openssh-server openssl pebble "
     "procps rust-coreutils strace sudo sudo-rs"
@@ -58,9 +56,9 @@ def _system() -> Path:
             f"--aptopt={line}"
             for line in run("apt-config", "dump", "Acquire::Check-Valid-Until").splitlines()
         ),
-        SID.suite,
+        "sid",
     )
-    source = f"deb {MIRROR}/debian {SID.suite} main"
+    source = f"deb {MIRROR}/debian sid main"
 
     def build(root: Path) -> None:
         run("unshare", "--mount", "mmdebstrap", *arguments, root, source)
@@ -80,33 +78,24 @@ def _runc() -> Path:
     return cached("newest-runc", ("runc>=1.4",), build) / "conda/bin/runc"
 
 
-def _root(wheels: Path, requirements: list[str]) -> Path:
-    """Return sid's root with a node's packages, and with an environment in /opt/venv that lacks only pyswarm."""
+def _root() -> Path:
+    """Return sid's root with a node's packages."""
     system, runc, installer = _system(), _runc(), CHECKOUT / "cli/machine/install-deps.sh"
     script = f"""
         {_USE_RUST}
         /src/cli/machine/install-deps.sh
-        {packages.OFFLINE_PIP}
-        python{SID.python} -m venv /opt/venv
-        /opt/venv/bin/pip install {shlex.join(requirements)}
     """
 
     def build(root: Path) -> None:
         copy(system, root)
-        run(*enter(root, script, {"/src": CHECKOUT, "/wheels": wheels}, online=True))
+        run(*enter(root, script, {"/src": CHECKOUT}, online=True))
         shutil.copy(runc, root / "usr/bin")
 
-    return cached("newest-root", (str(system), str(wheels), runc, installer, script), build)
+    return cached("newest-root", (str(system), runc, installer, script), build)
 
 
 def main(arguments: list[str]) -> int:
-    requirements = [
-        *packages.DEPENDENCIES,
-        *packages.PROJECT["project"]["optional-dependencies"]["test"],
-        *packages.PROJECT["build-system"]["requires"],
-    ]
-    wheels = packages.wheels(SID, "newest", requirements)
-    root = _root(wheels, requirements)
+    root = _root()
     pytest = "python -m pytest -p no:cacheprovider"
     everything = f"""
         failed=0
@@ -115,12 +104,8 @@ def main(arguments: list[str]) -> int:
         exit $failed
     """
     script = f"""
-        cd /src
-        export PATH=/opt/venv/bin:$PATH PYTHONPYCACHEPREFIX=/var/cache/python
-        pip install --quiet --no-index --no-build-isolation --editable .
         python -c {shlex.quote(_PRINT_VERSIONS)}
         ls --version; sudo --version
-        python -c {shlex.quote(distribution.IMPORT_EVERYTHING)}
         {f"{pytest} {shlex.join(arguments)}" if arguments else everything}
     """
     bytecode = CACHE / "newest-bytecode"
@@ -128,8 +113,7 @@ def main(arguments: list[str]) -> int:
     # The tests add a user and install pyswarm, so they get a copy.
     with tempfile.TemporaryDirectory(dir=CACHE) as scratch:
         copy(root, Path(scratch))
-        mounts = {"/src": CHECKOUT, "/var/cache/python": bytecode}
-        return subprocess.run(enter(Path(scratch), script, mounts)).returncode
+        return distribution.run_on_pinned_python(Path(scratch), script, {"/var/cache/python": bytecode})
 
 
 if __name__ == "__main__":

@@ -7,6 +7,7 @@ from pathlib import Path
 import pytest
 
 from pyswarm import __version__
+from tests import pinned
 from tests.e2e.cluster import busybox_context, until
 from tests.lane import LANE
 
@@ -40,6 +41,7 @@ def test_the_servers_scripts_install_deploy_and_back_up(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("HOME", str(tmp_path))
     monkeypatch.setenv("PYSWARM_SSH", f"ssh -F {tmp_path}/config")
+    pinned.fill_cache(tmp_path)
     output("sh", "-ec", _SET_UP)
     pyswarm = (sys.executable, "-m", "cli.main")
     init = (*pyswarm, "init", SERVER, "--sudo-password-stdin", "--advertise-addr", ADDRESS)
@@ -47,11 +49,11 @@ def test_the_servers_scripts_install_deploy_and_back_up(tmp_path, monkeypatch):
     installed = "/usr/local/bin/pyswarm"
 
     assert "sudo refused ann" in output(*init, input="wrong\n", code=1)
-    assert not Path("/opt/pyswarm").exists()
+    assert not Path("/usr/lib/pyswarm").exists()
     output(*init, input=f"{PASSWORD}\n")
     try:
         assert output(installed, "--version").split()[-1] == __version__
-        assert Path("/opt/pyswarm/bin/python").resolve().is_relative_to("/opt/pyswarm")
+        assert Path("/usr/lib/pyswarm/bin/python").resolve().is_relative_to("/usr/lib/pyswarm/versions")
         assert "pyswarm" in output("id", "-nG", "ann").split()
         assert "already manages a cluster" in output(*init, input=f"{PASSWORD}\n")
 

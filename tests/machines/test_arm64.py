@@ -14,9 +14,9 @@ from functools import partial
 import pytest
 
 from cli.machine.lab import Lab, Machine
-from tests import lane
+from tests import lane, pinned
 from tests.machines import arm64, images, registry
-from tests.machines.checks import check_confinement
+from tests.machines.checks import check_confinement, check_pinned_python
 from tests.machines.debian import run
 from tests.machines.guest import DEADLINE, Guest, Lan, until
 from tests.machines.laptop import Laptop
@@ -96,6 +96,7 @@ def cluster(lan: Lan, laptop: Laptop, tmp_path_factory: pytest.TempPathFactory) 
     directory = tmp_path_factory.mktemp("arm64")
     programs = {"amd64": "/bin/busybox", "arm64": arm64.unpacked_system() / "usr/bin/busybox"}
     registry.push_base_image(lan, directory / "upload", programs, "multi")
+    pinned.fill_cache(laptop.home, "aarch64")
     for name, text in FILES.items():
         (laptop.home / name).write_text(text)
     with (
@@ -109,9 +110,10 @@ def cluster(lan: Lan, laptop: Laptop, tmp_path_factory: pytest.TempPathFactory) 
         yield MixedCluster(manager, worker, laptop)
 
 
-def test_node_add_installs_the_worker_with_wheels_for_its_architecture(cluster: MixedCluster) -> None:
+def test_node_add_installs_the_worker_with_the_files_for_its_architecture(cluster: MixedCluster) -> None:
     output = cluster.laptop.pyswarm(f"node add ssh://root@{cluster.worker.address} {PLAIN_HTTP}")
-    assert "Downloading the Python packages" in output
+    assert f"It cannot download {len(pinned.files('aarch64'))} of the files" in output
+    check_pinned_python(cluster.worker)
     assert "aarch64" in cluster.laptop.pyswarm("node inspect --pretty guest1")
 
 
@@ -192,4 +194,4 @@ for module in (namespaces, confined, mounts, syscalls):
 assert device._PIDFD_GETFD == number(b"pidfd_getfd")
 assert (archive_helper._OPEN_TREE, archive_helper._MOVE_MOUNT) == (number(b"open_tree"), number(b"move_mount"))
 """
-    cluster.worker.run("/opt/pyswarm/bin/python -", script)
+    cluster.worker.run("/usr/lib/pyswarm/bin/python -", script)

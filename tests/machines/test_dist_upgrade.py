@@ -1,5 +1,6 @@
-"""A manager with a stack, a domain and a volume goes from Debian 12 to 13, which replaces Python, etcd, buildah and
-HAProxy. apt's upgrade runs in a chroot on the guest's disk between two boots, because emulating it is too slow.
+"""A manager with a stack, a domain and a volume goes from Debian 12 to 13, which replaces etcd, buildah and
+HAProxy, and removes Python 3.11. apt's upgrade runs in a chroot on the guest's disk between two boots, because
+emulating it is too slow.
 
 The tests share their guest and run in this order."""
 
@@ -7,31 +8,18 @@ from collections.abc import Iterator
 
 import pytest
 
-from tests.machines import images, packages
+from tests.machines import checks, images
 from tests.machines.cluster import SITE, Cluster, server_pid
 from tests.machines.debian import DEBIAN_12, DEBIAN_13
 from tests.machines.guest import until
-from tests.machines.laptop import Laptop
 
 _DOMAIN = "    x-pyswarm: {domains: [{host: site.localhost, port: 80}]}\n"
 STACK = {**SITE, "compose.yml": SITE["compose.yml"].replace("    deploy:", f"{_DOMAIN}    deploy:")}
-OUTDATED = "its copy of python3.11"
-
-
-@pytest.fixture(scope="module", params=["wheel", "deb"])
-def installation(request: pytest.FixtureRequest) -> str:
-    return request.param
 
 
 @pytest.fixture(scope="module")
-def upgraded(boot, installation: str, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
-    if installation == "deb":
-        image = images.installed_server(DEBIAN_12)
-        files = {"/root/debian13.deb": packages.debian_package(DEBIAN_13)}
-    else:
-        image = images.pip_server(DEBIAN_12)
-        files = {"/wheels": packages.wheels(DEBIAN_13, "dependencies", packages.DEPENDENCIES)}
-    (guest,) = boot(image)
+def upgraded(boot, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
+    (guest,) = boot(images.installed_server(DEBIAN_12))
     cluster = Cluster(guest)
     cluster.form()
     cluster.deploy("site", STACK)
@@ -39,7 +27,7 @@ def upgraded(boot, installation: str, tmp_path_factory: pytest.TempPathFactory) 
     guest.run(f"echo bookworm > /proc/{server_pid(guest)}/root/www/data/note")
     directory = tmp_path_factory.mktemp("upgraded")
     guest.shut_down_and_save(directory / "disk.raw")
-    yield Cluster(*boot(images.upgrade_distribution(directory, DEBIAN_12, DEBIAN_13, files)))
+    yield Cluster(*boot(images.upgrade_distribution(directory, DEBIAN_12, DEBIAN_13)))
     (directory / "disk.raw").unlink()
 
 
@@ -53,7 +41,7 @@ def test_the_stack_returns_unattended(upgraded: Cluster) -> None:
     upgraded.manager.run("test ! -e /usr/bin/python3.11 && test ! -e /usr/lib/python3.11/os.py")
     wait_for_data(upgraded)
     assert upgraded.manager.run("cat /var/lib/pyswarm/etcd/version").startswith("3.5.")
-    assert OUTDATED in upgraded.pyswarm("doctor || true")
+    checks.check_pinned_python(upgraded.manager)
 
 
 def test_builds_use_the_images_of_the_old_buildah(upgraded: Cluster) -> None:
@@ -61,17 +49,10 @@ def test_builds_use_the_images_of_the_old_buildah(upgraded: Cluster) -> None:
     until(lambda: upgraded.get(upgraded.manager) == "rebuilt", "the new image is served")
 
 
-def test_installing_again_moves_to_the_new_python(
-    upgraded: Cluster, installation: str, laptop: Laptop
-) -> None:
+def test_setup_installs_what_the_new_distribution_needs(upgraded: Cluster) -> None:
     guest = upgraded.manager
     pid = server_pid(guest)
-    if installation == "deb":
-        guest.run("DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends ./debian13.deb")
-    else:
-        assert "already manages a cluster" in laptop.pyswarm(f"init ssh://root@{guest.address}")
-    for unit in ("pyswarm-manager", "pyswarm-agent"):
-        assert guest.run(f"readlink /proc/$(systemctl show -P MainPID {unit})/exe").endswith("/python3.13")
-    assert OUTDATED not in upgraded.pyswarm("doctor || true")
+    upgraded.pyswarm("setup --yes")
+    upgraded.pyswarm("setup --check")
     wait_for_data(upgraded)
     assert server_pid(guest) == pid

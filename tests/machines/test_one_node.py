@@ -31,6 +31,10 @@ def test_a_stack_built_on_a_base_from_a_registry_answers(cluster: Cluster) -> No
     checks.check_site(cluster)
 
 
+def test_the_node_runs_on_the_pinned_python(cluster: Cluster) -> None:
+    checks.check_pinned_python(cluster.manager)
+
+
 def test_containers_are_limited_and_confined(cluster: Cluster) -> None:
     checks.check_confinement(cluster.manager)
 

@@ -3,11 +3,10 @@
 ufw is active on both. The tests share the guests and run in this order. The client's clock is not slowed like the
 guests', so its timeouts are short for them: run this on an idle machine."""
 
-import sys
-
 import pytest
 
-from tests.machines import images, registry
+from tests import pinned
+from tests.machines import checks, images, registry
 from tests.machines.cluster import SITE, Cluster
 from tests.machines.debian import DEBIAN_12, DEBIAN_13
 from tests.machines.guest import Guest
@@ -25,10 +24,11 @@ def cluster(boot) -> Cluster:
 
 
 def install(laptop: Laptop, command: str, guest: Guest) -> None:
-    """Only a guest with another Python than the client's needs a package index, for the compiled dependencies."""
+    """The guest's pip gets the libraries. It does not reach conda-forge, so the client sends Python."""
     output = laptop.pyswarm(f"{command} ssh://root@{guest.address} {FLAGS}")
-    other_python = guest.image.debian.python != f"3.{sys.version_info.minor}"
-    assert ("Downloading the Python packages" in output) == other_python
+    python_packages = sum(file.suffix == ".conda" for file in pinned.files())
+    assert f"It cannot download {python_packages} of the files" in output
+    checks.check_pinned_python(guest)
     assert "4789/udp" in guest.run("ufw status")
 
 

@@ -63,9 +63,8 @@ def test_ubuntu_22_04_is_refused_before_anything_changes(cluster: Cluster, lapto
     guest = cluster.manager
     original = guest.run("cat /usr/lib/os-release")
     guest.write("/usr/lib", {"os-release": ubuntu.os_release("22.04", "jammy")})
-    snapshot = (
-        "find /etc /opt /usr/local /var/lib/dpkg/status /var/lib/pyswarm* -printf '%p %C@\n' 2>&1 | sort"
-    )
+    places = "/etc /opt /usr/local /usr/lib/pyswarm /var/lib/dpkg/status /var/lib/pyswarm*"
+    snapshot = f"find {places} -printf '%p %C@\n' 2>&1 | sort"
     before = guest.run(snapshot)
     try:
         assert "22.04" in laptop.pyswarm(INIT, code=1)

@@ -1,4 +1,4 @@
-"""Upgrades from the previous release, installed with pip on each distribution's own Python."""
+"""Upgrades with the Debian package from the previous release, which pip installed on the distribution's Python."""
 
 import pytest
 
@@ -31,10 +31,11 @@ def test_an_upgrade_keeps_containers_running(boot, debian: Debian) -> None:
     cluster.wait_for_site()
     pid = server_pid(guest)
 
-    guest.run("pyswarm upgrade ./pyswarm-*.whl")
+    guest.run("pyswarm upgrade ./pyswarm_*.deb")
 
     assert __version__ in cluster.pyswarm("--version")
     assert __version__ in cluster.pyswarm("node ls --format '{{.EngineVersion}}'")
+    checks.check_pinned_python(guest)
     assert server_pid(guest) == pid
     cluster.wait_for_site()
     checks.check_reboot(cluster)

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-from tests.machines import images, packages
+from tests.machines import images
 from tests.machines.debian import CACHE, CHECKOUT, DEBIAN_13, base_system, cached, copy, enter, run
 from tests.machines.guest import Lan
 
@@ -39,7 +39,6 @@ _CONFIGURE = f"""
 rm -f /etc/ssh/sshd_config.d/guest.conf /etc/ssh/ssh_host_*
 systemctl disable ssh.service
 systemctl enable ssh.socket systemd-resolved
-cp -rT /run/wheels /wheels
 """
 
 
@@ -83,19 +82,17 @@ def _files() -> dict[str, str]:
         "etc/hosts": "127.0.0.1 localhost\n::1 ip6-localhost ip6-loopback\n",
         "etc/systemd/resolved.conf.d/ubuntu.conf": "[Resolve]\nLLMNR=no\nMulticastDNS=no\nFallbackDNS=\n",
         "etc/needrestart/conf.d/ubuntu.conf": "$nrconf{restart} = 'a';\n",
-        "etc/pip.conf": "[global]\nno-index = true\nfind-links = /wheels\n",
     }
 
 
 def cloud_server() -> images.Image:
     """Return a server before its first boot, without pyswarm. It can only be the first guest on its LAN."""
     system, files = _system(), _files()
-    wheels = packages.wheels(DEBIAN_13, "dependencies", packages.DEPENDENCIES)
 
     def build(directory: Path) -> None:
         root = directory / "root"
         copy(system, root)
-        run(*enter(root, _CONFIGURE, {"/run/wheels": wheels}))
+        run(*enter(root, _CONFIGURE))
         for name, text in files.items():
             (root / name).parent.mkdir(parents=True, exist_ok=True)
             (root / name).write_text(text)
@@ -103,7 +100,7 @@ def cloud_server() -> images.Image:
         (root / "etc/resolv.conf").symlink_to("../run/systemd/resolve/stub-resolv.conf")
         images.convert_to_disk(root, directory)
 
-    inputs = (system.name, wheels.name, files, _CONFIGURE)
+    inputs = (system.name, files, _CONFIGURE)
     return images.Image(DEBIAN_13, cached("ubuntu-image", inputs, build), login=LOGIN)
 
 
