@@ -65,7 +65,7 @@ test-dist-upgrade: deps-machines .venv/installed-dev
 	$(GUEST_TESTS) tests/machines/test_dist_upgrade.py $(ARGS)
 
 test-machines: deps-machines .venv/installed-dev
-	$(GUEST_TESTS) tests/machines --ignore tests/machines/test_arm64.py $(ARGS)
+	$(GUEST_TESTS) $(filter-out %/test_arm64.py,$(sort $(wildcard tests/machines/test_*.py))) $(ARGS)
 
 test-machines-short: deps-machines .venv/installed-dev
 	$(GUEST_TESTS) tests/machines/test_one_node.py $(ARGS)
