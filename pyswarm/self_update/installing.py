@@ -76,6 +76,8 @@ def perform(directory: Path) -> None:
         note(directory, "trying")
         _wait_until_confirmed(job, directory)
     except BootstrapError as error:
+        # Once the link is back, a crashing daemon restarts as the old version, which must not be confirmed as the new.
+        note(directory, "installing")
         note(directory, *_roll_back(job, str(error)))
         return
     note(directory, "done")
