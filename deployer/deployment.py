@@ -5,7 +5,6 @@ from collections.abc import AsyncGenerator, Awaitable, Callable, Iterable, Mappi
 from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass, field, replace
 from functools import partial
-from typing import TYPE_CHECKING
 
 from compose import deployment as requests
 from compose.builds import Build
@@ -64,9 +63,7 @@ from pyswarm.status.notes import select_new
 from pyswarm.status.risks import LEFT_DATA
 from pyswarm.transport.consent import Consent
 lazy from compose.plan import plan_stack
-
-if TYPE_CHECKING:
-    from pyswarm.client import Client
+lazy from pyswarm.client import Client
 
 BUILD_TIMEOUT = 3600.0
 """Seconds that a deploy's builds may take, unless its timeout is longer."""

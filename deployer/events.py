@@ -4,12 +4,11 @@ from asyncio import CancelledError
 from collections.abc import Callable, Generator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Literal
+from typing import Literal
 
-if TYPE_CHECKING:
-    from pyswarm.api import BuildEvent, DeployAction, PlannedRecords
-    from pyswarm.objects import Reason
-    from pyswarm.rules.services.convergence.progress import Progress
+lazy from pyswarm.api import BuildEvent, DeployAction, PlannedRecords
+lazy from pyswarm.objects import Reason
+lazy from pyswarm.rules.services.convergence.progress import Progress
 
 
 @dataclass(frozen=True, slots=True)

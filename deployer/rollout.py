@@ -6,7 +6,6 @@ import asyncio
 from collections.abc import AsyncGenerator, Sequence
 from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass, field, replace
-from typing import TYPE_CHECKING
 
 from deployer import events
 from deployer.pre_deploy import follow_commands
@@ -31,9 +30,7 @@ from pyswarm.rules.stacks.checkpoints import data_hint
 from pyswarm.rules.stacks.failed_releases import advice_for, rollback_hint, skip_hint, summarize_failure
 from pyswarm.rules.stacks.revisions import in_progress
 from pyswarm.rules.tasks.up_to_date import Known
-
-if TYPE_CHECKING:
-    from pyswarm.client import Client
+lazy from pyswarm.client import Client
 
 QUIET_TIME = 5.0
 """Seconds for which a converged stack's domain may fail before the user is told why the wait goes on."""

@@ -12,7 +12,6 @@ import inspect
 import json
 import pkgutil
 import sys
-from annotationlib import Format
 from collections.abc import Iterator, Mapping, Sequence
 from enum import Enum
 from typing import Any
@@ -85,7 +84,7 @@ def parameters(value: Any) -> Sequence[str] | None:
         return None  # an enum, or an exception with the built-in constructor
     return [
         parameter.name + ("!" if parameter.default is parameter.empty else "")
-        for parameter in inspect.signature(value, annotation_format=Format.STRING).parameters.values()
+        for parameter in inspect.signature(value).parameters.values()
         if parameter.kind not in (parameter.VAR_POSITIONAL, parameter.VAR_KEYWORD)
     ]
 

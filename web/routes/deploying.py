@@ -13,7 +13,7 @@ import re
 from collections.abc import Mapping, Sequence
 from dataclasses import asdict, dataclass, field, replace
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, cast
+from typing import Any, cast
 
 from aiohttp import web
 
@@ -37,10 +37,8 @@ lazy from compose.short_digests import with_short_digests
 lazy from deployer import fetching, loading
 lazy from deployer.binds.content import UploadReader
 lazy from deployer.deployment import Deployment, Options
+lazy from deployer.loading import Stack
 lazy from pyswarm.client import Client
-
-if TYPE_CHECKING:
-    from deployer.loading import Stack
 
 UPLOAD_DIR = "/.files-of-the-page"
 """The virtual directory that holds the uploaded files."""

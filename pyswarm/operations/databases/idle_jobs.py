@@ -3,7 +3,6 @@
 from collections.abc import AsyncGenerator, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, replace
-from typing import TYPE_CHECKING
 
 from pyswarm.api.node_commands import InspectImage
 from pyswarm.api.node_commands.request import Struct
@@ -13,9 +12,7 @@ from pyswarm.operations.databases import tools
 from pyswarm.operations.databases.jobs import describe_job, running_job
 from pyswarm.remote import node_client
 from pyswarm.specs import Mount, ServiceSpec
-
-if TYPE_CHECKING:
-    from pyswarm.client import Client
+lazy from pyswarm.client import Client
 
 WORK_DIRECTORY = "/pyswarm/work"
 OLD_DATA = "/pyswarm/old"

@@ -5,7 +5,6 @@ A database server's files have its accounts, so it is dumped and loaded. All oth
 from collections.abc import AsyncGenerator, Mapping, Sequence
 from contextlib import aclosing, asynccontextmanager
 from dataclasses import dataclass, replace
-from typing import TYPE_CHECKING
 
 from pyswarm.api import (
     CopiedDatabase,
@@ -45,9 +44,7 @@ from pyswarm.rules.databases.dumps.framing import DumpHeader
 from pyswarm.rules.databases.dumps.recognition import Dump
 from pyswarm.specs import Mount, ServiceSpec
 from pyswarm.status.risks import require_accepted
-
-if TYPE_CHECKING:
-    from pyswarm.client import Client
+lazy from pyswarm.client import Client
 
 
 @dataclass(frozen=True, slots=True)

@@ -2,7 +2,6 @@
 
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
 
 from pyswarm.errors import Invalid
 from pyswarm.objects import Service, Task
@@ -12,9 +11,7 @@ from pyswarm.rules.data.engines import MARIADB, SERVER_PROGRAMS
 from pyswarm.rules.data.versions import Server
 from pyswarm.rules.databases.server_commands import find_server_command, list_needed_programs
 from pyswarm.specs import ContainerSpec, Mount, ServiceSpec, tag_of
-
-if TYPE_CHECKING:
-    from pyswarm.client import Client
+lazy from pyswarm.client import Client
 
 Facts = Mapping[str, Sequence[str]]
 """The `name=value` lines that a script has printed in a container of the new image, by name."""
