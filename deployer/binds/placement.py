@@ -7,6 +7,7 @@ import json
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from pathlib import PurePosixPath
+from typing import TYPE_CHECKING
 
 from compose.convert import StackSpecs
 from deployer.binds.colocation import allows, best_node, connected, is_spread
@@ -26,7 +27,9 @@ from pyswarm.rules.tasks.node_paths import (
     recorded_nodes,
 )
 from pyswarm.specs import Mount, ServiceSpec, with_container
-lazy from pyswarm.api.node_commands import PathStatus
+
+if TYPE_CHECKING:
+    from pyswarm.api.node_commands import PathStatus
 
 _NEVER_CREATED = ("/dev", "/proc", "/sys", "/etc/localtime", "/etc/timezone", "/etc/machine-id")
 _DOCKER_DATA = "/var/lib/docker"

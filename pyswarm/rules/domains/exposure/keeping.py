@@ -98,6 +98,8 @@ class _Rollback:
 
     def __init__(self, running: Specs, wanted: Sequence[ServiceSpec]) -> None:
         self._running = running
+        openings = find_openings(running, {**running, **{spec.name: spec for spec in wanted}})
+        self._opening_services = {opening.service for opening in openings}
         self.specs: Specs = {spec.name: self._keep_withdrawals(spec) for spec in wanted}
 
     def _keep_withdrawals(self, spec: ServiceSpec) -> ServiceSpec:
@@ -108,6 +110,9 @@ class _Rollback:
             merged = route
             if live := live_routes.get(route.address):
                 merged = _merge_lists(route, live, base=route, if_disjoint=route)
+                if spec.name not in self._opening_services:
+                    # A path that the list has lost was not withdrawn: it has a public route of its own, for example.
+                    merged = replace(merged, open_paths=route.open_paths)
                 if route.passwords and live.passwords:
                     merged = replace(merged, basic_auth=live.basic_auth)
             routes.append(merged)

@@ -117,6 +117,16 @@ def test_unchanged_files_are_valid_edit_no_guard_and_settle(running, wanted):
     assert deployed(kept, wanted, last=wanted) == kept
 
 
+def test_a_rollback_keeps_a_webhook_open_that_had_got_its_own_route():
+    wanted = web("a.test/admin,sign-in,open-path=/admin/hooks")
+    assert keep_in_rollback({"web": web("a.test/admin,sign-in a.test/admin/hooks")}, [wanted]) == (wanted,)
+
+
+def test_a_rollback_keeps_the_part_of_an_open_path_that_is_still_open():
+    running = web("a.test,sign-in,open-path=/admin/hooks")
+    assert keep_in_rollback({"web": running}, [web("a.test,sign-in,open-path=/admin")]) == (running,)
+
+
 def test_a_private_path_does_not_fall_to_another_service():
     running = {"web": web("a.test/x,sign-in"), "site": web("a.test", name="site")}
     assert keep_in_rollback(running, [web("")]) == (running["web"],)
