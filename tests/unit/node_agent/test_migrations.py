@@ -98,7 +98,7 @@ def test_a_full_disk_still_loses_its_obsolete_files(tmp_path: Path, monkeypatch)
 
 
 def test_the_docker_script_of_an_early_installation_becomes_todays(tmp_path: Path, monkeypatch) -> None:
-    today = (Path(__file__).parents[3] / "cli/ssh/docker.sh").read_text()
+    today = (Path(__file__).parents[3] / "pyswarm/self_update/docker.sh").read_text()
     script = tmp_path / "bin/docker"
     script.parent.mkdir()
     script.write_text(today.replace("from pyswarm.contexts.ssh import", "from cli.ssh import"))

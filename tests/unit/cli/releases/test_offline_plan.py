@@ -1,6 +1,8 @@
 """`stack plan` and `doctor` on a machine without a cluster."""
 
 import json
+import platform
+import ssl
 from pathlib import Path
 
 import pytest
@@ -116,5 +118,9 @@ def test_doctor_notes_missing_privileges_without_failing(monkeypatch):
     monkeypatch.setattr("cli.commands.doctor._check_this_machine", lambda app: {"laptop": ()})
     monkeypatch.setattr("cli.machine.privileges.missing_privilege", lambda: "this needs root: use sudo")
     result = pyswarm("doctor")
-    assert result.stdout == "laptop: no problems\n"
+    runtime, report = result.stdout.splitlines()
+    assert runtime.endswith(
+        f"runs Python {platform.python_version()} with OpenSSL {ssl.OPENSSL_VERSION.split()[1]}"
+    )
+    assert report == "laptop: no problems"
     assert "cannot run a node here" in result.stderr and "ssh://root@server" in result.stderr
