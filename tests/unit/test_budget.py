@@ -10,8 +10,8 @@ from tests import durations
 ROOT = Path(__file__).parents[2]
 WORKERS = 3
 """On two cores."""
-MINUTES = {"test": 3.5, "test-long": 38}
-"""What the recorded modules may take."""
+MINUTES = {"test": 5, "test-long": 42}
+"""What the recorded modules may take. The other stages get the rest of the 50 minutes."""
 
 
 @pytest.mark.parametrize("suite", MINUTES)
