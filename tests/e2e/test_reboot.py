@@ -4,6 +4,7 @@ import os
 import shutil
 import signal
 import subprocess
+from contextlib import suppress
 from pathlib import Path
 
 import pytest
@@ -31,14 +32,17 @@ COUNT = "echo started >> /data/starts; trap 'exit 0' TERM; while :; do sleep 100
 def crash(cluster: Cluster) -> None:
     """Simulate a power failure: kill every process, remove every mount and link, and empty the tmpfs."""
     containers = cluster.containers().values()
-    for _ in range(3):
-        for pid in [*processes(str(cluster.directory)), *containers]:
-            if pid != os.getpid():
-                try:
-                    os.kill(pid, signal.SIGKILL)
-                except ProcessLookupError:
-                    continue
-    until(lambda: not processes(str(cluster.directory)), "all processes are gone")
+
+    def signal_all(number: signal.Signals) -> set[int]:
+        found = set(processes(str(cluster.directory))) - {os.getpid()}
+        for pid in (*found, *containers):
+            with suppress(ProcessLookupError):
+                os.kill(pid, number)
+        return found
+
+    # The daemons restart each other, so none may see another die.
+    signal_all(signal.SIGSTOP)
+    until(lambda: not signal_all(signal.SIGKILL), "all processes are gone")
     lines = Path("/proc/self/mounts").read_text().splitlines()
     mounts = [line.split(" ")[1] for line in lines if f" {cluster.directory}/" in line]
     for mount in sorted(mounts, reverse=True):
