@@ -128,7 +128,7 @@ class Database:
         rows, second = self._sql(COUNT), int(time.time()) + 1
         until(lambda: time.time() > second, "the target has passed")
         self._sql("DELETE FROM pgbench_history")
-        base = cluster.ask(lambda client: client.moments("bench")).ranges[-1].bases[-1].snapshot
+        base = cluster.ask(lambda client: client.restore_points("bench")).ranges[-1].bases[-1].snapshot
 
         self._restic(self._segments, "init")
         copies = self._cluster.directory / "copies"

@@ -9,6 +9,7 @@ from dataclasses import replace
 from manager.auth.readers import Reader
 from manager.core.effects import Draft
 from manager.core.staged import Staged
+from manager.data.risks import effects as volumes
 from manager.domains import effects as domains
 from manager.nodes import drain_effects
 from manager.nodes import effects as nodes
@@ -17,7 +18,6 @@ from manager.releases import effects as releases
 from manager.services import effects as services
 from manager.stacks import effects as stacks
 from manager.users import effects as users
-from manager.volumes import effects as volumes
 
 ROWS: Sequence[Callable[[Staged], Iterable[Draft]]] = (
     releases.describe_cancellations,

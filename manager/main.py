@@ -20,9 +20,9 @@ from typing import Any
 import grpc
 import grpc.aio
 
-from manager.backups import files as backup_files
-from manager.backups.keeper import BackupKeeper
 from manager.core.manager_info import ManagerInfo
+from manager.data.state_backups import files as backup_files
+from manager.data.state_backups.keeper import BackupKeeper
 from manager.keys.ca import Authority
 from manager.keys.external_ca import Cfssl
 from manager.keys.identity import CERTIFICATE_CHECK, follow_certificate, node_tls, served_certificate

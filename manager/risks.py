@@ -8,21 +8,25 @@ from dataclasses import replace
 
 from manager.auth.readers import Reader
 from manager.core.staged import Staged
-from manager.databases import arrival_risks, password_risks, project_risks, refreshes, version_risks
+from manager.data.replacements import refreshes
+from manager.data.risks import (
+    arrival_risks,
+    data_risks,
+    deletion_risks,
+    mount_risks,
+    operation_risks,
+    password_risks,
+    project_risks,
+    protection_risks,
+    restore_risks,
+    version_risks,
+)
 from manager.domains import openings
 from manager.domains import risks as domain_risks
 from manager.images import risks as image_risks
 from manager.nodes import drain_risks, reboot_risks, removal_risks
 from manager.secrets import left_variables, production_values
 from manager.users import risks as user_risks
-from manager.volumes import (
-    data_risks,
-    deletion_risks,
-    mount_risks,
-    operation_risks,
-    protection_risks,
-    restore_risks,
-)
 from pyswarm.api import DeployResponse
 from pyswarm.objects import Reason
 from pyswarm.status.risks import (

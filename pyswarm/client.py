@@ -446,9 +446,9 @@ class Client:
         request = api.UpdateRequest(kind="volume", id=source.id, copy_to=target)
         return cast("Volume", unbox(await self._send_write(methods.UPDATE, request)))
 
-    async def refill(self, request: api.RefillRequest) -> tuple[Volume, ...]:
-        """Take one step of a refill, and return its volumes. `operations.volumes.refilling` takes all of them."""
-        return (await self._send_write(methods.REFILL, request)).volumes
+    async def replacement(self, request: api.ReplacementRequest) -> tuple[Volume, ...]:
+        """Take one step of a replacement, and return its volumes. `operations.volumes.replacing` takes all of them."""
+        return (await self._send_write(methods.REPLACE_DATA, request)).volumes
 
     async def bind(self, volume: Volume, node: str, *, loaded: bool = False) -> Volume:
         """Make `node` (a name or id) the volume's home node, the node on which the cluster expects its data. No data is
@@ -627,10 +627,10 @@ class Client:
         """The stream ends when the copies are complete."""
         return self._stub.stream(methods.COPY_VOLUMES, request)
 
-    async def moments(self, stack: str, *, only_recorded: bool = False) -> api.MomentsResponse:
-        """Return the times to which a stack can return, even if it has been removed. See MomentsRequest."""
-        request = api.MomentsRequest(stack=stack, only_recorded=only_recorded)
-        return await self._stub.unary(methods.MOMENTS, request)
+    async def restore_points(self, stack: str, *, only_recorded: bool = False) -> api.RestorePointsResponse:
+        """Return the times to which a stack can return, even if it has been removed. See RestorePointsRequest."""
+        request = api.RestorePointsRequest(stack=stack, only_recorded=only_recorded)
+        return await self._stub.unary(methods.RESTORE_POINTS, request)
 
     async def release_log(self, stack: str, number: int = 0, *, commit: str = "") -> api.ReleaseLog:
         """Return the build and `pre_deploy` output of a revision or git commit, by default of the newest deploy."""

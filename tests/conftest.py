@@ -155,7 +155,7 @@ def swarm(tmp_path, project):
 
 @pytest.fixture
 def restorable_shop(tmp_path, project):
-    from tests.unit.stack_moments import running_shop
+    from tests.unit.restore_points import running_shop
 
     with running_shop(tmp_path / "run", project) as swarm:
         yield swarm

@@ -28,13 +28,13 @@ from web.routes import (
     git_connections,
     images,
     logs,
-    moments,
     nodes,
     notifications,
     objects,
     progress,
     releases,
     repositories,
+    restore_points,
     secrets_configs,
     services,
     shell,
@@ -65,7 +65,7 @@ ROUTES: tuple[Route, ...] = (
     *usage.ROUTES,
     *stacks.ROUTES,
     *releases.ROUTES,
-    *moments.ROUTES,
+    *restore_points.ROUTES,
     *repositories.ROUTES,
     *git_connections.ROUTES,
     *variables.ROUTES,
@@ -126,7 +126,7 @@ def application(
     app[_AUTH] = auth
     app.on_response_prepare.append(_add_headers)
     app.cleanup_ctx.append(state.watching(auth, clock, entrance or Entrance()))
-    app.cleanup_ctx.append(moments.running_restores)
+    app.cleanup_ctx.append(restore_points.running_restores)
     _add_sessions(app, auth, clock)
     for route in ROUTES:
         app.router.add_route(route.method, route.path, _handler(route, auth, clock))

@@ -28,7 +28,7 @@ from web import sign_in
 from web.app import application, serving
 from web.auth.password_auth import PasswordAuth
 from web.link import Link
-from web.routes import git_webhook, moments
+from web.routes import git_webhook, restore_points
 
 log = logging.getLogger(__name__)
 
@@ -125,7 +125,7 @@ async def _run_until_idle(runner: web.AppRunner, certificate: Certificate, idle:
         except (OSError, ssl.SSLError) as error:
             log.error("cannot load the web UI's new certificate, keeping the previous one: %s", error)
         idle.close_idle(server)
-        is_restoring = bool(runner.app[moments.RESTORES])  # its browser may have left
+        is_restoring = bool(runner.app[restore_points.RESTORES])  # its browser may have left
         busy = bool(server.connections) or server.requests_count != before or is_restoring
         quiet, before = 0.0 if busy else quiet + CHECK_PERIOD, server.requests_count
 

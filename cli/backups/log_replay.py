@@ -7,8 +7,8 @@ from pyswarm.client import Client
 from pyswarm.errors import PyswarmError, Unavailable
 from pyswarm.objects import Service, Volume
 from pyswarm.operations.backups.events import Notice
-from pyswarm.operations.recovery.replay import replay_log
-from pyswarm.operations.volumes.refilling import Replacement, Scratch, replace_data, wait_for_refills
+from pyswarm.operations.backups.replay import replay_log
+from pyswarm.operations.volumes.replacing import ReplacementPlan, Scratch, replace_data, wait_for_replacements
 from pyswarm.remote import node_client
 from pyswarm.rules.data.contents import contents_of_service
 from pyswarm.rules.databases.database_versions import find_opening_image
@@ -83,8 +83,8 @@ async def _replay(
         )
         times[name] = max(backed_up_at, last_commit or 0.0)
 
-    await wait_for_refills(client, service)
-    replacement = Replacement(
+    await wait_for_replacements(client, service)
+    replacement = ReplacementPlan(
         subject=service,
         volumes=members,
         paused=(),

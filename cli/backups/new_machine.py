@@ -16,7 +16,7 @@ from cli.backups.restore_events import Loading, LoadingEnded, ManagerReady, OnEv
 from cli.backups.survivors import Survey
 from cli.interrupts import started_work
 from cli.machine import initializing, state_backups
-from manager.backups import destination
+from manager.data.state_backups import destination
 from manager.store.backup import Backup, is_encrypted
 from manager.store.backup_images import archives
 from pyswarm.client import Client

@@ -10,9 +10,9 @@ from cli.backups import volumes as volume_backup
 from cli.backups.restore_events import Loading, LoadingEnded, OnEvent
 from cli.backups.survivors import Survey
 from cli.backups.volumes import cluster_view
+from manager.data.volumes.groups import restore_group
 from manager.keys.sealer import Sealer
 from manager.store.backup import Backup
-from manager.volumes.groups import restore_group
 from pyswarm.api.node_commands import Backup as VolumeBackup
 from pyswarm.api.node_commands import ListBackups
 from pyswarm.client import Client

@@ -4,8 +4,8 @@ import click
 
 from cli.app import current_app
 from pyswarm.errors import Invalid
+from pyswarm.rules.backups import times
 from pyswarm.rules.backups.reference import LATEST, BackupReference
-from pyswarm.rules.recovery import times
 
 at_option = click.option(
     "--at",

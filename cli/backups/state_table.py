@@ -3,7 +3,7 @@
 from pathlib import Path
 
 from cli.output.table import aligned
-from manager.backups import files
+from manager.data.state_backups import files
 from manager.keys.sealer import Sealer
 from pyswarm.docker import human
 from pyswarm.errors import Fatal

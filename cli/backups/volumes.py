@@ -18,8 +18,8 @@ from pyswarm.plumbing.clock import RandomIds
 from pyswarm.remote import node_client
 from pyswarm.rules.volumes.volume_owners import display_name
 lazy from manager.core.state import State, View
+lazy from manager.data.volumes import groups as volume_groups
 lazy from manager.store.backup_images import Writer
-lazy from manager.volumes import groups as volume_groups
 lazy from pyswarm.client import Client
 
 

@@ -43,7 +43,9 @@ STACKS = Layout(columns=("Name", "Services"), others=("Orchestrator", "Namespace
 
 
 ENTRIES = {
-    "backups": Entry("cli.recovery.backups:backups", "List the times that a stack can be restored to."),
+    "backups": Entry(
+        "cli.releases.restore_points:backups", "List the times that a stack can be restored to."
+    ),
     "cancel": Entry("cli.releases.cancel:cancel", "Cancel the deploy that is in progress."),
     "config": Entry(
         "cli.releases.deploy:config", "Output the final config file, after merges and interpolations."
@@ -68,7 +70,7 @@ ENTRIES = {
     ),
     "plan": Entry("cli.releases.deploy:plan", "Show what a deploy would change, without changing anything."),
     "restart": Entry("cli.releases.restart:restart", "Restart a stack's services with a rolling update."),
-    "restore": Entry("cli.recovery.restore:restore", "Return a stack's code and data to an earlier time."),
+    "restore": Entry("cli.releases.restore:restore", "Return a stack's code and data to an earlier time."),
     "rollback": Entry("cli.releases.history:rollback", "Return a whole stack to an earlier revision."),
     "run": Entry(
         "cli.releases.run:run",

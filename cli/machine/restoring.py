@@ -10,7 +10,7 @@ from pathlib import Path
 
 from cli.machine import initializing, state_backups
 from cli.machine.initializing import InitOptions, InitResult
-from manager.backups import files
+from manager.data.state_backups import files
 from manager.keys.identity import node_tls
 from manager.keys.lock import Vault
 from manager.keys.sealer import Sealer

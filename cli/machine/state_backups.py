@@ -4,7 +4,7 @@ from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
 
-from manager.backups import files
+from manager.data.state_backups import files
 from manager.keys.identity import node_tls
 from manager.keys.sealer import Sealer
 from manager.startup.voting import etcd_config

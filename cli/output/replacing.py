@@ -8,7 +8,7 @@ from cli.app import current_app, warn
 from cli.interrupts import omit_interrupt_note
 from cli.output.status_line import StatusLine
 from pyswarm.operations.volumes.events import Event, Notice, OnEvent
-from pyswarm.operations.volumes.refilling import Replaced
+from pyswarm.operations.volumes.replacing import Replaced
 
 
 @asynccontextmanager

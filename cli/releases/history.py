@@ -41,7 +41,7 @@ from pyswarm.rules.stacks.revisions import (
 )
 lazy from cli.output.deploy import deploy_display
 lazy from cli.output.outcome import show_outcome
-lazy from cli.recovery.restore import plan_and_restore
+lazy from cli.releases.restore import plan_and_restore
 lazy from compose.plan import plan_stack, render_text
 lazy from compose.revisions import file_diffs, plan_inputs
 lazy from compose.short_digests import with_short_digests

@@ -79,7 +79,7 @@ def check_request(view: View, request: object, visible: Callable[[Object], bool]
             _check_length("ids", names, MAX_NAMES)
         case api.RebootNodesRequest():
             _check_length("ids", request.node_ids, MAX_NAMES)
-        case api.RefillRequest():
+        case api.ReplacementRequest():
             _check_length("volumes and services", request.volumes + request.paused, MAX_FILTERS)
             _check_length("volumes", request.code.older_files if request.code else (), MAX_FILTERS)
             for spec in filter(None, (request.spec, request.upgraded_from)):

@@ -18,9 +18,9 @@ from pyswarm.objects import (
     DnsName,
     Node,
     Object,
+    RestorePoint,
     Service,
     StackDefinition,
-    StackMoment,
     StackOrder,
     StackRevision,
     StoredBundle,
@@ -37,7 +37,7 @@ OVERHEAD = 2 << 10
 
 _UNCOUNTED = (Cluster, Node, Task, StoredBundle)
 """Tasks count with their service, and bundles have `manager.bundles.shares`."""
-_RECORDS = (StackRevision, StackOrder, StackMoment, StackDefinition, DefinitionFile)
+_RECORDS = (StackRevision, StackOrder, RestorePoint, StackDefinition, DefinitionFile)
 """These count, but are never refused: scaling down writes them too."""
 
 

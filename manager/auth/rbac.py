@@ -395,7 +395,7 @@ def _is_named_by_managers(view: View, obj: Object) -> bool:
     """Return whether this is a scratch volume, or a removed anonymous volume that its stack's restore brings back."""
     if not isinstance(obj, Volume):
         return False
-    saved = (entry for moment in view.stack(stack_of(obj)).moments for entry in moment.volumes)
+    saved = (entry for point in view.stack(stack_of(obj)).restore_points for entry in point.volumes)
     return obj.is_scratch or any(entry.owner and entry.name == obj.spec.name for entry in saved)
 
 

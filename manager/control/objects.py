@@ -18,22 +18,23 @@ from manager.core.manager_info import ManagerInfo
 from manager.core.planner import Transaction
 from manager.core.state import View
 from manager.core.writes import dry_run, when_free
-from manager.databases.refill_requests import Subject, stage_refill
-from manager.databases.refreshes import authorize_refresh
+from manager.data.replacements.refreshes import authorize_refresh
+from manager.data.replacements.requests import Subject, stage_replacement
+from manager.data.requests import handlers as volume_handlers
+from manager.data.volumes.copies import list_writers
 from manager.images.inventory import Inventory
 from manager.mounts import one_offs
 from manager.mounts.backup_series import end_restore, request_state_backup
 from manager.nodes import changes as node_changes
 from manager.nodes.disk_survey import DiskSurvey
 from manager.query import cluster_of
-from manager.releases import edits, restores
+from manager.releases import edits
 from manager.releases.handlers.pinning import ImagePinning
+from manager.releases.restores import definition as restores
 from manager.secrets.changes import update_labels
 from manager.services import desired
 from manager.services import handlers as service_handlers
 from manager.stacks import removal
-from manager.volumes import handlers as volume_handlers
-from manager.volumes.copies import list_writers
 from pyswarm.api import (
     ALL_RISKS,
     CreateRequest,
@@ -41,9 +42,9 @@ from pyswarm.api import (
     ListRequest,
     ListResponse,
     ObjectBox,
-    RefillRequest,
-    RefillResponse,
     RemoveRequest,
+    ReplacementRequest,
+    ReplacementResponse,
     RisksResponse,
     SpecBox,
     UpdateRequest,
@@ -230,26 +231,26 @@ class ObjectService:
             case _:
                 raise Invalid(f"a {request.kind} cannot be updated")
 
-    async def refill(self, request: RefillRequest, peer: Peer) -> RefillResponse:
+    async def replacement(self, request: ReplacementRequest, peer: Peer) -> ReplacementResponse:
         if specs := [spec for spec in (request.spec, request.job) if spec]:
             await self.pinning.pinned(peer, specs, "never")  # which refuses another stack's image
-        mutation = self._recorded(peer, request, lambda tx: self.stage_refill(tx, request, peer))
+        mutation = self._recorded(peer, request, lambda tx: self.stage_replacement(tx, request, peer))
         response = await self.controller.submit(mutation)
         return replace(response, risks=mutation.risks)
 
-    def stage_refill(
-        self, tx: Transaction, request: RefillRequest, peer: Peer, *, is_trial: bool = False
-    ) -> RefillResponse:
+    def stage_replacement(
+        self, tx: Transaction, request: ReplacementRequest, peer: Peer, *, is_trial: bool = False
+    ) -> ReplacementResponse:
         access = self.permissions.access(tx.view, peer)
         subject = self._find_subject(tx, request, access)
-        volumes = tuple(stage_refill(tx, subject, request, is_trial=is_trial))
+        volumes = tuple(stage_replacement(tx, subject, request, is_trial=is_trial))
         # Data that a client has made can decide what its services run.
         writers = (service for volume in volumes for service in list_writers(tx.view, volume))
         for service in writers if request.stack else ():
             _authorize_new_data(tx.view, access, service)
-        return RefillResponse(volumes=volumes)
+        return ReplacementResponse(volumes=volumes)
 
-    def _find_subject(self, tx: Transaction, request: RefillRequest, access: Access) -> Subject:
+    def _find_subject(self, tx: Transaction, request: ReplacementRequest, access: Access) -> Subject:
         if request.stack:
             if not access.may("operator", request.stack):
                 raise PermissionDenied(

@@ -3,7 +3,7 @@
 from dataclasses import dataclass, replace
 
 from manager.auth.permissions import Permissions
-from manager.backups.handlers import BackupService
+from manager.cluster.backup_handlers import BackupService
 from manager.cluster.handlers import ClusterService
 from manager.control.objects import ObjectService
 from manager.core.planner import Transaction
@@ -62,8 +62,8 @@ class Stager:
             user_handlers.stage_save(tx, write.save_user)
         elif write.remove_user:
             user_handlers.stage_removal(tx, write.remove_user)
-        elif write.refill:
-            self.objects.stage_refill(tx, write.refill, peer, is_trial=True)
+        elif write.replacement:
+            self.objects.stage_replacement(tx, write.replacement, peer, is_trial=True)
         elif write.remove_channel:
             channel_handlers.stage_removal(tx, write.remove_channel)
         elif write.cancel_release:

@@ -13,6 +13,11 @@ from manager.core.broker import Conversation, LogBroker
 from manager.core.controller import Controller
 from manager.core.factory import ObjectFactory
 from manager.core.state import View
+from manager.data.backups.dumps import record_dump
+from manager.data.backups.log_ranges import with_log_source
+from manager.data.backups.scheduler import REPOSITORY_VERBS, with_repository
+from manager.data.backups.verifier import record_manual_verification
+from manager.data.transfers.locks import Waiting
 from manager.history.command_events import RECORDED, event_of_demand
 from manager.history.event_stream import Events
 from manager.history.handlers import HistoryService
@@ -21,14 +26,9 @@ from manager.images.distribution import ImageRelay
 from manager.images.lookup import RESOLVE_TIMEOUT, Images
 from manager.logs.masking import MaskedLog, mask_health_log
 from manager.logs.query import LogQuery
-from manager.recovery.log_ranges import with_log_source
 from manager.releases import reading
 from manager.releases.git import builds as git_builds
 from manager.secrets.stack_maskers import StackMaskers
-from manager.volumes.backup_dumps import record_dump
-from manager.volumes.backup_scheduler import REPOSITORY_VERBS, with_repository
-from manager.volumes.backup_verifier import record_manual_verification
-from manager.volumes.locks import Waiting
 from pyswarm.api import (
     AnswerInput,
     Demand,

@@ -48,16 +48,16 @@ class Staged:
         """Return whether an earlier build stands in for the spec's image, which is then judged once it is built."""
         return spec.task.container.image.partition("@")[0] in self.unbuilt
 
-    def is_refilled(self, service: Service) -> bool:
+    def is_being_replaced(self, service: Service) -> bool:
         """Return whether the service gets new data with this change, which was made for its new spec."""
         mounted = {mount.source for mount in service.spec.task.container.mounts}
         return any(
-            after.refill.service_id == service.id
+            after.replacement.service_id == service.id
             or after.spec.name in mounted
             or (after.owner is not None and after.owner.service == service.spec.name)
             for before, after in self.changed(Volume)
-            if after and after.refill and after.refill.state == "committed"
-            if before is None or before.refill != after.refill
+            if after and after.replacement and after.replacement.state == "committed"
+            if before is None or before.replacement != after.replacement
         )
 
     def find_restore(self) -> StackRevision | None:

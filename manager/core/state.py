@@ -26,10 +26,10 @@ from pyswarm.objects import (
     NodeState,
     Object,
     Preview,
+    RestorePoint,
     Secret,
     Service,
     StackDefinition,
-    StackMoment,
     StackPreviews,
     StackRevision,
     StackVariables,
@@ -54,7 +54,7 @@ _MEMBER_KINDS = (
     Secret,
     Config,
     StoredBundle,
-    StackMoment,
+    RestorePoint,
     StackDefinition,
     DefinitionFile,
 )
@@ -187,7 +187,7 @@ class Tables:
         self.volumes_by_source = self._index(Volume, lambda v: (v.move.source,) if v.move else ())
         self.volumes_by_role = self._index(
             Volume,
-            lambda v: ("scratch",) if v.is_scratch else ("refilled",) if v.refill else (),
+            lambda v: ("scratch",) if v.is_scratch else ("replaced",) if v.replacement else (),
         )
         self.volumes_by_backup_source = self._index(
             Volume, lambda v: (BackupReference.parse(v.move.snapshot).volume,) if v.move else ()
@@ -427,9 +427,9 @@ class View:
     def scratch_volumes(self) -> list[Volume]:
         return self._tables.volumes_by_role.get("scratch")
 
-    def refilled_volumes(self) -> list[Volume]:
+    def volumes_being_replaced(self) -> list[Volume]:
         """Return the volumes for which a client is making new data."""
-        return self._tables.volumes_by_role.get("refilled")
+        return self._tables.volumes_by_role.get("replaced")
 
     def is_restore_source(self, name: str) -> bool:
         """Return whether a backup of the volume `name` is being restored into another."""
@@ -490,9 +490,9 @@ class StackView:
         return self._view.revisions(self.name)
 
     @property
-    def moments(self) -> list[StackMoment]:
+    def restore_points(self) -> list[RestorePoint]:
         """Oldest first, with those of removed stacks that had its name."""
-        return sorted(self.members(StackMoment), key=lambda moment: (moment.at, moment.id))
+        return sorted(self.members(RestorePoint), key=lambda point: (point.at, point.id))
 
     @property
     def definitions(self) -> list[StackDefinition]:

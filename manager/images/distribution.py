@@ -17,9 +17,9 @@ from dataclasses import dataclass, field
 from manager.core.broker import LogBroker
 from manager.core.controller import Controller
 from manager.core.state import View
+from manager.data.volumes.users import users
 from manager.networks.data_path.addressing import transfer_address
 from manager.tasks.records import preflight_successors
-from manager.volumes.users import users
 from pyswarm.api import Demand, ImagePiece
 from pyswarm.api.node_commands import SendImage
 from pyswarm.errors import NotFound, PermissionDenied, PyswarmError, Unavailable

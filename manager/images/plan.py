@@ -7,7 +7,7 @@ from pyswarm.api.node_commands import CollectImages
 from pyswarm.errors import Invalid
 from pyswarm.identity.stack_kinds import KEEPS_IMAGE_COPIES
 from pyswarm.identity.workloads import recorded_stack
-from pyswarm.objects import Node, Service, StackDefinition, StackMoment, StackOrder, StackRevision, alive
+from pyswarm.objects import Node, RestorePoint, Service, StackDefinition, StackOrder, StackRevision, alive
 from pyswarm.rules.backups.image_rules import images_of, service_images
 from pyswarm.rules.stacks.revisions import current, in_progress, last_good, rollback_target
 from pyswarm.specs import ServiceSpec
@@ -16,7 +16,7 @@ COPIES = 2
 
 
 def _revisions(view: View) -> list[StackRevision]:
-    """Return the revisions of all histories, and those that moments have outlasted."""
+    """Return the revisions of all histories, and those that restore points have outlasted."""
     return [*view.all(StackRevision), *(definition.revision for definition in view.all(StackDefinition))]
 
 
@@ -33,8 +33,8 @@ def needed_images(view: View) -> set[str]:
 
 def protected_images(view: View) -> set[str]:
     """Return the images that must survive the loss of a node: those that stacks run, or would roll back to."""
-    # No destination need have the images of a moment whose data is on the nodes.
-    local = (view.get(StackDefinition, m.definition) for m in view.all(StackMoment) if m.kind != "backup")
+    # No destination need have the images of a restore point whose data is on the nodes.
+    local = (view.get(StackDefinition, m.definition) for m in view.all(RestorePoint) if m.kind != "backup")
     images = {image for definition in local if definition for image in definition.revision.images}
     for stack in map(view.stack, {revision.stack for revision in view.all(StackRevision)}):
         if not KEEPS_IMAGE_COPIES.holds(stack.kind):

@@ -10,7 +10,7 @@ from collections.abc import Sequence
 from manager.core.broker import LogBroker
 from manager.core.controller import Controller
 from manager.core.state import Changed, View
-from manager.volumes.transfer import ask_node
+from manager.data.transfers.transfer import ask_node
 from pyswarm.api.node_commands import EnsureImage
 from pyswarm.errors import PyswarmError
 from pyswarm.objects import Service, TaskState

@@ -3,12 +3,13 @@
 To add a method, declare it in `pyswarm.api.methods` and bind it here; the leader does not start while one is unbound.
 Every method also needs a row in `tests/unit/access/table.py`."""
 
-from manager.backups.handlers import BackupService
+from manager.cluster.backup_handlers import BackupService
 from manager.cluster.handlers import ClusterService
 from manager.control.image_removals import ImageRemovals
 from manager.control.objects import ObjectService
 from manager.control.risks import RiskService
 from manager.control.staging import Stager
+from manager.data.backups.catalog import RestorePointCatalog
 from manager.domains.certificates.handlers import DomainService
 from manager.domains.dns_records.handlers import DnsService
 from manager.domains.visits import VisitService
@@ -19,15 +20,14 @@ from manager.nodes.disk_survey import DiskSurvey
 from manager.nodes.handlers import DrainService, RebootService
 from manager.notifications.handlers import ChannelService
 from manager.raft.role_manager import RoleManager
-from manager.recovery.catalog import MomentCatalog
-from manager.recovery.handlers import RestoreService
-from manager.recovery.refresh_handlers import RefreshService
 from manager.releases.git.handlers import GitService
 from manager.releases.handlers.deploys import DeployService
 from manager.releases.handlers.pinning import ImagePinning
 from manager.releases.handlers.previews import PreviewService
 from manager.releases.handlers.release_logs import ReleaseLogService
 from manager.releases.handlers.revisions import RevisionService
+from manager.releases.restores.handlers import RestoreService
+from manager.releases.restores.refresh_handlers import RefreshService
 from manager.stacks.maintenance_requests import MaintenanceService
 from manager.stacks.stack_keys import StackKeyService
 from manager.stacks.variables import VariableService
@@ -82,7 +82,7 @@ def control_handlers(parts: LeaderParts) -> Handlers:
     image_removals = ImageRemovals(controller, permissions, parts.inventory, parts.streams)
     stager = Stager(permissions, objects, deploys, revisions, variables, backups, git, cluster)
     risks = RiskService(controller, factory, stager, pinning, disk_survey, image_removals)
-    catalog = MomentCatalog(controller, permissions, factory, dispatcher.broker)
+    catalog = RestorePointCatalog(controller, permissions, factory, dispatcher.broker)
     restores = RestoreService(
         controller,
         clock,
@@ -116,7 +116,7 @@ def control_handlers(parts: LeaderParts) -> Handlers:
         bind(methods.CREATE, objects.create),
         bind(methods.UPDATE, objects.update),
         bind(methods.REMOVE, objects.remove),
-        bind(methods.REFILL, objects.refill),
+        bind(methods.REPLACE_DATA, objects.replacement),
         bind(methods.REBOOT_NODES, RebootService(controller, permissions, parts.images.ask_node).reboot),
         bind(methods.DEPLOY, deploys.deploy),
         bind(methods.ABANDON_DEPLOY, deploys.abandon_deploy),
@@ -124,7 +124,7 @@ def control_handlers(parts: LeaderParts) -> Handlers:
         bind(methods.UPLOAD_BUNDLE, parts.bundles.upload),
         bind(methods.REVISIONS, revisions.revisions),
         bind(methods.GET_REVISION, revisions.get_revision),
-        bind(methods.MOMENTS, catalog.moments),
+        bind(methods.RESTORE_POINTS, catalog.restore_points),
         bind(methods.PLAN_RESTORE, restores.plan),
         bind(methods.DOWNLOAD, restores.download),
         bind(methods.PLAN_REFRESH, refreshes.plan),

@@ -12,6 +12,8 @@ from manager.core.controller import Controller
 from manager.core.factory import ObjectFactory
 from manager.core.manager_info import ManagerInfo
 from manager.core.state import Reconciler
+from manager.data.restore_points.checkpoints import Checkpoints
+from manager.data.transfers.locks import Locks
 from manager.dispatcher.assignments import Tracker
 from manager.dispatcher.reports import LatestReports
 from manager.dispatcher.service import Dispatcher
@@ -30,8 +32,6 @@ from manager.releases.history import trim_histories
 from manager.releases.supervisor import RevisionSupervisor
 from manager.scheduler.scheduler import Scheduler
 from manager.secrets.stack_maskers import StackMaskers
-from manager.volumes.checkpoints import Checkpoints
-from manager.volumes.locks import Locks
 from pyswarm.host import clones
 from pyswarm.host.spans import timed
 from pyswarm.objects import ProxyReport

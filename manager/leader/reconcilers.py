@@ -4,8 +4,20 @@ from collections.abc import Mapping
 
 from manager.core.clock_skew import ClockSkewReconciler
 from manager.core.state import Reconciler
-from manager.databases.migration_holds import MigrationHolds
-from manager.databases.refills import Refills
+from manager.data.moves.drain import IdleVolumeDrain
+from manager.data.moves.moves import VolumeMoves
+from manager.data.replacements.migration_holds import MigrationHolds
+from manager.data.replacements.states import Replacements
+from manager.data.replicas.failover import VolumeFailover
+from manager.data.restore_points.replaced import ReplacedPoints
+from manager.data.restore_points.retention import RestorePointCollector
+from manager.data.volumes.discovery import HomeFinder
+from manager.data.volumes.group_settings import GroupSettings
+from manager.data.volumes.groups import GroupRecorder
+from manager.data.volumes.left_data import LeftData
+from manager.data.volumes.owners import VolumeOwners
+from manager.data.volumes.previews import PreviewVolumes
+from manager.data.volumes.rejoin import RejoinedNodes
 from manager.domains.certificates.reconciler import CertificateReconciler
 from manager.domains.dns_records.reconciler import DnsReconciler
 from manager.domains.handover_reconciler import HandoverReconciler
@@ -13,7 +25,6 @@ from manager.domains.task_routes import TaskRoutesReconciler
 from manager.keys.ca_rotation import RootRotation
 from manager.logs.log_nodes import LogRecorder
 from manager.logs.removed_logs import RemovalRecorder
-from manager.moments.retention import MomentCollector
 from manager.nodes.drain_outcome import DrainRecorder
 from manager.nodes.eviction import ConstraintEnforcer
 from manager.nodes.rebalance import Rebalancer
@@ -27,17 +38,6 @@ from manager.services.rollouts.canary import CanaryReconciler
 from manager.tasks.reaper import TaskReaper
 from manager.tasks.reserved_names import NameReserver
 from manager.tasks.serving.reconciler import ServingReconciler
-from manager.volumes.discovery import HomeFinder
-from manager.volumes.drain import IdleVolumeDrain
-from manager.volumes.failover import VolumeFailover
-from manager.volumes.group_settings import GroupSettings
-from manager.volumes.groups import GroupRecorder
-from manager.volumes.left_data import LeftData
-from manager.volumes.moves import VolumeMoves
-from manager.volumes.owners import VolumeOwners
-from manager.volumes.previews import PreviewVolumes
-from manager.volumes.rejoin import RejoinedNodes
-from manager.volumes.replacements import Replacements
 from pyswarm.objects import ProxyReport
 
 __all__ = ["Meter", "TaskUse", "reconcilers"]
@@ -64,9 +64,9 @@ def reconcilers(
         LeftData(),
         PathRecorder(),
         GroupRecorder(),
-        Refills(),
-        VolumeMoves(),
         Replacements(),
+        VolumeMoves(),
+        ReplacedPoints(),
         MigrationHolds(),
         GroupSettings(),
         VolumeFailover(),
@@ -87,7 +87,7 @@ def reconcilers(
         TaskReaper(),
         LogRecorder(),
         VersionCollector(),
-        MomentCollector(),
+        RestorePointCollector(),
         RootRotation(),
         CertificateReconciler(),
         DnsReconciler(proxies if proxies is not None else {}, answers if answers is not None else {}),

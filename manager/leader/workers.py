@@ -6,13 +6,22 @@ contacts outside services by itself must respect `pyswarm.rules.backups.rehearsa
 from collections.abc import Callable, Coroutine, Mapping
 from functools import partial
 
-from manager.backups.cluster_verifier import ClusterVerifier
-from manager.backups.image_uploader import ImageBackups
-from manager.databases.scratch_remover import ScratchRemover
+from manager.data.backups.log_worker import LogWorker
+from manager.data.backups.scheduler import BackupScheduler
+from manager.data.backups.verifier import BackupVerifier
+from manager.data.moves.mover import VolumeMover
+from manager.data.replacements.scratch_remover import ScratchRemover
+from manager.data.replicas.replicator import VolumeReplicator
+from manager.data.requests.disk_check import DiskCheck
+from manager.data.restore_points.expiry import KeptDataExpiry
+from manager.data.restore_points.remover import VolumeRemover
+from manager.data.state_backups.cluster_verifier import ClusterVerifier
+from manager.data.transfers.work import wait_for_reconnects
 from manager.dispatcher.machines import MachineProber
 from manager.domains.certificates.worker import CertificateWorker
 from manager.domains.dns_records.probes import AddressProber
 from manager.domains.dns_records.worker import DnsWorker
+from manager.images.backups import ImageBackups
 from manager.images.prefetch import ImagePrefetch
 from manager.leader.parts import LeaderParts
 from manager.logs.remover import LogRemover
@@ -20,18 +29,9 @@ from manager.nodes.reboot_sender import RebootSender
 from manager.notifications.delivery import Delivery
 from manager.notifications.watcher import Watcher
 from manager.raft.liveness import responding_hosts
-from manager.recovery.log_worker import LogWorker
 from manager.releases.auto_update import ImageUpdater
 from manager.releases.checkpoint_step import CheckpointSteps
 from manager.releases.preview_cleanup import PreviewCleanup
-from manager.volumes.backup_scheduler import BackupScheduler
-from manager.volumes.backup_verifier import BackupVerifier
-from manager.volumes.disk_check import DiskCheck
-from manager.volumes.expiry import KeptDataExpiry
-from manager.volumes.mover import VolumeMover
-from manager.volumes.remover import VolumeRemover
-from manager.volumes.replicator import VolumeReplicator
-from manager.volumes.work import wait_for_reconnects
 from pyswarm.rules.backups.rehearsal import is_rehearsal
 
 Worker = Callable[[], Coroutine[None, None, None]]

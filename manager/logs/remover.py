@@ -8,8 +8,8 @@ from dataclasses import dataclass
 from manager.core.broker import LogBroker
 from manager.core.controller import Controller
 from manager.core.state import Changed, View
+from manager.data.transfers.transfer import ask_node
 from manager.logs.selection import removed_services
-from manager.volumes.transfer import ask_node
 from pyswarm.api.node_commands import ForgetLogs
 from pyswarm.errors import PyswarmError
 from pyswarm.identity.workloads import KEEPS_ENDED_LOGS

@@ -19,10 +19,10 @@ def add_expiries(old: OldState) -> Iterator[Volume]:
     time of a replacement itself, and a replica cannot be told from the home node's data."""
     for kept in old.view.volumes():
         original = old.view.by_name(Volume, kept.spec.labels.get(KEPT_OF, ""))
-        if original is None or kept.expires_at or not kept.kept_moment:
+        if original is None or kept.expires_at or not kept.kept_at:
             continue
         has_one_copy = original.spec.copies <= 1 and not original.copies and not original.replaced_copies
         was_swapped = any(0 <= at - kept.meta.created_at <= _SWAP_TIME for at in original.replaced_at)
-        is_from_home = kept.node_id == original.node_id and kept.kept_moment not in original.replaced_at
+        is_from_home = kept.node_id == original.node_id and kept.kept_at not in original.replaced_at
         if has_one_copy and was_swapped and is_from_home:
             yield replace(kept, expires_at=old.now + LIFETIME)

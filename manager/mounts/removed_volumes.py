@@ -1,4 +1,5 @@
-"""Records on each node the removed volumes whose data it may still have. `manager.volumes.remover` works them off."""
+"""Records on each node the removed volumes whose data it may still have. `manager.data.restore_points.remover` works
+them off."""
 
 from dataclasses import replace
 

@@ -7,7 +7,7 @@ from dataclasses import replace
 
 from manager.core.state import View
 from pyswarm.identity.stack_names import stack_of
-from pyswarm.identity.workloads import heir_of, is_project_service, keeps_anonymous_volumes
+from pyswarm.identity.workloads import is_project_service, keeps_anonymous_volumes, successor_of
 from pyswarm.objects import Service, Task, Volume, VolumeOwner, volume_name
 from pyswarm.objects.anonymous_volumes import (
     clean_path,
@@ -28,9 +28,9 @@ def new_records(view: View, task: Task, known: Collection[str]) -> Iterator[Volu
     """Yield a record for each volume that the task has reported as written, unless it has one.
 
     The `known` paths were reported earlier. If their records are gone, a user has removed them with the stack."""
-    if (heir := heir_of(task)) is None:
+    if (successor := successor_of(task)) is None:
         return
-    service_name, replica = heir
+    service_name, replica = successor
     service = view.service_named(service_name)
     if service is not None and stack_of(service) != stack_of(task):  # a user can set a one-off job's labels
         return

@@ -193,12 +193,17 @@ def _is_closed_to(volume: Volume, task: Task) -> bool:
     if not in_final_sync(volume) or is_standalone_reader(task, volume.spec.name):
         return False
     move = volume.move
-    if volume.refill and volume.refill.job_id == task.service_id:
+    if volume.replacement and volume.replacement.job_id == task.service_id:
         return False
-    if move is None or move.refill is None or move.refill.state != "open" or workload_of(task) is not ONE_OFF:
+    if (
+        move is None
+        or move.replacement is None
+        or move.replacement.state != "open"
+        or workload_of(task) is not ONE_OFF
+    ):
         return True
-    # A refill's own jobs are those that mount its scratch volume.
-    return move.refill.fills_first or not any(
+    # A replacement's own jobs are those that mount its scratch volume.
+    return move.replacement.fills_first or not any(
         mount.source == move.source for mount in task.spec.container.mounts
     )
 

@@ -192,8 +192,8 @@ def with_kept_data(volume: Volume, name: str, node_id: str) -> Volume:
     return replace(volume, other_data=replace(volume.other_data, kept_in=name))
 
 
-def moment_of_data(volume: Volume, node_id: str) -> float:
-    """Return the `Volume.kept_moment` for the data that is being replaced on this node."""
+def time_of_data(volume: Volume, node_id: str) -> float:
+    """Return the `Volume.kept_at` for the data that is being replaced on this node."""
     if replica := replaced_copy_on(volume, node_id) or copy_on(volume, node_id):
         return replica.at
     return volume.move.since if volume.move and node_id == volume.node_id else 0.0

@@ -6,11 +6,11 @@ from dataclasses import replace
 
 from manager.core.staged import Staged, list_drained
 from manager.core.state import View
+from manager.data.volumes.users import eligible_targets, move_group, volumes_moving_with
 from manager.raft.addresses import voters
 from manager.scheduler.filters import claim_generic, reason_against, request_of
 from manager.scheduler.usage import Usage
 from manager.tasks.depends import unmet
-from manager.volumes.users import eligible_targets, move_group, volumes_moving_with
 from pyswarm.docker.human import decimal_size
 from pyswarm.objects import Node, Reason, Service, Task, Volume
 from pyswarm.plumbing.grouping import group_by

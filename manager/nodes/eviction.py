@@ -12,11 +12,11 @@ from collections.abc import Collection, Iterable
 from dataclasses import replace
 
 from manager.core.state import Changed, Key, Plan, View
+from manager.data.moves.moves import move_with_tasks
 from manager.mounts.volume_affinity import Homes, local_volumes
 from manager.scheduler.filters import same_for_placement
 from manager.services.rollouts import shutdowns
 from manager.services.rollouts.drain import mark_leaving
-from manager.volumes.moves import move_with_tasks
 from pyswarm.identity.workloads import FOLLOWS_AVAILABILITY
 from pyswarm.objects import Node, NodeState, Service, Task, TaskState, Volume, alive
 from pyswarm.rules.databases.database_remedies import can_pause
@@ -93,7 +93,7 @@ class ConstraintEnforcer:
 
 def _evict_from_live_node(plan: Plan, view: View, node: Node, tasks: list[Task], now: float) -> None:
     if not node.empties:
-        _shut_down(plan, (_mark_refilled(view, task) for task in misplaced(view, node, tasks, now)))
+        _shut_down(plan, (_mark_replaced(view, task) for task in misplaced(view, node, tasks, now)))
         return
     if node.status.state == NodeState.DISCONNECTED:
         # No volume moves: the machine would be off before the copy ends, and usually it comes back.
@@ -172,13 +172,13 @@ def _newly_assigned(before: object, after: Task) -> bool:
     return not isinstance(before, Task) or before.node_id != after.node_id
 
 
-def _mark_refilled(view: View, task: Task) -> Task:
+def _mark_replaced(view: View, task: Task) -> Task:
     """A server that only has to stop for a copy or a restore returns afterwards, whatever its restart policy."""
     service = view.get(Service, task.service_id)
     moves = (volume.move for volume in local_volumes(view, task))
     gets_new_data = any(move and (move.snapshot or move.source) for move in moves)
     if service and gets_new_data and can_pause(service.spec) and not is_job(service):
-        return replace(task, stopped_by_refill=True)
+        return replace(task, stopped_by_replacement=True)
     return task
 
 

@@ -18,12 +18,12 @@ from collections.abc import Collection, Iterable, Sequence
 from dataclasses import replace
 
 from manager.core.state import Changed, Key, Plan, View
+from manager.data.moves.moves import with_new_move
+from manager.data.volumes.users import eligible_targets, volumes_moving_with
 from manager.scheduler.filters import reason_against, request_of, same_for_placement
 from manager.scheduler.place import branches_of, removal_order
 from manager.scheduler.usage import Usage
 from manager.tasks.slots import ServiceContext, Slot, create, group, release
-from manager.volumes.moves import with_new_move
-from manager.volumes.users import eligible_targets, volumes_moving_with
 from pyswarm.objects import Cluster, Node, Service, Task, TaskState, Volume
 from pyswarm.rules.tasks import startup
 from pyswarm.rules.tasks.configured_waits import waits_end

@@ -3,8 +3,8 @@
 from collections.abc import Iterator, Sequence
 
 from manager.core.state import View
+from manager.data.risks.data_warnings import anonymous_volume_notes
 from manager.notifications.quoting import body_of
-from manager.volumes.data_warnings import anonymous_volume_notes
 from pyswarm.docker import human
 from pyswarm.identity.stack_kinds import REPORTS_PROBLEMS
 from pyswarm.objects import GitSource, Notice, Service, StackRevision

@@ -3,13 +3,13 @@
 from collections.abc import Collection, Sequence
 
 from manager.core.state import View
-from manager.releases.scope import Baseline
-from manager.releases.views import views
-from manager.volumes.checkpoint_plan import (
+from manager.data.restore_points.checkpoint_plan import (
     NO_DATABASE,
     list_database_services,
     plan_checkpoint,
 )
+from manager.releases.scope import Baseline
+from manager.releases.views import views
 from pyswarm.objects import Checkpoint, Volume
 from pyswarm.rules.data.contents import holds_database
 from pyswarm.rules.data.mounts import share_data

@@ -10,8 +10,8 @@ from functools import partial
 from manager.core.controller import Controller
 from manager.core.planner import Transaction
 from manager.core.state import Changed, View
+from manager.data.restore_points.checkpoints import Checkpoints
 from manager.store import Deposed
-from manager.volumes.checkpoints import Checkpoints
 from pyswarm.errors import PyswarmError, Unavailable
 from pyswarm.objects import Checkpoint, StackRevision
 from pyswarm.plumbing.concurrency import within

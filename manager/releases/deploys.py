@@ -13,6 +13,7 @@ from manager.core.planner import Transaction
 from manager.core.sealed import unpack
 from manager.core.staged import Staged
 from manager.core.state import View
+from manager.data.restore_points.checkpoint_plan import NO_DATABASE, list_database_services
 from manager.domains.dns_records import status as dns_status
 from manager.releases import (
     checkpoint_need,
@@ -33,7 +34,6 @@ from manager.services.pauses import with_pause
 from manager.stacks import changes as stack_changes
 from manager.stacks import leftovers
 from manager.stacks import notes as lasting_notes
-from manager.volumes.checkpoint_plan import NO_DATABASE, list_database_services
 from pyswarm.api import KEPT_SECRET, DeployRequest, DeployResponse, Release, RevisionContent
 from pyswarm.errors import Conflict, Invalid
 from pyswarm.identity.stack_names import stack_of

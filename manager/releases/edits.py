@@ -6,7 +6,7 @@ from dataclasses import replace
 from manager.core.factory import ObjectFactory
 from manager.core.planner import Transaction
 from manager.core.staged import Staged
-from manager.moments.recording import leave_moments
+from manager.data.restore_points.recording import leave_restore_points
 from manager.releases import contents, history, order, scope
 from manager.releases.views import RevisionScope, updated
 from manager.stacks import variables
@@ -64,7 +64,7 @@ def _note_emptied_stacks(tx: Transaction, factory: ObjectFactory) -> None:
         members = (*stack.members(Service), *stack.members(Network))
         if stack.revisions and not stack.preview and all(member.pending_delete for member in members):
             variables.leave(tx, factory, stack.name)
-            leave_moments(tx, stack.name)
+            leave_restore_points(tx, stack.name)
 
 
 def _record_edit(

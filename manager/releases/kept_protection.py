@@ -4,10 +4,10 @@ from dataclasses import replace
 
 from manager.core.factory import ObjectFactory
 from manager.core.state import View
+from manager.data.volumes.kept_protection import keep_volume_protection
 from manager.domains.routing.previews import read_routed_specs
 from manager.releases import declared
 from manager.stacks.previews import own_settings
-from manager.volumes.kept_protection import keep_volume_protection
 from pyswarm.api import DeployRequest
 from pyswarm.docker.labels import CONFIG_HASH_LABEL
 from pyswarm.identity.stack_names import stack_of

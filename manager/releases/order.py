@@ -7,7 +7,7 @@ from dataclasses import replace
 
 from manager.core.planner import Transaction
 from manager.core.state import View
-from manager.moments.recording import leave_moments
+from manager.data.restore_points.recording import leave_restore_points
 from manager.stacks import notes
 from pyswarm.api import DeployRequest, Release
 from pyswarm.errors import Conflict, Invalid
@@ -107,7 +107,7 @@ def note_pinned_services(tx: Transaction, request: DeployRequest) -> None:
 
 def note_removal(tx: Transaction, stack: str) -> None:
     note_change(tx, StackRevision(id="", stack=stack, author=tx.by))
-    leave_moments(tx, stack)
+    leave_restore_points(tx, stack)
     notes.remember(tx, stack, cluster_notes=(), project_notes=())
     tx.put(replace(of_stack(tx.view, stack), removed_services=()))
     _forget_old_removals(tx)

@@ -102,7 +102,10 @@ def health(view: View, services: Sequence[Service], now: float) -> Health:
     routes = {address for task in routed for address in serving.list_answered_routes(task)}
     failing_routes = {failure.address for task in routed for failure in serving.list_route_failures(task)}
     stopped = {
-        id for volume in view.refilled_volumes() if volume.refill for id in volume.refill.held_services
+        id
+        for volume in view.volumes_being_replaced()
+        if volume.replacement
+        for id in volume.replacement.held_services
     }
     paused = {service.spec.name for service in services if service.id in stopped}
     return Health(healthy, proven, failing, held, routes - failing_routes, failing_routes, paused)

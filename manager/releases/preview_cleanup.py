@@ -12,10 +12,10 @@ from functools import partial
 from manager.core.controller import Controller
 from manager.core.planner import Transaction
 from manager.core.state import View
+from manager.data.restore_points.removal import forget_copies
 from manager.images.lookup import Images
 from manager.stacks import changes as stack_changes
 from manager.stacks import previews
-from manager.volumes.changes import forget_copies
 from pyswarm.api.node_commands import ForgetPreview
 from pyswarm.errors import Conflict, NotFound, PyswarmError, Unavailable
 from pyswarm.identity.stack_names import stack_of
@@ -110,8 +110,8 @@ def _clear(tx: Transaction, preview: Preview) -> None:
         stack_changes.remove_stack(tx, preview.stack)
     for record in filter(None, (view.get(kind, preview.stack) for kind in (StackVariables, StackOrder))):
         tx.delete(record)
-    for moment in view.stack(preview.stack).moments:  # the next preview of this name is another's work
-        tx.delete(moment)
+    for point in view.stack(preview.stack).restore_points:  # the next preview of this name is another's work
+        tx.delete(point)
     nodes, names = sorted(node.id for node in view.nodes()), _delete_volumes(tx, preview)
     previews.put(tx, replace(preview, state="cleared", nodes=tuple(nodes), volumes=tuple(names)))
 

@@ -6,10 +6,10 @@ from manager.auth import privileges
 from manager.auth.rbac import Access
 from manager.core.planner import Transaction
 from manager.core.state import View
+from manager.data.volumes.kept_protection import keep_volume_protection
 from manager.domains.openings import as_specs
 from manager.secrets.backup_secrets import backup_secret
 from manager.stacks import previews
-from manager.volumes.kept_protection import keep_volume_protection
 from pyswarm.api import RevisionContent
 from pyswarm.docker.labels import BACKUP_LABEL
 from pyswarm.objects import PreviewSettings, Reason, Volume

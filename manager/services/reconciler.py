@@ -138,7 +138,7 @@ def _keys_of_service(change: Changed, view: View, service: Service) -> list[Key]
 
 
 def _paused_by(volume: Volume | None) -> set[str]:
-    return set(volume.refill.held_services if volume and volume.refill else ())
+    return set(volume.replacement.held_services if volume and volume.replacement else ())
 
 
 def _slots_left_by_failover(view: View, volume: Volume) -> list[Key]:

@@ -9,8 +9,13 @@ from manager.core.free_names import RemovalPending
 from manager.core.planner import Transaction
 from manager.core.staged import Staged
 from manager.core.state import View
+from manager.data.requests.changes import with_new_spec
+from manager.data.restore_points.recording import keep_final_definition
+from manager.data.risks.data_warnings import (
+    notes_on_named_volumes,
+)
+from manager.data.risks.notes import volume_warnings
 from manager.domains import handover, openings
-from manager.moments.recording import keep_final_definition
 from manager.mounts import replica_volumes
 from manager.secrets.backup_secrets import meant_for_backups
 from manager.secrets.changes import update_labels
@@ -24,11 +29,6 @@ from manager.stacks.maintenance import maintenance_warnings
 from manager.stacks.removal import users_of
 from manager.tasks.retry import retry_failed
 from manager.tasks.slots import group
-from manager.volumes.changes import with_new_spec
-from manager.volumes.data_warnings import (
-    notes_on_named_volumes,
-)
-from manager.volumes.notes import volume_warnings
 from pyswarm.api import DeployAction, DeployRequest, DeployResponse
 from pyswarm.docker.labels import BACKUP_LABEL
 from pyswarm.errors import Conflict, Invalid, NotFound, PyswarmError

@@ -35,7 +35,7 @@ def find_stop(view: View, service: Service) -> Stop | None:
 
 def _list_stops(view: View, successor: Task, tasks: Sequence[Task]) -> Iterator[Stop]:
     earlier = [task for task in tasks if not live(task) and slot_key(task) == slot_key(successor)]
-    if earlier and max(earlier, key=age_order).stopped_by_refill:
+    if earlier and max(earlier, key=age_order).stopped_by_replacement:
         yield "new data"
     for mount in mounts_of(successor):
         volume = view.by_name(Volume, volume_name(successor, mount))

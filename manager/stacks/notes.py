@@ -5,10 +5,10 @@ from dataclasses import replace
 
 from manager.core.planner import Transaction
 from manager.core.state import View
+from manager.data.risks.data_warnings import anonymous_volume_notes, data_warnings
+from manager.data.risks.notes import notes_on_followers, notes_on_protection, notes_on_spread_volumes
 from manager.domains.routing.certificate_sources import source_of
 from manager.domains.routing.targets import chosen_port
-from manager.volumes.data_warnings import anonymous_volume_notes, data_warnings
-from manager.volumes.notes import notes_on_followers, notes_on_protection, notes_on_spread_volumes
 from pyswarm.api import StackNotes
 from pyswarm.identity.workloads import ONE_OFF, workload_of
 from pyswarm.objects import SLOT_OF_LABEL, Reason, Service, StackOrder, Volume

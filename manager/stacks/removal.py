@@ -7,10 +7,10 @@ from manager import query
 from manager.core.built_in import DEFAULT_NETWORK
 from manager.core.planner import Transaction
 from manager.core.state import View
+from manager.data.restore_points.removal import delete_volume
 from manager.networks.allocator import needs_ingress
 from manager.nodes.changes import remove_node
 from manager.secrets import changes as secret_changes
-from manager.volumes.changes import delete_volume
 from pyswarm.errors import Conflict, InUse, Invalid
 from pyswarm.identity.mentions import mention
 from pyswarm.objects import (

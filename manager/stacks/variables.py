@@ -20,9 +20,9 @@ from manager.core.planner import Transaction
 from manager.core.sealed import inputs_of, read_inputs
 from manager.core.staged import Staged
 from manager.core.state import View
-from manager.databases.data_dependencies import find_dependencies, replacement_warnings
-from manager.databases.password_risks import compare_with_release
-from manager.volumes.operation_risks import ArrivingData
+from manager.data.risks.data_dependencies import find_dependencies, replacement_warnings
+from manager.data.risks.operation_risks import ArrivingData
+from manager.data.risks.password_risks import compare_with_release
 from pyswarm.api import (
     ChangeVariablesRequest,
     CheckRestoreRequest,

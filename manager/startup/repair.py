@@ -9,7 +9,7 @@ import math
 import shlex
 import shutil
 
-from manager.backups import files
+from manager.data.state_backups import files
 from manager.keys.sealer import Sealer
 from manager.raft import joining
 from manager.startup.voting import etcd_config, has_others, manager_caller

@@ -81,11 +81,11 @@ def dependent_ids(view: View, service: Service, *, only_removed: bool = False) -
 
 
 def find_pause(view: View, service: Service) -> Reason | None:
-    """Return a reason if a refill keeps this service from running."""
-    for volume in view.refilled_volumes():
-        if (refill := volume.refill) and service.id in refill.held_services:
-            refilled = view.get(Service, refill.service_id) or service
-            return reason(Code.WAITING_FOR_NEW_DATA, service=refilled.spec.name)
+    """Return a reason if a replacement keeps this service from running."""
+    for volume in view.volumes_being_replaced():
+        if (replacement := volume.replacement) and service.id in replacement.held_services:
+            replaced = view.get(Service, replacement.service_id) or service
+            return reason(Code.WAITING_FOR_NEW_DATA, service=replaced.spec.name)
     return reason(Code.WAITING_FOR_NEW_DATA, service=service.spec.name) if service.held_until else None
 
 

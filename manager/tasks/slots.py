@@ -312,7 +312,9 @@ def _stop_for_pause(context: ServiceContext, slot: Slot) -> None:
     if not is_job(context.service) and find_pause(context.view, context.service):
         for task in slot.live:
             if task.desired_state > TaskState.READY or not context.clean(task):
-                context.set_desired_state(slot, replace(task, stopped_by_refill=True), TaskState.SHUTDOWN)
+                context.set_desired_state(
+                    slot, replace(task, stopped_by_replacement=True), TaskState.SHUTDOWN
+                )
 
 
 def _call_off_move(context: ServiceContext, slot: Slot) -> None:
@@ -463,7 +465,7 @@ def completed(slot: Slot) -> bool:
 
 def _restart_previous_version(context: ServiceContext, slot: Slot) -> bool:
     """Restart an interrupted replica in the version that it ran, if the current one has to wait, for example for a
-    migration that has failed. Returns whether it did. That version must not get a refill's new data."""
+    migration that has failed. Returns whether it did. That version must not get a replacement's new data."""
     if context.waiting_for is None or slot.live or find_pause(context.view, context.service):
         return False
     view, service, old = context.view, context.service, resumption.find_last_run(slot.tasks)

@@ -25,10 +25,10 @@ from pyswarm.objects import Task
 from pyswarm.plumbing.clock import Clock, RandomIds
 from pyswarm.plumbing.concurrency import Background
 from pyswarm.restic.repository import is_missing
+from pyswarm.rules.backups import log_windows
+from pyswarm.rules.backups.log_windows import Window
 from pyswarm.rules.backups.retention import LogMark
-from pyswarm.rules.recovery import log_windows
-from pyswarm.rules.recovery.log_scripts import SLOT
-from pyswarm.rules.recovery.log_windows import Window
+from pyswarm.rules.databases.log_scripts import SLOT
 from pyswarm.rules.volumes.backup_rules import choose_backup
 
 _BASE_COPY_POLL = 0.1

@@ -19,7 +19,7 @@ from pyswarm.restic.repository import (
     repair_index,
     run_restic,
 )
-from pyswarm.rules.recovery.log_windows import LogSource, Window
+from pyswarm.rules.backups.log_windows import LogSource, Window
 
 _HOST = "--host=pyswarm-log"
 _FRUGAL = "GOMAXPROCS=1\nGOGC=20\n"

@@ -7,8 +7,8 @@ from pathlib import Path
 
 from node_agent.storage import confined
 from pyswarm.errors import Invalid
-from pyswarm.rules.recovery.log_scripts import FETCHED_LOG, SPOOL
-from pyswarm.rules.recovery.log_windows import LogSource, Window, format_position
+from pyswarm.rules.backups.log_windows import LogSource, Window, format_position
+from pyswarm.rules.databases.log_scripts import FETCHED_LOG, SPOOL
 
 _PIECE = re.compile("[0-9A-F]{16}")
 _CHUNK = 1 << 20

@@ -11,10 +11,10 @@ from node_agent.task import lifecycle
 from node_agent.threads import entered, in_thread
 from pyswarm.errors import Invalid
 from pyswarm.objects import Task
+from pyswarm.rules.backups.log_windows import LogSource, format_position
+from pyswarm.rules.databases import log_scripts
 from pyswarm.rules.databases.dumps.postgresql import TOOLS
 from pyswarm.rules.databases.dumps.scripts import ERROR_LIMIT, describe_failure
-from pyswarm.rules.recovery import log_scripts
-from pyswarm.rules.recovery.log_windows import LogSource, format_position
 
 TIMEOUT = 120.0
 """Seconds for one script. A snapshot may freeze the container for half of that."""

@@ -18,7 +18,7 @@ from node_agent.volumes.store import remove_tree
 from pyswarm.api.node_commands import ShipLog, Shipped
 from pyswarm.errors import Invalid
 from pyswarm.plumbing.clock import Clock
-from pyswarm.rules.recovery.log_windows import LogSource, Window, current_windows, select_expired
+from pyswarm.rules.backups.log_windows import LogSource, Window, current_windows, select_expired
 
 log = logging.getLogger(__name__)
 

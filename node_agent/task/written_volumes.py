@@ -7,7 +7,7 @@ import asyncio
 from node_agent.interfaces import StoragePort
 from node_agent.task import cleanup
 from node_agent.task.assigned import AssignedTask
-from pyswarm.identity.workloads import heir_of
+from pyswarm.identity.workloads import successor_of
 from pyswarm.objects.anonymous_volumes import shares_volumes, unwritten_paths
 from pyswarm.plumbing.concurrency import run_concurrently
 from pyswarm.rules.volumes.changed_files import unchanged_volumes
@@ -69,6 +69,6 @@ def _file_candidates(assigned: AssignedTask) -> list[str]:
 
 
 def _candidates(assigned: AssignedTask) -> list[str]:
-    if assigned.reported or not assigned.status.started_at or heir_of(assigned.task) is None:
+    if assigned.reported or not assigned.status.started_at or successor_of(assigned.task) is None:
         return []
     return unwritten_paths(assigned.with_status())

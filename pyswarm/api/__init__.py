@@ -20,14 +20,14 @@ from pyswarm.api.methods import METHOD as METHOD
 from pyswarm.api.methods import METHODS as METHODS
 from pyswarm.api.methods import Method as Method
 from pyswarm.api.methods import Role as Role
-from pyswarm.api.moments import *
 from pyswarm.api.notifications import *
 from pyswarm.api.paths import *
 from pyswarm.api.previews import *
 from pyswarm.api.reboots import *
-from pyswarm.api.refills import *
 from pyswarm.api.refreshes import *
 from pyswarm.api.releases import *
+from pyswarm.api.replacements import *
+from pyswarm.api.restore_points import *
 from pyswarm.api.restores import *
 from pyswarm.api.risks import *
 from pyswarm.api.streams import *

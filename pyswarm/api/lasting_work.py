@@ -8,8 +8,8 @@ from typing import NamedTuple
 from pyswarm.api.control import DeployRequest, ObjectBox, UpdateRequest
 from pyswarm.api.git import ChangeGitRequest, ConnectGitRequest
 from pyswarm.api.reboots import RebootNodesRequest
-from pyswarm.api.refills import RefillRequest
 from pyswarm.api.releases import CancelReleaseRequest, RollbackStackRequest
+from pyswarm.api.replacements import ReplacementRequest
 from pyswarm.objects import Service, VolumeMove
 
 
@@ -53,7 +53,7 @@ def reboot(request: RebootNodesRequest, response: object) -> LastingWork | None:
     return None if request.cancel else LastingWork("reboot", advice)
 
 
-def refill(request: RefillRequest, response: object) -> LastingWork | None:
+def replacement(request: ReplacementRequest, response: object) -> LastingWork | None:
     if request.action != "commit":
         return None  # it ends with its client
     return LastingWork(

@@ -84,12 +84,10 @@ from pyswarm.api.membership import (
     SealKeysResponse,
     UnlockRequest,
 )
-from pyswarm.api.moments import MomentsRequest, MomentsResponse
 from pyswarm.api.notifications import AddChannelRequest, ChannelRequest, ChannelsResponse
 from pyswarm.api.paths import PathsRequest, PathsResponse
 from pyswarm.api.previews import AllowInPreviewsRequest, PreviewRequest, PreviewsResponse
 from pyswarm.api.reboots import RebootNodesRequest
-from pyswarm.api.refills import RefillRequest, RefillResponse
 from pyswarm.api.refreshes import CopyVolumesRequest, PlanRefreshRequest, RefreshPlan
 from pyswarm.api.releases import (
     AbandonDeployRequest,
@@ -102,6 +100,8 @@ from pyswarm.api.releases import (
     RevisionsResponse,
     RollbackStackRequest,
 )
+from pyswarm.api.replacements import ReplacementRequest, ReplacementResponse
+from pyswarm.api.restore_points import RestorePointsRequest, RestorePointsResponse
 from pyswarm.api.restores import DownloadProgress, DownloadRequest, PlanRestoreRequest, RestorePlan
 from pyswarm.api.risks import CheckRisksRequest, RisksResponse
 from pyswarm.api.streams import (
@@ -329,7 +329,7 @@ ROLLBACK_STACK = _once(
 )
 REVISIONS = _repeatable("Revisions", RevisionsRequest, RevisionsResponse, "viewer")
 GET_RELEASE_LOG = _repeatable("GetReleaseLog", ReleaseLogRequest, ReleaseLog, "operator")
-MOMENTS = _repeatable("Moments", MomentsRequest, MomentsResponse, "viewer")
+RESTORE_POINTS = _repeatable("Moments", RestorePointsRequest, RestorePointsResponse, "viewer")
 PLAN_RESTORE = _repeatable("PlanRestore", PlanRestoreRequest, RestorePlan, "operator")
 DOWNLOAD = ServerStream(
     "Control", "Download", DownloadRequest, DownloadProgress, _CONTROL, user_role="operator"
@@ -361,7 +361,9 @@ CHANGE_VARIABLES = _once(
 CHECK_VARIABLES = _repeatable("CheckVariables", ChangeVariablesRequest, DataWarnings, "operator")
 CHECK_RESTORE = _repeatable("CheckRestore", CheckRestoreRequest, DataWarnings, "operator")
 REBOOT_NODES = _once("RebootNodes", RebootNodesRequest, RisksResponse, "admin", leaves=work.reboot)
-REFILL = _once("RefillVolumes", RefillRequest, RefillResponse, "operator", leaves=work.refill)
+REPLACE_DATA = _once(
+    "RefillVolumes", ReplacementRequest, ReplacementResponse, "operator", leaves=work.replacement
+)
 CHECK_RISKS = _repeatable("CheckRisks", CheckRisksRequest, RisksResponse, "operator")
 PREVIEWS = _repeatable("Previews", Empty, PreviewsResponse, "viewer")
 OPEN_PREVIEW = _once("OpenPreview", PreviewRequest, Preview, "operator", leaves=work.nothing)

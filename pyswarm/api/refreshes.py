@@ -71,7 +71,7 @@ class RefreshPlan(Message):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class CopyVolumesRequest(Message):
-    """Copies volumes, which may be in use, into the scratch volumes of a refill on any nodes."""
+    """Copies volumes, which may be in use, into the scratch volumes of a replacement on any nodes."""
 
     scratch: StrMap = field(default_factory=dict[str, str])
     """By the name of each copied volume."""

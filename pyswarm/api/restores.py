@@ -2,7 +2,7 @@
 
 from typing import Literal
 
-from pyswarm.objects import MomentKind
+from pyswarm.objects import RestorePointKind
 from pyswarm.plumbing.message import Message, dataclass
 from pyswarm.specs import ServiceSpec
 
@@ -19,8 +19,8 @@ class PlanRestoreRequest(Message):
     """`undo` returns to what the last restore, load, upgrade or copy has replaced."""
     at: float = 0.0
     """For `time`: the latest time to return to, or 0 for the newest that can be reached."""
-    moment: str = ""
-    """For `time`: the id of the moment to return to instead."""
+    point: str = ""
+    """For `time`: the id of the restore point to return to instead."""
     revision: int = 0
     """For `checkpoint`: the revision that ran then, or 0 for the checkpoint before the last deploy."""
 
@@ -46,10 +46,10 @@ class RestoredVolume(Message):
     name: str
     at: float = 0.0
     """The point in time that the restored data reflects."""
-    kind: MomentKind = "backup"
+    kind: RestorePointKind = "backup"
     snapshot: str = ""
     kept: str = ""
-    """As in `MomentVolume`."""
+    """As in `SavedVolume`."""
     has_database: bool = False
     log_of: str = ""
     """The volume, often this one, whose database's log is replayed from the snapshot up to `at`."""
@@ -77,7 +77,7 @@ class RestorePlan(Message):
     code: RestoredCode
     kind: Literal["backup", "checkpoint", "replaced", "log"] = "backup"
     cause: str = ""
-    """As in `StackMoment`."""
+    """As in `RestorePoint`."""
     changes: tuple[str, ...] = ()
     """What changes in the services and the stored variables, without values."""
     volumes: tuple[RestoredVolume, ...] = ()
@@ -99,7 +99,8 @@ class RestorePlan(Message):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class DownloadRequest(Message):
-    """Downloads a volume's backup into a refill's scratch volume or, without `volume`, the images that `code` lacks."""
+    """Downloads a volume's backup into a replacement's scratch volume or, without `volume`, the images that `code`
+    lacks."""
 
     code: RestoredCode
     volume: str = ""

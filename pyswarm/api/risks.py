@@ -15,8 +15,8 @@ from pyswarm.api.domains import RenewCertificateRequest
 from pyswarm.api.git import ChangeGitRequest
 from pyswarm.api.notifications import ChannelRequest
 from pyswarm.api.reboots import RebootNodesRequest
-from pyswarm.api.refills import RefillRequest
 from pyswarm.api.releases import CancelReleaseRequest, RollbackStackRequest
+from pyswarm.api.replacements import ReplacementRequest
 from pyswarm.api.streams import NodeCommand
 from pyswarm.api.users import RemoveUserRequest, SaveUserRequest
 from pyswarm.api.variables import ChangeVariablesRequest
@@ -38,7 +38,7 @@ Write = (
     | SetUpBackupsRequest
     | SaveUserRequest
     | RemoveUserRequest
-    | RefillRequest
+    | ReplacementRequest
     | NodeCommand
 )
 """The requests that have `accepted_risks`."""
@@ -57,7 +57,7 @@ _FIELDS: dict[type, str] = {
     SetUpBackupsRequest: "set_up_backups",
     SaveUserRequest: "save_user",
     RemoveUserRequest: "remove_user",
-    RefillRequest: "refill",
+    ReplacementRequest: "replacement",
     NodeCommand: "node_command",
     ChannelRequest: "remove_channel",
     ChangeGitRequest: "change_git",
@@ -82,7 +82,7 @@ class WriteBox(Message):
     set_up_backups: SetUpBackupsRequest | None = None
     save_user: SaveUserRequest | None = None
     remove_user: RemoveUserRequest | None = None
-    refill: RefillRequest | None = None
+    replacement: ReplacementRequest | None = None
     node_command: NodeCommand | None = None
     remove_channel: ChannelRequest | None = None
     change_git: ChangeGitRequest | None = None

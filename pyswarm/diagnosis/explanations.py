@@ -961,7 +961,7 @@ def _kept_data(volume: Volume, cluster: Snapshot) -> Iterable[str]:
         is_noticed = volume.other_data is not None and volume.other_data.kept_in == name
         if original and volume.spec.name in (name, original) and not (is_noticed or is_unfinished(kept)):
             what = "A checkpoint" if kept.is_checkpoint else "Replaced data"
-            moment = f", as of {left_data.format_moment(kept.kept_moment)}" if kept.kept_moment else ""
+            moment = f", as of {left_data.format_moment(kept.kept_at)}" if kept.kept_at else ""
             expiry = f" It expires at {left_data.format_moment(expiries[name])}." if name in expiries else ""
             yield (
                 f"{what} is kept in volume {name} on {cluster.host(kept.node_id)}{moment}: `pyswarm volume copy "

@@ -14,7 +14,7 @@ IN_ANY_STACK = ("label", STACK_LABEL)
 """The list filter for the members of all stacks."""
 
 _RECORDS = (objects.GitSource, objects.StackOrder, objects.StackPreviews, objects.StackVariables)
-_WITH_STACK = (objects.StackRevision, objects.StoredBundle, objects.StackMoment, objects.DefinitionFile)
+_WITH_STACK = (objects.StackRevision, objects.StoredBundle, objects.RestorePoint, objects.DefinitionFile)
 
 
 class Labelled(Protocol):

@@ -156,7 +156,7 @@ def keeps_anonymous_volumes(subject: ServiceSpec | Task) -> bool:
     return by_cluster and not job and DISCARD_LABEL not in container.labels
 
 
-def heir_of(task: Task) -> tuple[str, str] | None:
+def successor_of(task: Task) -> tuple[str, str] | None:
     """Return the service and the replica that inherit the anonymous volumes to which a task writes, if any."""
     if workload_of(task) is ONE_OFF and HAND_OVER_LABEL in task.spec.container.labels:
         return task.service_labels[ONE_OFF_LABEL], "1"

@@ -12,7 +12,6 @@ from pyswarm.objects.contents import *
 from pyswarm.objects.dns import *
 from pyswarm.objects.kinds import *
 from pyswarm.objects.meta import *
-from pyswarm.objects.moments import *
 from pyswarm.objects.networks import *
 from pyswarm.objects.nodes import *
 from pyswarm.objects.notifications import *
@@ -20,6 +19,7 @@ from pyswarm.objects.peers import *
 from pyswarm.objects.previews import *
 from pyswarm.objects.proxy import *
 from pyswarm.objects.releases import *
+from pyswarm.objects.restore_points import *
 from pyswarm.objects.secrets import *
 from pyswarm.objects.services import *
 from pyswarm.objects.tasks import *

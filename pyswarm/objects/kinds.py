@@ -7,12 +7,12 @@ from pyswarm.objects.bundles import StoredBundle, StoredChunk
 from pyswarm.objects.certificates import Certificate, Issuer
 from pyswarm.objects.cluster import Cluster
 from pyswarm.objects.dns import DnsAddress, DnsName
-from pyswarm.objects.moments import DefinitionFile, StackDefinition, StackMoment
 from pyswarm.objects.networks import Network
 from pyswarm.objects.nodes import Node
 from pyswarm.objects.notifications import Channel, Incident
 from pyswarm.objects.previews import StackPreviews
 from pyswarm.objects.releases import GitSource, ImageWatch, StackOrder, StackRevision, StackVariables
+from pyswarm.objects.restore_points import DefinitionFile, RestorePoint, StackDefinition
 from pyswarm.objects.secrets import Config, Secret
 from pyswarm.objects.services import Service
 from pyswarm.objects.tasks import Task
@@ -41,7 +41,7 @@ Object = (
     | DnsName
     | DnsAddress
     | StackPreviews
-    | StackMoment
+    | RestorePoint
     | StackDefinition
     | DefinitionFile
 )
@@ -96,7 +96,7 @@ KINDS: Mapping[Kind, type[Object]] = {
     "dnsname": DnsName,
     "dnsaddress": DnsAddress,
     "previews": StackPreviews,
-    "moment": StackMoment,
+    "moment": RestorePoint,
     "definition": StackDefinition,
     "definitionfile": DefinitionFile,
 }

@@ -113,7 +113,8 @@ class ImageChange(Message):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Checkpoint(Message):
-    """The plan or the outcome of copying a stack's data before a deploy. See `manager.volumes.checkpoints`."""
+    """The plan or the outcome of copying a stack's data before a deploy. See
+    `manager.data.restore_points.checkpoints`."""
 
     at: float = 0.0
     """The time of its moment; 0 if none has been taken."""

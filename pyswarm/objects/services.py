@@ -69,7 +69,7 @@ class JobStatus(Message):
     last_execution: float = 0.0
     scheduled_since: float = 0.0
     """The time at which the job's cron schedule was changed, if that was after the job's last run. If the new schedule
-    has run times before this moment, they do not count as missed runs, so the job is not started to catch up on
+    has run times before this restore point, they do not count as missed runs, so the job is not started to catch up on
     them."""
     failure: Reason | None = None
     """Why a cron job's last finished run failed, and since when its runs have been failing. It is stored here because
@@ -120,8 +120,8 @@ class DatabaseUpgrade(Message):
     previous: ServiceSpec
     volumes: tuple[str, ...] = ()
     """The names of the volumes whose data it has replaced."""
-    kept_moment: float = 0.0
-    """The `Volume.kept_moment` of that data."""
+    kept_at: float = 0.0
+    """The `Volume.kept_at` of that data."""
     at: float = 0.0
     """When the service got the new image."""
     kept_in: str = ""
@@ -186,7 +186,7 @@ class Service(Message):
     data_replaced_at: float = 0.0
     """Set while its `pre_deploy` command is due, because data of its stack was replaced at this time."""
     held_until: float = 0.0
-    """Set while its tasks wait for that command. See `manager.databases.migration_holds`."""
+    """Set while its tasks wait for that command. See `manager.data.replacements.migration_holds`."""
     maintenance: Maintenance | None = None
     """The same in all services of a stack. It is not in the spec, so that deploys and rollbacks keep it."""
 

@@ -307,8 +307,8 @@ class Task(Message):
     """Set until a task of a new version has shown that it serves. It gets no requests while it fails a route check."""
     request_failure: Reason | None = None
     """The evidence that the running task fails its visitors. See `manager.tasks.serving.failures`."""
-    stopped_by_refill: bool = False
-    """Whether a refill, a copy or a restore has told it to stop. It is then replaced even with `restart: "no"`."""
+    stopped_by_replacement: bool = False
+    """Whether a replacement, a copy or a restore has told it to stop. It is then replaced even with `restart: "no"`."""
     resumes_after: Interruption | None = None
     """What interrupted its replica, which had served in this version. See `manager.tasks.resumption`."""
     skipped: bool = False

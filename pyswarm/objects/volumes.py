@@ -34,12 +34,12 @@ class Generation(Message):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Refill(Message):
-    """The making of new data for volumes by a client. See `manager.databases.refills`."""
+class Replacement(Message):
+    """The making of new data for volumes by a client. See `manager.data.replacements.states`."""
 
     id: str
     service_id: str
-    """The service whose spec changes with the data, or "" in a refill of `stack`."""
+    """The service whose spec changes with the data, or "" in a replacement of `stack`."""
     state: Literal["filling", "pausing", "stopping", "open", "committed", "abandoned"] = "pausing"
     paused: tuple[str, ...] = ()
     """The ids of the services that do not run meanwhile. Those that write to the volumes are added last."""
@@ -57,7 +57,8 @@ class Refill(Message):
     is_loan: bool = False
     """Whether its client only needs a scratch volume for a while, and replaces no data."""
     job_id: str = ""
-    """The job that copies the new files after the commit, if no node swaps them. See `manager.databases.deliveries`."""
+    """The job that copies the new files after the commit, if no node swaps them. See
+    `manager.data.replacements.deliveries`."""
 
     @property
     def held_services(self) -> tuple[str, ...]:
@@ -67,7 +68,7 @@ class Refill(Message):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class VolumeMove(Message):
-    """A volume's move to another node. See `manager.volumes.moves`."""
+    """A volume's move to another node. See `manager.data.moves.moves`."""
 
     to: str
     """The id of the node that will become the volume's home."""
@@ -98,7 +99,7 @@ class VolumeMove(Message):
     """For a restore: `UpdateRequest.backup_time`."""
     backup_group: tuple[str, ...] = ()
     """For a restore without `only`: `UpdateRequest.backup_group`."""
-    refill: Refill | None = None
+    replacement: Replacement | None = None
     """Set if `source` is a scratch volume that a client fills first."""
 
 
@@ -181,7 +182,8 @@ class VolumeBackups(Message):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class LogState(Message):
-    """How far the log of a volume's PostgreSQL is known to be at the destination. See `manager.recovery.log_states`."""
+    """How far the log of a volume's PostgreSQL is known to be at the destination. See
+    `manager.data.backups.log_states`."""
 
     history: str = ""
     """The id of the stretch of log that is being saved; "" before the first upload."""
@@ -252,7 +254,7 @@ class VolumeOwner(Message):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class VolumeUse(Message):
-    """A path at which a service has written to a volume. See `manager.volumes.left_data`."""
+    """A path at which a service has written to a volume. See `manager.data.volumes.left_data`."""
 
     stack: str
     service: str
@@ -335,7 +337,7 @@ class Volume(Message):
     replaced_copies: tuple[VolumeCopy, ...] = ()
     """The replaced data on other nodes. A user can return to it, until incoming data makes it a kept volume."""
     unchecked_nodes: tuple[str, ...] = ()
-    """The ids of the nodes whose disks may contradict this record. See `manager.volumes.disk_check`."""
+    """The ids of the nodes whose disks may contradict this record. See `manager.data.requests.disk_check`."""
     other_data: OtherData | None = None
     """Set until the user chooses between that data and the volume's present data."""
     replaced_at: tuple[float, ...] = ()
@@ -351,14 +353,14 @@ class Volume(Message):
     settings_from: str = ""
     """The name of the volume from which `spec` has taken `copies`, `every` and `failover`, if they are not its own."""
     memberships: tuple[GroupMembership, ...] = ()
-    """What ties the volume to its consistency group. See `manager.volumes.groups`."""
-    kept_moment: float = 0.0
+    """What ties the volume to its consistency group. See `manager.data.volumes.groups`."""
+    kept_at: float = 0.0
     """In a kept volume: when its data was snapshotted or began to be replaced, or 0 if unknown. The kept volumes of a
     consistency group belong together if this is equal."""
     contents: tuple[MountContent, ...] = ()
     """The databases that tasks last found in the volume, one for each mounted part. It outlasts their services."""
     is_scratch: bool = False
-    """Whether it takes the new data of a refill. The managers delete it when that has ended."""
+    """Whether it takes the new data of a replacement. The managers delete it when that has ended."""
     past_contents: tuple[PastContent, ...] = ()
     """Oldest first. They tell which version's files a backup or a kept volume has."""
     awaits_replica: bool = False
@@ -372,9 +374,9 @@ class Volume(Message):
     """Whether this kept volume is a copy of data that stayed in use."""
 
     @property
-    def refill(self) -> Refill | None:
-        """Return the refill that is making new data for this volume, if any."""
-        return self.move.refill if self.move else None
+    def replacement(self) -> Replacement | None:
+        """Return the replacement that is making new data for this volume, if any."""
+        return self.move.replacement if self.move else None
 
     @property
     def is_stranded(self) -> bool:

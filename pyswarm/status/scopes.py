@@ -38,7 +38,7 @@ OWN_ARGUMENTS: Mapping[str, str] = {
     Code.CONSTRAINT_INVALID: "constraint detail label",
     Code.CONSTRAINT_UNMET: "constraint label",
     Code.DATA_LEFT_IN_TRASH: "path service",
-    Code.DATA_LEFT_IN_VOLUME: "heir path service target target_label volume",
+    Code.DATA_LEFT_IN_VOLUME: "successor path service target target_label volume",
     Code.DATA_LEFT_ON_NODE: "path service source",
     Code.DATABASE_SHARED: "volume",
     Code.DATABASE_UNREADABLE: "directory path remedy",

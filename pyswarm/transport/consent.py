@@ -7,7 +7,7 @@ from pyswarm.api import (
     DeployResponse,
     Empty,
     ObjectBox,
-    RefillResponse,
+    ReplacementResponse,
     RisksResponse,
     SetUpBackupsResponse,
     Write,
@@ -18,7 +18,7 @@ lazy from pyswarm.status.phrases import split
 lazy from pyswarm.status.risks import is_refusing, require_accepted, risk_id, select_questions
 
 type WriteResponse = (
-    ObjectBox | RisksResponse | RefillResponse | DeployResponse | SetUpBackupsResponse | User | Empty
+    ObjectBox | RisksResponse | ReplacementResponse | DeployResponse | SetUpBackupsResponse | User | Empty
 )
 OnRisks = Callable[[Sequence[Reason]], object]
 FindRisks = Callable[[Sequence[Write]], Awaitable[Sequence[Reason]]]

@@ -60,7 +60,7 @@ def test_each_history_stays_reachable_through_faults(tmp_path: Path) -> None:
         status = partial(log_status, leader)
 
         def ranges():
-            return swarm.ask(lambda client: client.moments("shop")).ranges
+            return swarm.ask(lambda client: client.restore_points("shop")).ranges
 
         def await_history(number: int) -> None:
             until(lambda: len(ranges()) == number, f"history {number} has a base copy", 300)

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from manager.backups import files
+from manager.data.state_backups import files
 from manager.keys.sealer import Sealer
 from manager.store import backup
 from pyswarm.host import nodeconfig

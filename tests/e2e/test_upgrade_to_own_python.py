@@ -150,20 +150,20 @@ def test_one_command_upgrades_it_under_traffic(installation):
         assert len(manager.run("ls", "/usr/lib/pyswarm/versions").split()) == 1
 
 
-MOMENTS = {
+RESTORE_POINTS = {
     "unpacking": "ls -d /usr/lib/pyswarm/package/lib/python3.15/site-packages/botocore*",
     "activating": "ls /usr/lib/pyswarm/versions/*/bin",
     "unconfirmed": "grep trying /var/lib/pyswarm/program/progress.json",
 }
 
 
-@pytest.mark.parametrize("moment", MOMENTS)
+@pytest.mark.parametrize("moment", RESTORE_POINTS)
 @pytest.mark.parametrize("installation", ["ssh", "package"])
 def test_a_power_cut_leaves_a_whole_version(installation, moment):
     with old_cluster(installation, servers=1) as cluster:
         site, (server,) = cluster.site, cluster.site.servers
         with site.popen(*cluster.command(f"upgrade {cluster.package}")) as command:
-            server.run("sh", "-c", f"until {MOMENTS[moment]}; do sleep 0.02; done")
+            server.run("sh", "-c", f"until {RESTORE_POINTS[moment]}; do sleep 0.02; done")
             site.cut_power(1)
             command.kill()
         site.cut_connections()

@@ -11,6 +11,8 @@ from functools import partial
 
 from manager.core.planner import Planner, Transaction
 from manager.core.state import State, View
+from manager.data.replicas.replication import with_copy
+from manager.data.requests.changes import bind_volume, restore_volume
 from manager.dispatcher.records import register
 from manager.leader.reconcilers import TaskUse, reconcilers
 from manager.networks.allocator import Allocator
@@ -19,8 +21,6 @@ from manager.services.desired import create_service, promote_service, rollback_s
 from manager.services.schedules import set_paused
 from manager.tasks.records import preflight_successors
 from manager.tasks.retry import retry_failed
-from manager.volumes.changes import bind_volume, restore_volume
-from manager.volumes.replication import with_copy
 from pyswarm.api import SessionRequest
 from pyswarm.identity.workloads import DEFAULTS_LABEL
 from pyswarm.objects import (

@@ -17,10 +17,10 @@ from node_agent.recovery.log_repository import backups_of
 from node_agent.volumes.backup import BackupJob, VolumeBackups
 from pyswarm.api import node_commands as ask
 from pyswarm.objects import LogState, Task
+from pyswarm.operations.backups import replay
 from pyswarm.operations.databases.idle_jobs import _PRELUDE, WORK_DIRECTORY
-from pyswarm.operations.recovery import replay
+from pyswarm.rules.backups.log_windows import find_ranges
 from pyswarm.rules.backups.retention import LogMark
-from pyswarm.rules.recovery.log_windows import find_ranges
 
 PROGRAMS = Path(os.environ.get("POSTGRES_PROGRAMS", "/usr/lib/postgresql/15/bin"))
 AS_POSTGRES = {"user": "postgres", "group": "postgres", "cwd": "/"}

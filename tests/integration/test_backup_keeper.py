@@ -7,8 +7,8 @@ from unittest.mock import AsyncMock
 
 import pytest
 
-from manager.backups import destination, files
-from manager.backups.keeper import BackupKeeper, Destination
+from manager.data.state_backups import destination, files
+from manager.data.state_backups.keeper import BackupKeeper, Destination
 from manager.keys.sealer import Sealer, new_key
 from manager.store import Put
 from node_agent.health.report import HealthMonitor

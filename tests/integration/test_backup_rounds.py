@@ -8,7 +8,7 @@ from dataclasses import replace
 
 import pytest
 
-from manager.volumes.transfer import list_request
+from manager.data.transfers.transfer import list_request
 from pyswarm.objects import Volume
 from pyswarm.specs import STACK_LABEL, VolumeSpec
 from pyswarm.status.codes import Code

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from manager.backups import destination
+from manager.data.state_backups import destination
 from node_agent.volumes.backup import BackupJob, VolumeBackups
 from pyswarm.errors import Invalid, NotFound
 from pyswarm.host.nodeconfig import SEAL_KEY

@@ -9,7 +9,7 @@ from unittest.mock import AsyncMock
 
 import pytest
 
-from manager.volumes.transfer import list_request
+from manager.data.transfers.transfer import list_request
 from pyswarm.errors import Invalid
 from pyswarm.objects import Secret, Volume
 from pyswarm.restic.repository import Repository, is_missing, run_once, run_restic

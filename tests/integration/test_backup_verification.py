@@ -11,13 +11,13 @@ import pytest
 from manager.core.broker import LogBroker
 from manager.core.controller import Controller
 from manager.core.state import State
-from manager.volumes.backup_verifier import (
+from manager.data.backups.verifier import (
     BackupVerifier,
     record_manual_verification,
     verification_time,
     with_outcome,
 )
-from manager.volumes.locks import Locks
+from manager.data.transfers.locks import Locks
 from node_agent.volumes.backup import BackupJob, VolumeBackups
 from pyswarm import objects
 from pyswarm.api import NodeReply
@@ -98,8 +98,8 @@ async def test_the_schedule_finds_a_damaged_backup(tmp_path, monkeypatch):
         given = Repository(to=request.to, secret=request.secret, volume=request.name, series=request.series)
         return await backups.verify(given, request.snapshot)
 
-    monkeypatch.setattr("manager.volumes.backup_verifier.ask_node", agent)
-    monkeypatch.setattr("manager.volumes.backup_verifier.FIRST_DELAY", 0.0)
+    monkeypatch.setattr("manager.data.backups.verifier.ask_node", agent)
+    monkeypatch.setattr("manager.data.backups.verifier.FIRST_DELAY", 0.0)
     ids, clock = RandomIds(), SystemClock()
     controller = Controller(MemoryStore(), State(ids), (), clock)
     verifier = BackupVerifier(controller, LogBroker(ids), clock, ids, Locks(), bytes)

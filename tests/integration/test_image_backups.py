@@ -10,9 +10,9 @@ from unittest.mock import AsyncMock
 import pytest
 
 from cli.backups import images as cli_images
-from manager.backups import destination
-from manager.backups import image_uploader as backups
-from manager.volumes.locks import Locks
+from manager.data.state_backups import destination
+from manager.data.transfers.locks import Locks
+from manager.images import backups
 from pyswarm.api import Empty
 from pyswarm.api.node_commands import BuildImage, LoadImages, PushImage
 from pyswarm.errors import PyswarmError

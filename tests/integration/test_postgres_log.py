@@ -10,7 +10,7 @@ import pytest
 from node_agent.recovery import log_shipper
 from node_agent.recovery.log_repository import LogRepository
 from pyswarm.errors import Invalid, NotFound
-from pyswarm.rules.recovery.log_scripts import SPOOL
+from pyswarm.rules.databases.log_scripts import SPOOL
 from tests.integration.postgres_log import PROGRAMS, Node, make_directory
 
 pytestmark = [

@@ -10,7 +10,8 @@ from pathlib import Path
 
 import pytest
 
-from manager.backups import destination
+from manager.data.replicas.replication import next_backup
+from manager.data.state_backups import destination
 from manager.mounts.backup_series import (
     after_restore,
     as_copy,
@@ -18,7 +19,6 @@ from manager.mounts.backup_series import (
     series_of,
     take_over_volume,
 )
-from manager.volumes.replication import next_backup
 from node_agent.volumes.backup import BackupJob, VolumeBackups
 from pyswarm.host.nodeconfig import SEAL_KEY
 from pyswarm.objects import Cluster, Volume, VolumeMove

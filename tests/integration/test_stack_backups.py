@@ -1,4 +1,4 @@
-"""A stack's backups as moments, with a manager in this process and agents that run the real restic."""
+"""A stack's backups as restore points, with a manager in this process and agents that run the real restic."""
 
 import json
 import math
@@ -10,7 +10,7 @@ import pytest
 
 from pyswarm.objects import Volume
 from pyswarm.operations.backups import on_request
-from pyswarm.rules.recovery.times import parse_time
+from pyswarm.rules.backups.times import parse_time
 from tests.integration.backup_agent import Agent, backing_up
 from tests.unit.service_data import DATA, POSTGRES_16, postgres, report_content
 from tests.unit.stack_releases import NODES, service, write
@@ -43,8 +43,10 @@ class Shop:
     def volume(self, name: str) -> Volume:
         return self.swarm.objects(lambda view: view.by_name(Volume, name))
 
-    def moments(self):
-        return [m for m in self.swarm.objects(lambda view: view.stack("shop").moments) if not m.is_pending]
+    def restore_points(self):
+        return [
+            m for m in self.swarm.objects(lambda view: view.stack("shop").restore_points) if not m.is_pending
+        ]
 
     def wait_for_backup(self, name: str, after: float) -> None:
         deadline = time.monotonic() + 300
@@ -83,21 +85,21 @@ def shop(swarm, project, tmp_path):
 
 def test_a_stack_is_one_moment_whose_database_is_frozen_first(shop):
     assert shop.freezes == [[DATABASE], [FILES]]
-    (moment,) = shop.moments()
-    files, database = moment.volumes
-    assert moment.at == database.at <= files.at
+    (point,) = shop.restore_points()
+    files, database = point.volumes
+    assert point.at == database.at <= files.at
     result = shop.swarm(
         "stack", "backups", "shop", "--format", "{{.ID}}|{{.Time}}|{{.Revision}}|{{.Volumes}}"
     )
     id, at, revision, volumes = result.stdout.strip().split("|")
-    assert parse_time(at, time.time()) == math.floor(moment.at)
-    assert (id, revision, volumes) == (moment.id, "1", f"{FILES}, {DATABASE}")
+    assert parse_time(at, time.time()) == math.floor(point.at)
+    assert (id, revision, volumes) == (point.id, "1", f"{FILES}, {DATABASE}")
     assert "no backup covers /srv/exports" in result.stderr
 
 
 @pytest.mark.extended
 def test_the_last_whole_moment_outlasts_a_failing_member_and_then_expires_whole(shop):
-    (first,) = shop.moments()
+    (first,) = shop.restore_points()
     away = (shop.agent.root / FILES).rename(shop.agent.root / "away")
     shop.swarm.note(shop.volume(FILES), backups=replace(shop.volume(FILES).backups, freeze=5.0))
     for _ in range(2):
@@ -111,7 +113,7 @@ def test_the_last_whole_moment_outlasts_a_failing_member_and_then_expires_whole(
 
     away.rename(shop.agent.root / FILES)
     shop.become_due(FILES)
-    (last,) = shop.moments()
+    (last,) = shop.restore_points()
     assert [(row["ID"], row["Notes"]) for row in shop.listing()] == [(last.id, "")]
 
 
@@ -119,15 +121,15 @@ def test_the_last_whole_moment_outlasts_a_failing_member_and_then_expires_whole(
 def test_only_the_named_volume_stops_being_provisional(shop, monkeypatch):
     monkeypatch.setattr(on_request, "pending_images", lambda *_: ())  # these agents have no images
     shop.swarm("volume", "backup", DATABASE)
-    assert len(shop.moments()[-1].volumes) == 2
+    assert len(shop.restore_points()[-1].volumes) == 2
     assert [bool(shop.volume(name).backups.provisional_until) for name in (DATABASE, FILES)] == [False, True]
     shop.swarm("backup", "--now")
-    assert not shop.volume(FILES).backups.provisional_until and len(shop.moments()) == 3
+    assert not shop.volume(FILES).backups.provisional_until and len(shop.restore_points()) == 3
 
 
 @pytest.mark.extended
 def test_backups_are_listed_without_a_record_and_without_the_stack(shop):
-    (first,) = shop.moments()
+    (first,) = shop.restore_points()
     shop.swarm._call(lambda tx: tx.delete(first))
     (derived,) = shop.listing()
     assert (derived["Revision"], derived["Volumes"]) == ("1", f"{FILES}, {DATABASE}")

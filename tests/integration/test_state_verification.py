@@ -7,13 +7,13 @@ from types import SimpleNamespace
 
 import pytest
 
-from manager.backups import destination, files
-from manager.backups.cluster_verifier import ClusterVerifier
-from manager.backups.keeper import BackupKeeper
+from manager.data.backups.verifier import VERIFY_PERIOD
+from manager.data.state_backups import destination, files
+from manager.data.state_backups.cluster_verifier import ClusterVerifier
+from manager.data.state_backups.keeper import BackupKeeper
+from manager.data.transfers.locks import Locks
 from manager.keys.sealer import Sealer, new_key
 from manager.store import Put
-from manager.volumes.backup_verifier import VERIFY_PERIOD
-from manager.volumes.locks import Locks
 from pyswarm.api import Empty
 from pyswarm.diagnosis.backup_protection import protection
 from pyswarm.errors import Invalid

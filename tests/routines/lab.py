@@ -124,7 +124,7 @@ async def _read_state(socket: Path) -> State:
 
 async def _read_log_ranges(socket: Path, stack: str) -> Sequence[LogRange]:
     async with Client.local(socket) as client:
-        return (await client.moments(stack)).ranges
+        return (await client.restore_points(stack)).ranges
 
 
 @contextmanager

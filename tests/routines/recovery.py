@@ -5,7 +5,7 @@ import time
 from functools import partial
 
 from pyswarm.objects import NodeState
-from pyswarm.rules.recovery.times import format_time
+from pyswarm.rules.backups.times import format_time
 from tests.e2e.cluster import until
 from tests.routines import daily_work
 from tests.routines.apps import Shop

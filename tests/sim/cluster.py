@@ -13,6 +13,7 @@ from dataclasses import fields, replace
 from manager.core.controller import Controller, Mutation
 from manager.core.planner import Planner
 from manager.core.state import Reconciler, State, View
+from manager.data.moves.mover import record_move, to_copy
 from manager.dispatcher.assignments import Tracker, assignments_for
 from manager.dispatcher.reports import LatestReports
 from manager.dispatcher.service import Dispatcher
@@ -20,7 +21,6 @@ from manager.leader import parts
 from manager.leader.reconcilers import TaskUse
 from manager.migrations import migrate
 from manager.store import Change, Fence, Put
-from manager.volumes.mover import record_move, to_copy
 from node_agent.tables import Tables
 from pyswarm.errors import PyswarmError, Unavailable
 from pyswarm.objects import Cluster, Node, NodeDescription, NodeState, Object, Task, kind_of

@@ -7,9 +7,9 @@ from dataclasses import replace
 from typing import Literal
 
 from manager.core.planner import Transaction
+from manager.data.requests.changes import bind_volume
 from manager.services.desired import create_service, rollback_service, update_service
 from manager.store import StaleWrite
-from manager.volumes.changes import bind_volume
 from pyswarm.objects import Network, Node, Service, TaskState, Volume
 from pyswarm.specs import (
     ContainerSpec,

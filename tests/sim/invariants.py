@@ -659,7 +659,12 @@ def _check_updates(
     by_service = after.by_service() if stopped else {}
     moving = {volume.spec.name for volume in after.volumes.values() if volume.move is not None}
     # A restore stops whole services for its switch.
-    paused = {id for volume in after.volumes.values() if volume.refill for id in volume.refill.held_services}
+    paused = {
+        id
+        for volume in after.volumes.values()
+        if volume.replacement
+        for id in volume.replacement.held_services
+    }
     for service_id, tasks in stopped.items():
         service, previous = after.services.get(service_id), before.services.get(service_id)
         if service is None or previous is None or service.spec.mode.kind not in ("replicated", "global"):

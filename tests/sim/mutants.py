@@ -12,6 +12,7 @@ from unittest.mock import patch
 
 from manager.core import controller as controller_module
 from manager.core.state import Reconciler, State, View
+from manager.data.moves import moves as volume_migration
 from manager.dispatcher import records
 from manager.mounts import volume_affinity
 from manager.networks.allocator import allocator
@@ -22,7 +23,6 @@ from manager.services.modes import cron, global_, replicated
 from manager.services.rollouts import capacity, drain, preflight, replacement, update
 from manager.store import Fence, Store
 from manager.tasks import jobs_state, overlaps, reaper, slots
-from manager.volumes import moves as volume_migration
 from pyswarm.objects import Node, NodeState, Reason, Service, Task, TaskState, TaskStatus
 from pyswarm.plumbing.clock import Clock
 from pyswarm.rules.services.convergence import progress

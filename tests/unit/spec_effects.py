@@ -82,7 +82,7 @@ _TESTED_IN = {
         "ContainerSpec": "mac_address",
         "Mount": "tmpfs_size tmpfs_mode tmpfs_options",
     },
-    "tests/unit/manager/volumes/test_shared_volumes.py": {
+    "tests/unit/manager/data/test_shared_volumes.py": {
         "ContainerSpec": "volume_sources shared_with",
         "VolumeSource": "service read_only except_paths",
     },

@@ -12,7 +12,7 @@ from aiohttp.test_utils import TestClient, TestServer
 
 from engine_api.app import application
 from engine_api.http.request import Backend
-from manager.volumes.changes import bind_volume
+from manager.data.requests.changes import bind_volume
 from pyswarm import __version__, api
 from pyswarm.api import methods
 from pyswarm.client import Client, update_request
@@ -38,7 +38,7 @@ from pyswarm.transport.rpc import Peer
 from tests.golden.stage import Stage
 from tests.unit.cli_manager import at_terminal
 from tests.unit.leader_parts import call
-from tests.unit.manager.volumes.staged_volumes import DATABASE, REPLICATED
+from tests.unit.manager.data.staged_volumes import DATABASE, REPLICATED
 from tests.unit.rest_client import Rest
 from tests.unit.service_data import POSTGRES_16, image, report_content
 from tests.unit.stack_releases import (

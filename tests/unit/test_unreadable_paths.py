@@ -8,7 +8,7 @@ import pytest
 
 from cli.backups.journal import existing_node
 from cli.machine.initializing import check_unused
-from manager.backups.checks import _missing_directories
+from manager.data.state_backups.checks import _missing_directories
 from manager.raft import joining
 from node_agent.volumes.copies import stored_data
 from node_agent.volumes.store import LocalVolume, VolumeStore

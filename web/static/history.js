@@ -1,10 +1,10 @@
-// The History view: a stack's revisions and moments, what each revision changed, and rolling back to one after seeing the plan.
+// The History view: a stack's revisions and points, what each revision changed, and rolling back to one after seeing the plan.
 
 import { act } from "./api.js";
 import { fileDiffs, revealButton, summary, waves } from "./changes.js";
 import { h, withCode } from "./dom.js";
 import { icon } from "./icons.js";
-import { momentItem, readMoments, warningLine } from "./moments.js";
+import { restorePointItem, readRestorePoints, warningLine } from "./restore-points.js";
 import { notify } from "./notices.js";
 import { badge, empty, linkTo, since } from "./parts.js";
 import { cancelButton, logButton, readHistory } from "./release.js";
@@ -34,8 +34,8 @@ function conditionOf({ number, state, is_at_checkpoint: isAtCheckpoint }) {
 }
 
 /** Returns both in one list, newest first. A revision counts from when it took effect, which is after its checkpoint. */
-function interleave(revisions, moments) {
-  const rest = [...moments].sort((a, b) => b.at - a.at);
+function interleave(revisions, points) {
+  const rest = [...points].sort((a, b) => b.at - a.at);
   const entries = [];
   for (const revision of revisions) {
     while (!revision.going && rest[0]?.at > (revision.settled_at || revision.started_at)) entries.push(rest.shift());
@@ -126,8 +126,8 @@ customElements.define(
       const name = this.#stack;
       if (!name) return empty("Choose a stack to see its history.", h("p", {}, h("a", { href: "/stacks" }, "All stacks")));
       const { value: history, error } = readHistory(name);
-      const listing = readMoments(name);
-      const { moments = [], warnings = [] } = listing ?? {};
+      const listing = readRestorePoints(name);
+      const { points = [], warnings = [] } = listing ?? {};
       title(`History of ${name}`);
       return [
         h(
@@ -139,7 +139,7 @@ customElements.define(
         ),
         error && h("p", { class: "refused", role: "alert" }, withCode(error)),
         warnings.map(warningLine),
-        history && (history.revisions.length || moments.length ? h("div", { class: "columns" }, this.#list(history, listing), history.revisions.length > 0 && this.#details(history)) : listing && empty(`The stack ${name} has no history.`, h("p", {}, h("a", { href: "/stacks" }, "All stacks")))),
+        history && (history.revisions.length || points.length ? h("div", { class: "columns" }, this.#list(history, listing), history.revisions.length > 0 && this.#details(history)) : listing && empty(`The stack ${name} has no history.`, h("p", {}, h("a", { href: "/stacks" }, "All stacks")))),
       ];
     }
 
@@ -158,8 +158,8 @@ customElements.define(
             h("span", { class: "muted small break" }, since(each.started_at), " ago", each.author && ` by ${each.author}`, each.number > 0 && each.commit && [" · ", h("code", {}, each.commit)]),
           ),
         );
-      const items = interleave(revisions, listing?.moments ?? []).map((each) => (each.kind ? momentItem(this.#stack, each) : item(each)));
-      return h("section", { class: "card", "aria-label": "Revisions and backups" }, h("ol", { class: "revisions" }, items), !listing && h("p", { class: "moment muted small" }, "Reading the backups …"));
+      const items = interleave(revisions, listing?.points ?? []).map((each) => (each.kind ? restorePointItem(this.#stack, each) : item(each)));
+      return h("section", { class: "card", "aria-label": "Revisions and backups" }, h("ol", { class: "revisions" }, items), !listing && h("p", { class: "restore-point muted small" }, "Reading the backups …"));
     }
 
     #details(history) {

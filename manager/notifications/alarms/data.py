@@ -69,12 +69,12 @@ def _failovers(view: View, cluster: Snapshot) -> Iterator[Alarm]:
 def _group_since_failover(volume: Volume, cluster: Snapshot) -> list[str]:
     """Return the ids of the volume and of those in whose name its failover may have been reported. Since then, members
     may have joined the group, left it, or got their newer data back."""
-    same_moment = (
+    same_time = (
         other
         for other in cluster.volumes
         if (other.started_from, stack_of(other)) == (volume.started_from, stack_of(volume))
     )
-    group = (volume, *group_messages.members(volume, cluster.volumes), *same_moment)
+    group = (volume, *group_messages.members(volume, cluster.volumes), *same_time)
     return list(dict.fromkeys(member.id for member in group))
 
 

@@ -18,6 +18,8 @@ from manager.core.sealed import inputs_of
 from manager.core.staged import Staged
 from manager.core.state import View
 from manager.core.writes import acceptances, dry_run, when_free, with_all_warnings
+from manager.data.backups.scheduler import notes_on_existing_backups
+from manager.data.restore_points.checkpoints import Checkpoints
 from manager.notifications import protection
 from manager.releases import deploys, order, unattended
 from manager.releases.git import sources as git_sources
@@ -29,8 +31,6 @@ from manager.releases.supervisor import RevisionSupervisor
 from manager.secrets import left_variables
 from manager.stacks import changes as stack_changes
 from manager.stacks import previews, purging, variables
-from manager.volumes.backup_scheduler import notes_on_existing_backups
-from manager.volumes.checkpoints import Checkpoints
 from pyswarm.api import (
     AbandonDeployRequest,
     DeployAction,

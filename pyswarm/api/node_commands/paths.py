@@ -57,7 +57,7 @@ class CloneVolume(NodeRequest[Nothing]):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class FindSwapObstacle(NodeRequest[str]):
-    """Return why a refill could not swap this volume's data, or ""."""
+    """Return why a replacement could not swap this volume's data, or ""."""
 
     verb = "volume.swap-obstacle"
     name: str
@@ -65,7 +65,7 @@ class FindSwapObstacle(NodeRequest[str]):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class SeedVolume(NodeRequest[Nothing]):
-    """Create a refill's scratch volume as a copy of the volume `source`."""
+    """Create a replacement's scratch volume as a copy of the volume `source`."""
 
     verb = "volume.seed"
     name: str

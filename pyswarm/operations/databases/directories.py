@@ -1,7 +1,7 @@
 """Replaces a database's files where a node cannot swap a volume's data, as in a bind mount.
 
 They are made in a volume. After the commit, the managers run a job that copies them: see
-`manager.databases.deliveries`."""
+`manager.data.replacements.deliveries`."""
 
 import posixpath
 from contextlib import AbstractAsyncContextManager
@@ -16,7 +16,14 @@ from pyswarm.objects.anonymous_volumes import is_within
 from pyswarm.operations.databases.idle_jobs import Job, start_job
 from pyswarm.operations.databases.jobs import describe_job, on_node
 from pyswarm.operations.volumes.events import OnEvent
-from pyswarm.operations.volumes.refilling import Delivery, Fill, Replaced, Replacement, Scratch, replace_data
+from pyswarm.operations.volumes.replacing import (
+    Delivery,
+    Fill,
+    Replaced,
+    ReplacementPlan,
+    Scratch,
+    replace_data,
+)
 from pyswarm.plumbing.clock import RandomIds, SystemClock
 from pyswarm.specs import Mount, RestartPolicy, ServiceSpec, with_container
 
@@ -74,7 +81,11 @@ def kept_prefix(service: Service) -> str:
 
 
 async def replace_files(
-    client: Client, directory: Directory, replacement: Replacement, source: Fill | Volume, on_event: OnEvent
+    client: Client,
+    directory: Directory,
+    replacement: ReplacementPlan,
+    source: Fill | Volume,
+    on_event: OnEvent,
 ) -> Replaced:
     """Like `replace_data`. `source` fills a scratch volume for the mount's source, or has kept earlier files."""
     service, now = directory.service, datetime.fromtimestamp(SystemClock().now(), UTC)

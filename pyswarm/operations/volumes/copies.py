@@ -157,7 +157,10 @@ async def replaced_data(client: Client, volume: Volume, before: Sequence[Volume]
     left = [
         ReplacedData(old, left_on=hosts[old.node_id])
         for old in group.values()
-        if (move.snapshot or move.refill) and old.move and old.node_id != old.move.to and old.node_id in hosts
+        if (move.snapshot or move.replacement)
+        and old.move
+        and old.node_id != old.move.to
+        and old.node_id in hosts
     ]
     return left + [
         ReplacedData(old, kept_in=kept.spec.name)

@@ -26,7 +26,7 @@ lazy from pyswarm.client import Client
 async def remove_volume(client: Client, volume: Volume, *, force: bool = False) -> Sequence[Copy]:
     """Delete a volume from the cluster's state and its data from every reachable node, and return the deleted copies.
 
-    The leader sees to the data that this call does not reach: see `manager.volumes.remover`.
+    The leader sees to the data that this call does not reach: see `manager.data.restore_points.remover`.
 
     Raises Conflict if a service uses the volume. Unless `force` is set, it also raises Conflict if the volume's home
     node is unreachable.

@@ -30,7 +30,7 @@ def has_one_set_of_data(spec: ServiceSpec) -> bool:
     return spec.mode.kind == "replicated" and not spec.volumes_per_slot
 
 
-def can_refill(mount: Mount) -> bool:
+def can_replace(mount: Mount) -> bool:
     """Return whether the mount is a bind, or of a volume whose data the managers can replace."""
     has_options = mount.volume_driver is not None and bool(mount.volume_driver.options)
     return mount.type in ("volume", "bind") and not has_options and ANONYMOUS not in mount.volume_labels
@@ -63,7 +63,7 @@ def describe_conversion(spec: ServiceSpec, files: DatabaseFiles, path: str, next
     mount = mount_at(spec.task.container.mounts, path)
     if not has_one_set_of_data(spec):
         return f"Each task has its own data: {OWN_TOOLS}"
-    if not can_pause(spec) or (mount and not can_refill(mount)):
+    if not can_pause(spec) or (mount and not can_replace(mount)):
         return describe_dump_steps(spec, files)
     return _describe_upgrade(spec, next_version)
 

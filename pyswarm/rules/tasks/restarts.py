@@ -88,7 +88,7 @@ def should_restart(task: Task, service: Service) -> bool:
     if task.held or (task.commanded and _failed_to_start(task)):
         return False
     if policy.condition == "none":
-        if task.stopped_by_refill:
+        if task.stopped_by_replacement:
             return not alive(task.status.state) and task.status.state != TaskState.COMPLETE
         # Until its node confirms the stop, the task may yet turn out to have completed.
         return task.status.state == TaskState.SHUTDOWN and returns_after_eviction(task)

@@ -50,12 +50,12 @@ def with_same_choice(volume: Volume, volumes: Collection[Volume]) -> list[Volume
         return [volume]
     if not offer.kept_in:
         return [member for member in members(volume, volumes) if member.other_data == offer]
-    # `volume copy` brings back the written members whose kept data is known to be of one moment.
-    kept_moments = {kept.spec.name: kept.kept_moment for kept in volumes}
-    if not (moment := kept_moments.get(offer.kept_in)):
+    # `volume copy` brings back the written members whose kept data is known to be of one restore point.
+    kept_times = {kept.spec.name: kept.kept_at for kept in volumes}
+    if not (point := kept_times.get(offer.kept_in)):
         return [volume]
     return [
         member
         for member in members(volume, volumes, readers=False)
-        if member.other_data and kept_moments.get(member.other_data.kept_in) == moment
+        if member.other_data and kept_times.get(member.other_data.kept_in) == point
     ]

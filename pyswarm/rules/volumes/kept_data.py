@@ -20,7 +20,7 @@ def is_kept(volume: Volume) -> bool:
 
 def is_unfinished(kept: Volume) -> bool:
     """Return whether the volume only reserves a name for a checkpoint that has not been completed."""
-    return kept.is_checkpoint and not kept.kept_moment
+    return kept.is_checkpoint and not kept.kept_at
 
 
 def select_unmounted(volumes: Iterable[Volume], services: Iterable[Service]) -> list[Volume]:
@@ -56,7 +56,7 @@ def find_expiries(
     volumes: Iterable[Volume], services: Iterable[Service], nodes: Iterable[Node]
 ) -> dict[str, float]:
     """Return the time at which each kept volume expires, by name. One that has to stay for now is left out, and so are
-    the others of its moment, without which it is of little use."""
+    the others of its restore point, without which it is of little use."""
     by_name = {volume.spec.name: volume for volume in volumes}
     expiring = [volume for volume in by_name.values() if volume.expires_at and is_kept(volume)]
     mounted = _list_mounted(services)
@@ -69,11 +69,11 @@ def find_expiries(
         original = by_name.get(kept.spec.labels[KEPT_OF])
         return original is None or not (_supersedes(original, kept) and original.node_id in reachable)
 
-    staying = {kept.kept_moment for kept in expiring if not is_unfinished(kept) and has_to_stay(kept)}
+    staying = {kept.kept_at for kept in expiring if not is_unfinished(kept) and has_to_stay(kept)}
     return {
         kept.spec.name: kept.expires_at
         for kept in expiring
-        if is_unfinished(kept) or kept.kept_moment not in staying
+        if is_unfinished(kept) or kept.kept_at not in staying
     }
 
 
@@ -81,8 +81,7 @@ def _supersedes(original: Volume, kept: Volume) -> bool:
     """Return whether the volume still has the data that followed the kept data."""
     is_namesake = original.meta.created_at > kept.meta.created_at
     has_lost_data = (
-        generation_of(original).origin == "empty"
-        and max(original.replaced_at, default=0.0) >= kept.kept_moment
+        generation_of(original).origin == "empty" and max(original.replaced_at, default=0.0) >= kept.kept_at
     )
     # Until the user has chosen between two lines of its data, any earlier state may be needed.
     return has_data(original) and not (is_namesake or has_lost_data or original.other_data)
@@ -92,7 +91,7 @@ def summarize(kept: Sequence[Volume], expiries: dict[str, float]) -> str:
     """Return a line such as `2 checkpoints and 1 replaced volume, expiring by 2027-01-20`; "" for no volumes."""
     kept = [volume for volume in kept if not is_unfinished(volume)]
     expiring = [volume for volume in kept if volume.spec.name in expiries]
-    checkpoints = {volume.kept_moment for volume in expiring if volume.is_checkpoint}
+    checkpoints = {volume.kept_at for volume in expiring if volume.is_checkpoint}
     replaced = [volume for volume in expiring if not volume.is_checkpoint]
     counts = (_count(len(checkpoints), "checkpoint"), _count(len(replaced), "replaced volume"))
     parts: list[str] = []

@@ -105,12 +105,12 @@ def copied_at(volume: Volume) -> float:
 
 
 def is_committed(volume: Volume) -> bool:
-    """Return whether the volume is in a refill that can no longer be abandoned."""
-    return volume.refill is not None and volume.refill.state == "committed"
+    """Return whether the volume is in a replacement that can no longer be abandoned."""
+    return volume.replacement is not None and volume.replacement.state == "committed"
 
 
 def is_swap_stuck(volume: Volume, target: Node | None) -> bool:
-    """Return whether a committed refill cannot put the volume's new data in place on the node `target` for now."""
+    """Return whether a committed replacement cannot put the volume's new data in place on the node `target` for now."""
     move = volume.move
     if move is None or not is_committed(volume) or move.phase == "finished":
         return False
@@ -123,7 +123,7 @@ def describe_stuck_swap(volume: Volume, nodes: Mapping[str, Node]) -> str | None
         return None
     name, host = volume.spec.name, target.hostname_or_id if target else volume.move.to
     cause = f"node {host} is down" if lost(target) else f"node {host} reports: {volume.move.error}"
-    if job := volume.refill and volume.refill.job_id:
+    if job := volume.replacement and volume.replacement.job_id:
         return (
             f"The new files are not in place, because {cause}. The managers keep trying: see `pyswarm logs {job}`. "
             f"To give them up, and leave their service stopped, run `pyswarm service rm {job}`"

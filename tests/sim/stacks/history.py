@@ -349,7 +349,7 @@ def _fakes(team: Team) -> dict[str, object]:
         "manager.bundles.storage.COLLECT_PERIOD": 30.0,  # within the time that a step settles
         "manager.releases.git.remote.opened": team.repository.opened,
         "manager.core.child_process.run": partial(_run_git_job, team),
-        "manager.backups.handlers.prepare_destination": AsyncMock(return_value=True),
+        "manager.cluster.backup_handlers.prepare_destination": AsyncMock(return_value=True),
         "manager.notifications.delivery.identify": AsyncMock(return_value="JSON"),
         "manager.stacks.variables.SystemRandom": lambda: random,
         "cli.releases.run.has_input": lambda: False,

@@ -15,7 +15,15 @@ from cli.backups import recovery
 from cli.compose.run import Foreground
 from manager import query
 from manager.auth import permissions, rbac
-from manager.databases import password_risks, scratch_remover
+from manager.data.moves.restore_members import members_to_restore
+from manager.data.replacements import scratch_remover
+from manager.data.replicas import failover as volume_failover
+from manager.data.requests import changes as volume_changes
+from manager.data.restore_points import checkpoints, expiry
+from manager.data.risks import operation_risks as volume_risks
+from manager.data.risks import password_risks
+from manager.data.volumes import left_data
+from manager.data.volumes import previews as preview_volumes
 from manager.dispatcher.proxy_table import ProxyTracker
 from manager.domains.routing import targets
 from manager.mounts import replica_volumes, volume_generations
@@ -27,20 +35,14 @@ from manager.services.rollouts import canary, update
 from manager.startup import bootstrap
 from manager.tasks import records as task_records
 from manager.tasks import slots, stop_order
-from manager.volumes import changes as volume_changes
-from manager.volumes import checkpoints, expiry, left_data
-from manager.volumes import failover as volume_failover
-from manager.volumes import operation_risks as volume_risks
-from manager.volumes import previews as preview_volumes
-from manager.volumes.restore_members import members_to_restore
 from node_agent.task_storage.disks import rules as disk_rules
 from pyswarm.api import ALL_RISKS
 from pyswarm.client import Client
 from pyswarm.diagnosis import backup_protection
 from pyswarm.docker import container_state
-from pyswarm.objects import Node, Preview, Refill
+from pyswarm.objects import Node, Preview, Replacement
 from pyswarm.operations.volumes.copies import arrived
-from pyswarm.rules.recovery import choice
+from pyswarm.rules.backups import choice
 from pyswarm.rules.services import jobs
 from pyswarm.rules.services.canary import versions
 from pyswarm.rules.services.convergence import progress
@@ -234,7 +236,7 @@ DATA_MUTANTS = {
             ("cluster backups", "named volume", "failover", "rare copies"),
             (Step(restore, 3), Step(cut_power)),
         ),
-        {"manager.volumes.replication._has_current_generation": volume_generations.copy_on},
+        {"manager.data.replicas.replication._has_current_generation": volume_generations.copy_on},
     ),
     "a copied volume is protected by an empty backup": Mutant(
         backup_protection,
@@ -242,7 +244,7 @@ DATA_MUTANTS = {
         _always(True),
         "protected:",
         History(("cluster backups",), (Step(rename), Step(copy_left_data))),
-        {"manager.volumes.replication.is_untried": _always(False)},
+        {"manager.data.replicas.replication.is_untried": _always(False)},
     ),
     "older state starts a moved volume empty": Mutant(
         bootstrap,
@@ -544,9 +546,11 @@ RECOVERY_MUTANTS = {
         slots, "_stop_for_pause", _keep_waiting_tasks, "on the data of", _UNDONE_RELEASE
     ),
     "services start during the swap": Mutant(
-        Refill,
+        Replacement,
         "held_services",
-        property(lambda refill: () if refill.state in ("filling", "committed") else refill.paused),
+        property(
+            lambda replacement: () if replacement.state in ("filling", "committed") else replacement.paused
+        ),
         "still have their old data",
         _UNDONE_RELEASE,
     ),

@@ -5,7 +5,7 @@ from dataclasses import replace
 from random import Random
 
 from manager.core.planner import Transaction
-from pyswarm.objects import StackMoment
+from pyswarm.objects import RestorePoint
 from tests.sim.invariants import World
 from tests.sim.stacks import actions, volume_actions
 from tests.sim.stacks.cluster import ADMIN
@@ -17,22 +17,22 @@ from tests.sim.stacks.terminal import Result
 CLEAN_UP = 400.0
 """Seconds within which the managers remove what an interrupted checkpoint or restore has left."""
 PHASES = ("filling", "pausing", "stopping", "open", "committed", "committed")
-"""The states of a refill. A deploy has the phase `checkpoint`."""
+"""The states of a replacement. A deploy has the phase `checkpoint`."""
 
 
 def is_in_phase(world: World, phase: str) -> bool:
     return any(
-        volume.refill.state == phase
-        if volume.refill
-        else phase == "checkpoint" and volume.is_checkpoint and not volume.kept_moment
+        volume.replacement.state == phase
+        if volume.replacement
+        else phase == "checkpoint" and volume.is_checkpoint and not volume.kept_at
         for volume in world.volumes.values()
     )
 
 
-def _list_moments(team: Team) -> Sequence[StackMoment]:
-    async def ask() -> Sequence[StackMoment]:
+def _list_points(team: Team) -> Sequence[RestorePoint]:
+    async def ask() -> Sequence[RestorePoint]:
         async with team.cluster.client() as client:
-            return (await client.moments(STACK)).moments
+            return (await client.restore_points(STACK)).restore_points
 
     return team.terminal.loop.run_until_complete(ask())
 
@@ -51,9 +51,9 @@ def _restore(team: Team, command: str) -> Result:
 
 
 def restore_stack(team: Team, rng: Random):
-    if not (moments := _list_moments(team)):
+    if not (points := _list_points(team)):
         return False
-    at = f"--at {int(rng.choice(moments).at) + rng.choice((0, 0, 2))}"
+    at = f"--at {int(rng.choice(points).at) + rng.choice((0, 0, 2))}"
     _restore(team, f"stack restore {rng.choice((at, at, at, at, '', '', '--dry-run'))} {STACK}")
     return True
 
@@ -92,7 +92,7 @@ def remove_with_volumes(team: Team, rng: Random):
         left = [volume.spec.name for volume in team.own_volumes()]
         require("effect", not left, f"`stack rm --volumes` leaves {left}")
     team.check()
-    could_restore = team.is_whole() and bool(_list_moments(team))
+    could_restore = team.is_whole() and bool(_list_points(team))
     if (result := _restore(team, f"stack restore {STACK}")).code != 0:
         is_excused = result.refused or "data was replaced" in result.text or not could_restore
         require("listed", is_excused, f"a removed stack does not come back: {result.text}")
@@ -113,7 +113,7 @@ def let_data_expire(team: Team, rng: Random):
 
     def age(tx: Transaction) -> None:
         for volume in list(tx.view.volumes()):
-            if volume.expires_at and volume.kept_moment:
+            if volume.expires_at and volume.kept_at:
                 tx.put(replace(volume, expires_at=min(volume.expires_at, tx.now)))
 
     team.record("all kept data is due to expire")
@@ -125,7 +125,7 @@ def kill_client(team: Team, rng: Random):
 
 
 def recover_fully(team: Team, rng: Random):
-    """End all faults, see that nothing is left of them, and restore each moment that is listed."""
+    """End all faults, see that nothing is left of them, and restore each restore point that is listed."""
     actions.repair(team, rng)
     team.check()
     if any(team.recovery.list_leftovers()):
@@ -134,12 +134,12 @@ def recover_fully(team: Team, rng: Random):
     require("leftover", not left, f"{left} stay after all faults have ended")
     if _works(team, team.now()):
         require("leftover", team.outside.database() and team.web_versions(), "the stack stays paused")
-    for moment in _list_moments(team):
-        if moment in _list_moments(team):  # a restore may end what has kept another one from expiring
-            result = _restore(team, f"stack restore --at {int(moment.at)} {STACK}")
-            is_there = team.recovery.restores and int(team.recovery.restores[-1].at) == int(moment.at)
-            is_done = is_there and (result.code == 0 or not _works(team, moment.at))
-            require("listed", is_done, f"a {moment.kind} moment does not restore: {result.text}")
+    for point in _list_points(team):
+        if point in _list_points(team):  # a restore may end what has kept another one from expiring
+            result = _restore(team, f"stack restore --at {int(point.at)} {STACK}")
+            is_there = team.recovery.restores and int(team.recovery.restores[-1].at) == int(point.at)
+            is_done = is_there and (result.code == 0 or not _works(team, point.at))
+            require("listed", is_done, f"a {point.kind} moment does not restore: {result.text}")
             team.recovery.check_files()
 
 

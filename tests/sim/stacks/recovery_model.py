@@ -4,7 +4,7 @@ import re
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 
-from pyswarm.objects import NodeState, StackMoment, StackRevision, Volume
+from pyswarm.objects import NodeState, RestorePoint, StackRevision, Volume
 from pyswarm.specs import STACK_LABEL
 from tests.sim.invariants import World
 from tests.sim.stacks.cluster import StackCluster
@@ -25,7 +25,7 @@ class Restore:
     """The time that the stack returns to."""
     scratch: dict[str, str]
     """The volume with the new data, by the name of the volume that gets it."""
-    moment: StackMoment | None
+    point: RestorePoint | None
 
 
 class RecoveryModel:
@@ -45,7 +45,7 @@ class RecoveryModel:
         self._may_lack_files |= bool(_EXCUSES_FILES.search(command))
 
     def code_at(self, time: float) -> Code:
-        """A replaced moment has the time of the commit that ends its code."""
+        """A replaced restore point has the time of the commit that ends its code."""
         return next(code for since, code in reversed(self._codes) if since < time)
 
     def _find_newest_revision(self) -> StackRevision | None:
@@ -75,12 +75,12 @@ class RecoveryModel:
         require("mix", is_new, "the data is switched without its code")
         at = revision.restored_to
         require("mix", code == self.code_at(at), f"the data of {self.code_at(at)} gets the code {code}")
-        moment = next((moment for moment in self._records(StackMoment) if moment.at == at), None)
-        self.restores.append(Restore(at, scratch, moment))
-        self._exercised.add(f"restore: to a moment of the kind {moment and moment.kind}")
+        point = next((point for point in self._records(RestorePoint) if point.at == at), None)
+        self.restores.append(Restore(at, scratch, point))
+        self._exercised.add(f"restore: to a moment of the kind {point and point.kind}")
 
     def _check_data(self, restore: Restore) -> None:
-        for entry in restore.moment.volumes if restore.moment else ():
+        for entry in restore.point.volumes if restore.point else ():
             if (rows := self._storage.swapped.get(restore.scratch.get(entry.name))) is not None:
                 is_right = rows in self._storage.states_around(entry.name, entry.at)
                 require("moment", is_right, f"{entry.name} gets {rows}, which it did not have at that time")
@@ -105,7 +105,7 @@ class RecoveryModel:
     def _check_expiry(self, kept: Volume, world: World) -> None:
         """Its original has data on a node that is up, and only rows that a user has replaced are lost with it."""
         name, disks, ledger = kept.spec.name, self._storage.disks, self._storage.ledger
-        if kept.is_checkpoint and not kept.kept_moment:  # it was never completed
+        if kept.is_checkpoint and not kept.kept_at:  # it was never completed
             return
         volumes = {volume.spec.name: volume for volume in world.volumes.values()}
         original = volumes.get(name.rpartition(".kept-")[0])
@@ -136,13 +136,13 @@ class RecoveryModel:
         """Yield what an unfinished checkpoint or restore holds."""
         volumes = {volume.spec.name: volume for volume in self._cluster.server.world.volumes.values()}
         for name, volume in volumes.items():
-            if volume.refill or volume.is_scratch or (volume.is_checkpoint and not volume.kept_moment):
+            if volume.replacement or volume.is_scratch or (volume.is_checkpoint and not volume.kept_at):
                 yield f"the record of {name}"
         for node, disk in self._storage.disks.items():
             unknown = {n for n in disk if n in self._storage.checkpoints or ".new-" in n} - volumes.keys()
             yield from (f"{name} on {node}" for name in sorted(unknown))
         yield from (
-            f"a pending moment of the kind {m.kind}" for m in self._records(StackMoment) if m.is_pending
+            f"a pending moment of the kind {m.kind}" for m in self._records(RestorePoint) if m.is_pending
         )
 
 
@@ -158,5 +158,7 @@ def _list_switching(world: World) -> dict[str, str]:
     return {
         volume.spec.name: volume.move.source
         for volume in world.volumes.values()
-        if volume.refill and volume.refill.state == "committed" and volume.spec.labels[STACK_LABEL] == STACK
+        if volume.replacement
+        and volume.replacement.state == "committed"
+        and volume.spec.labels[STACK_LABEL] == STACK
     }

@@ -79,7 +79,7 @@ REGRESSIONS = {
         79,
     ),
     "an outdated task starts without its replica's data": storm(98),
-    "only a new leader finds the heir of a removed stack's data": storm(76),
+    "only a new leader finds the successor of a removed stack's data": storm(76),
     "a failed deploy hides a service that has no node": History(
         ("named volume",), (Step(actions.scale, 99, actions.partition), Step(actions.toggle_feature, 78)), 454
     ),

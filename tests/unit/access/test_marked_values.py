@@ -133,7 +133,7 @@ UNMARKED = {
     "Release.git_warnings ServiceSpec.asked Mount.bundle",
     "it only passes through to or from a node": "BundleChunk.data ExecInputMessage.data NodeCommand.data "
     "LogSearch.level LogSearch.pattern",
-    "the leader takes only the labels that say where kept data is from": "RefillRequest.labels",
+    "the leader takes only the labels that say where kept data is from": "ReplacementRequest.labels",
     "`mill` has one, which its git job sends": "ServiceSpec.pre_deploy",
     "viewers read labels that no variable went into": "NodeSpec.labels ClusterSpec.labels",
     "this cluster cannot take it; test_values.py has its rule": "AcmeSettings.directory ExternalCA.url "

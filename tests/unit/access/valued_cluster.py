@@ -22,8 +22,8 @@ from urllib.parse import unquote
 
 from click.testing import CliRunner
 
+from manager.data.restore_points.recording import describe_volume, record_restore_point
 from manager.leader.workers import workers
-from manager.moments.recording import describe_volume, record_moment
 from manager.releases import supervisor
 from pyswarm import api, objects, specs
 from pyswarm.api import methods
@@ -279,7 +279,7 @@ class ValuedCluster(Cluster):
         tx.put(replace(shop.repository, authors=shop.variables.authors))
         data = tx.view.by_name(objects.Volume, "shop_data")
         saved = replace(describe_volume(data, tx.now, snapshot="5" * 8), destination=data.spec.backup.to)
-        record_moment(tx.view, tx.put, "shop", "backup", [saved], now=tx.now)
+        record_restore_point(tx.view, tx.put, "shop", "backup", [saved], now=tx.now)
         outside = f"http://{self.values['outside']}"
         settings = replace(
             tx.view.settings,

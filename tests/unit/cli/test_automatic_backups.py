@@ -7,7 +7,7 @@ from click.testing import CliRunner
 
 from cli.backups import state_table
 from cli.machine import state_backups as state
-from manager.backups import files
+from manager.data.state_backups import files
 from manager.keys.sealer import Sealer, new_key
 from pyswarm.host import nodeconfig
 from pyswarm.host.nodeconfig import SEAL_KEY

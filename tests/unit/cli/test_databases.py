@@ -2,7 +2,7 @@
 
 import pytest
 
-from manager.volumes.backup_dumps import plan_dumps
+from manager.data.backups.dumps import plan_dumps
 from pyswarm.objects import DatabaseFiles
 from tests.unit import stack_releases
 from tests.unit.service_data import DATA, POSTGRES_16, postgres, report_content

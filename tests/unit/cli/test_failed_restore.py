@@ -6,8 +6,8 @@ from dataclasses import replace
 import pytest
 
 from cli.backups import recovery
-from manager.volumes.backup_verifier import verification_time
-from manager.volumes.mover import record_move
+from manager.data.backups.verifier import verification_time
+from manager.data.moves.mover import record_move
 from pyswarm.api.node_commands import ListBackups
 from pyswarm.client import Client
 from pyswarm.errors import Conflict

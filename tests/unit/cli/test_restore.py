@@ -14,12 +14,12 @@ from cli.backups import journal, new_machine, recovery, restore_output, services
 from cli.backups.images import RestoredImages
 from cli.backups.survivors import Declared, Survey
 from cli.machine import rejoining
+from manager.data.replicas.replication import backups_due
+from manager.data.transfers.transfer import list_request
 from manager.keys.sealer import Sealer
 from manager.mounts.backup_series import withholds_state
 from manager.startup.bootstrap import disconnected
 from manager.store.backup import Backup
-from manager.volumes.replication import backups_due
-from manager.volumes.transfer import list_request
 from pyswarm.client import Client
 from pyswarm.diagnosis import explanations
 from pyswarm.docker.labels import KEPT_OF

@@ -15,7 +15,7 @@ from pyswarm.operations.databases.tools import (
     find_database,
 )
 from pyswarm.operations.databases.upgrade.writers import find_writers
-from pyswarm.operations.volumes.refilling import wait_for_refills
+from pyswarm.operations.volumes.replacing import wait_for_replacements
 from pyswarm.plumbing.clock import SystemClock
 from pyswarm.rules.data import engines
 from pyswarm.rules.databases.database_remedies import can_pause, has_one_set_of_data
@@ -63,7 +63,7 @@ class LoadPlan:
 
 async def find_target(client: Client, name: str) -> Target:
     """Raise Invalid unless the service has one set of data, in one mount, that outlasts its tasks."""
-    await wait_for_refills(client, await client.get(Service, name))
+    await wait_for_replacements(client, await client.get(Service, name))
     database = await find_database(client, name)
     service, spec = database.service, database.service.spec
     if not has_one_set_of_data(spec) or service.replicas > 1:

@@ -14,7 +14,7 @@ from pyswarm.operations.databases.load.reading import DumpReader
 from pyswarm.operations.databases.load.server import Carried, make_files, read_carried
 from pyswarm.operations.events import ignore
 from pyswarm.operations.volumes.events import OnEvent
-from pyswarm.operations.volumes.refilling import Fill, Replaced, Replacement, Scratch, replace_data
+from pyswarm.operations.volumes.replacing import Fill, Replaced, ReplacementPlan, Scratch, replace_data
 from pyswarm.remote import node_client
 from pyswarm.specs import Mount
 lazy from pyswarm.client import Client
@@ -52,8 +52,8 @@ async def fill_with_dump(
     await make_files(client, plan, carried, reader, mount, on_event)
 
 
-def _describe(target: Target) -> Replacement:
-    return Replacement(
+def _describe(target: Target) -> ReplacementPlan:
+    return ReplacementPlan(
         subject=target.database.service,
         volumes=[target.mount.source],
         paused=target.users,

@@ -35,7 +35,7 @@ from pyswarm.operations.databases.upgrade.methods import (
 from pyswarm.operations.databases.upgrade.writers import find_writers, require_one_replica
 from pyswarm.operations.events import ignore
 from pyswarm.operations.volumes.events import OnEvent, Step, StepBegun
-from pyswarm.operations.volumes.refilling import wait_for_refills
+from pyswarm.operations.volumes.replacing import wait_for_replacements
 from pyswarm.plumbing.grouping import group_by
 from pyswarm.rules.data import engines
 from pyswarm.rules.data.c_libraries import find_c_library
@@ -53,7 +53,7 @@ from pyswarm.rules.databases.database_remedies import (
     OWN_TOOLS,
     TO_CHANGE_ENGINE,
     can_pause,
-    can_refill,
+    can_replace,
     deploy_command,
     describe_dump_steps,
     describe_way_back,
@@ -129,7 +129,7 @@ async def plan_upgrade(
 
     Raises NothingToConvert, or Invalid with the way that works instead."""
     service = await client.get(Service, name)
-    await wait_for_refills(client, service, on_event)
+    await wait_for_replacements(client, service, on_event)
     on_event(StepBegun(Step.CHECKING))
     service = await client.get(Service, service.id)
     require_one_replica(service)
@@ -252,7 +252,7 @@ async def _find_data(client: Client, service: Service, anonymous: Sequence[Mount
     """The volumes' records come first: a server that cannot open its files exits before its node has looked."""
     mounts = _all_mounts(service.spec, anonymous)
     for mount in mounts:
-        if can_pause(service.spec) and mount.type == "volume" and can_refill(mount) and not mount.read_only:
+        if can_pause(service.spec) and mount.type == "volume" and can_replace(mount) and not mount.read_only:
             with suppress(NotFound):
                 volume = await client.get(Volume, mount.source)
                 files = database_in(volume, place_of(mount).subpath)

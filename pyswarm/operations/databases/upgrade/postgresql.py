@@ -23,8 +23,8 @@ from pyswarm.operations.volumes.events import Notice, OnEvent, Step, StepBegun
 from pyswarm.plumbing.concurrency import both
 from pyswarm.rules.data.engines import POSTGRESQL
 from pyswarm.rules.databases.dumps.postgresql import TOOLS
+from pyswarm.rules.databases.log_scripts import SLOT
 from pyswarm.rules.databases.server_commands import find_server_command
-from pyswarm.rules.recovery.log_scripts import SLOT
 from pyswarm.specs import tag_of
 lazy from pyswarm.client import Client
 

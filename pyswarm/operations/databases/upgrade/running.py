@@ -21,12 +21,12 @@ from pyswarm.operations.databases.upgrade.writers import find_writers, require_o
 from pyswarm.operations.events import ignore
 from pyswarm.operations.volumes.copies import arrived, copies_of
 from pyswarm.operations.volumes.events import OnEvent, Step, StepBegun
-from pyswarm.operations.volumes.refilling import (
+from pyswarm.operations.volumes.replacing import (
     Replaced,
-    Replacement,
+    ReplacementPlan,
     Scratch,
     replace_data,
-    wait_for_refills,
+    wait_for_replacements,
 )
 from pyswarm.plumbing.concurrency import both
 from pyswarm.remote import node_client
@@ -61,7 +61,7 @@ async def upgrade_database(client: Client, plan: UpgradePlan, on_event: OnEvent 
 
     Until the switch, a failure or a cancellation leaves the old data in place, and the services start again."""
     change = plan.change
-    replacement = Replacement(
+    replacement = ReplacementPlan(
         subject=change.service,
         volumes=[volume.spec.name for volume in plan.volumes],
         paused=plan.paused,
@@ -104,7 +104,7 @@ async def _convert(client: Client, plan: UpgradePlan, volumes: Scratch, on_event
             jobs.enter_async_context(start_job(client, change.old.spec, old_mounts, role="old")),
             jobs.enter_async_context(start_job(client, change.new.spec, new_mounts, role="new")),
         )
-        # Only a job that exists while the refill is open is ended before the service may open its data again.
+        # Only a job that exists while the replacement is open is ended before the service may open its data again.
         await volumes.renew()
         before, after = await method.convert(change, old, new, on_event)
         # The switch goes on after a power cut, so the new files must be on the disk before it begins.
@@ -129,7 +129,7 @@ def _may_hold_data(mount: Mount, side: Side) -> bool:
 
 
 def _on_originals(side: Side, scratch: Mapping[str, str]) -> list[Mount]:
-    """Return the container's own mounts. The scratch volumes are what admits it to them during the refill."""
+    """Return the container's own mounts. The scratch volumes are what admits it to them during the replacement."""
     passes = (
         Mount(source=name, target=f"{_SCRATCH}/{index}", read_only=True, volume_no_copy=True)
         for index, name in enumerate(scratch.values())
@@ -165,7 +165,7 @@ def require_equal_counts(before: RowCounts, after: RowCounts) -> None:
 async def plan_revert(client: Client, name: str, on_event: OnEvent = ignore) -> RevertPlan:
     """Plan the return to the data and the image from before the service's last upgrade. Raises NotFound."""
     service = await client.get(Service, name)
-    await wait_for_refills(client, service, on_event)
+    await wait_for_replacements(client, service, on_event)
     service = await client.get(Service, service.id)
     candidates = await client.volumes([("label", KEPT_OF)])
     if (upgrade := service.last_upgrade) is None:
@@ -190,7 +190,7 @@ async def plan_revert(client: Client, name: str, on_event: OnEvent = ignore) -> 
 
 
 def _select_kept(upgrade: DatabaseUpgrade, candidates: Sequence[Volume]) -> dict[str, Volume]:
-    kept = {v.spec.labels[KEPT_OF]: v for v in candidates if v.kept_moment == upgrade.kept_moment}
+    kept = {v.spec.labels[KEPT_OF]: v for v in candidates if v.kept_at == upgrade.kept_at}
     if missing := ", ".join(name for name in upgrade.volumes if name not in kept):
         raise NotFound(
             f"the data that {missing} had before the upgrade has been removed: `pyswarm volume backups "
@@ -220,7 +220,7 @@ async def _fetch_image(client: Client, spec: ServiceSpec, volume: str) -> None:
 
 async def revert_upgrade(client: Client, plan: RevertPlan, on_event: OnEvent = ignore) -> Replaced:
     """Switch the service to a copy of its old data and to its old image. The upgraded data is kept in turn."""
-    replacement = Replacement(
+    replacement = ReplacementPlan(
         subject=plan.service,
         volumes=plan.upgrade.volumes,
         paused=plan.paused,

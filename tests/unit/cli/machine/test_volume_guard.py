@@ -18,7 +18,7 @@ from pyswarm.rules.volumes.held_volumes import move_progress
 from pyswarm.specs import VolumeSpec
 from tests.golden.stage import Stage
 from tests.unit.cli_manager import CliManager
-from tests.unit.manager.volumes.staged_volumes import DATABASE, REPLICATED, home
+from tests.unit.manager.data.staged_volumes import DATABASE, REPLICATED, home
 
 MID_DRAIN = (*DATABASE, "freeze", "availability n1 drain")
 PINNED = ("node n1", "create db image=a:1 volume=data constraint=node.id==n1", "node n2")

@@ -5,17 +5,17 @@ from dataclasses import replace
 
 import pytest
 
+from manager.data.restore_points import checkpoints
+from manager.data.restore_points.checkpoint_plan import CheckpointPlan, plan_checkpoint
+from manager.data.restore_points.expiry import delete_expired, list_expired
 from manager.images.plan import collect_request
 from manager.mounts.volume_generations import kept_volume
-from manager.volumes import checkpoints
-from manager.volumes.checkpoint_plan import CheckpointPlan, plan_checkpoint
-from manager.volumes.expiry import delete_expired, list_expired
 from pyswarm.errors import Invalid, NoSpace
 from pyswarm.objects import DatabaseFiles, StackVariables, Volume, VolumeOwner
 from pyswarm.rules.volumes.kept_data import CHECKPOINT_LIFETIME
 from pyswarm.specs import VolumeSpec
+from tests.unit.restore_points import VERB, intercept, mark_stored, run
 from tests.unit.service_data import DATA, POSTGRES_16, postgres, report_content
-from tests.unit.stack_moments import VERB, intercept, mark_stored, run
 from tests.unit.stack_releases import history, hooked, pinned, service, settled, specs, write
 
 WAY_BACK = "`pyswarm stack rollback --with-data shop`"
@@ -41,8 +41,8 @@ def copied(swarm) -> list[list[str]]:
     return [list(arguments["copies"]) for arguments in asked if not arguments.get("dry_run")]
 
 
-def moments(swarm):
-    return swarm.objects(lambda view: view.stack("shop").moments)
+def points(swarm):
+    return swarm.objects(lambda view: view.stack("shop").restore_points)
 
 
 def kept(swarm) -> list[Volume]:
@@ -63,9 +63,9 @@ def test_the_checkpoint_comes_before_anything_starts(shop, project, monkeypatch,
     assert WAY_BACK in run(shop, "deploy")
     assert seen == [before, before] and specs(shop) != before
     assert copied(shop) == [["shop_data"], ["shop_uploads"]]
-    (moment,) = moments(shop)
-    database, files = moment.volumes
-    assert (moment.kind, moment.revision) == ("checkpoint", 1) and database.at <= files.at
+    (point,) = points(shop)
+    database, files = point.volumes
+    assert (point.kind, point.revision) == ("checkpoint", 1) and database.at <= files.at
     assert {volume.spec.name for volume in kept(shop)} == {database.kept, files.kept}
     assert WAY_BACK in run(shop, "stack deploy-log shop")
     status = run(shop, "status shop")
@@ -114,7 +114,7 @@ def test_the_plan_says_that_the_database_does_not_fit(shop, project):
     )
     assert refusal in run(shop, "stack plan")
     assert refusal in run(shop, "deploy")
-    assert copied(shop) == [["shop_data"]] and not moments(shop) and not kept(shop)
+    assert copied(shop) == [["shop_data"]] and not points(shop) and not kept(shop)
     assert specs(shop)["shop_web"].task.container.image == pinned(2)
 
 
@@ -171,7 +171,7 @@ def test_an_external_volume_is_not_copied(swarm, project, external, outcome, cou
     mark_stored(swarm)
     swarm.played.answers[VERB] = {}
     assert outcome in deploy(service(2))
-    assert len(moments(swarm)) == len(kept(swarm)) == count
+    assert len(points(swarm)) == len(kept(swarm)) == count
 
 
 def test_the_plan_says_that_a_removed_stacks_data_gets_none(shop, project):
@@ -190,8 +190,8 @@ def test_files_that_fail_are_left_out(shop, project, monkeypatch):
     intercept(shop, monkeypatch, refuse_files)
     write_shop(project, service(2))
     assert "the checkpoint leaves out shop_uploads: too many files" in run(shop, "deploy")
-    (moment,) = moments(shop)
-    assert [omission.name for omission in moment.omitted] == ["shop_uploads"] and len(kept(shop)) == 1
+    (point,) = points(shop)
+    assert [omission.name for omission in point.omitted] == ["shop_uploads"] and len(kept(shop)) == 1
 
 
 def test_an_anonymous_volume_is_left_out_under_the_name_that_users_know():
@@ -232,7 +232,7 @@ def test_a_deploy_can_be_cancelled_at_its_checkpoint(shop, project, monkeypatch)
     assert "is taking its checkpoint" in run(shop, "service update -d --env-add A=1 shop_web", 1)
     run(shop, "stack cancel shop")
     settled(shop, (1, "succeeded"), (2, "failed"))
-    assert specs(shop) == before and not moments(shop)
+    assert specs(shop) == before and not points(shop)
     assert len(shop.objects(lambda view: list_expired(view, reserved[0].expires_at))) == 2
 
 
@@ -241,8 +241,8 @@ def test_retries_of_a_failed_migration_do_not_displace_the_first_checkpoint(shop
     for _ in range(4):
         run(shop, "deploy", 1)
     shop._call(delete_expired)
-    times = {volume.kept_moment for volume in kept(shop)}
-    assert [moment.cause[-1] for moment in moments(shop) if moment.at in times] == ["2", "4", "5"]
+    times = {volume.kept_at for volume in kept(shop)}
+    assert [point.cause[-1] for point in points(shop) if point.at in times] == ["2", "4", "5"]
     removals = shop.objects(lambda view: [each for node in view.nodes() for each in node.removed_volumes])
     assert [removal.skips_trash for removal in removals] == [True, True]
 
@@ -251,7 +251,7 @@ def test_a_checkpoint_expires_and_holds_up_no_drain(shop, project):
     write_shop(project, service(2))
     run(shop, "deploy")
     at = kept(shop)[0].expires_at
-    assert at == pytest.approx(moments(shop)[0].at + CHECKPOINT_LIFETIME, abs=60)
+    assert at == pytest.approx(points(shop)[0].at + CHECKPOINT_LIFETIME, abs=60)
     assert [len(shop.objects(lambda view, t=t: list_expired(view, t))) for t in (at - 1, at)] == [0, 2]
     output = run(shop, f"node update --availability drain --yes {kept(shop)[0].node_id}")
     assert output.count("kept data stays on") == 1 and ".kept-" not in output

@@ -423,9 +423,7 @@ def test_data_from_before_an_upgrade_asks_before_it_replaces_the_database(swarm,
     def keep(tx):
         volume = tx.view.by_name(Volume, "shop_data")
         tx.put(
-            replace(
-                kept_volume(tx.view.new_id(), volume, "shop_data.kept", volume.node_id), kept_moment=tx.now
-            )
+            replace(kept_volume(tx.view.new_id(), volume, "shop_data.kept", volume.node_id), kept_at=tx.now)
         )
 
     deploy_postgres(swarm, project)

@@ -1,4 +1,4 @@
-"""Whichever command replaces a stack's data, the old data becomes a moment, and `pre_deploy` becomes due."""
+"""Whichever command replaces a stack's data, the old data becomes a restore point, and `pre_deploy` becomes due."""
 
 import asyncio
 from dataclasses import replace
@@ -10,7 +10,7 @@ from pyswarm.client import Client
 from pyswarm.errors import Conflict
 from pyswarm.identity.one_off import ONE_OFF_LABEL
 from pyswarm.objects import Service, Volume
-from pyswarm.operations.volumes.refilling import Replacement, replace_data
+from pyswarm.operations.volumes.replacing import ReplacementPlan, replace_data
 from pyswarm.remote.wait import NotConverged
 from tests.unit.stack_releases import hooked, specs, write
 
@@ -28,7 +28,7 @@ def swap(tx):
     if volume.move is None or volume.move.phase != "finishing":
         return False
     kept = kept_volume("kept", volume, "shop_data.kept-1", volume.node_id)
-    tx.put(replace(kept, kept_moment=volume.move.since))
+    tx.put(replace(kept, kept_at=volume.move.since))
     tx.put(replace(volume, move=replace(volume.move, phase="finished")))
     return True
 
@@ -46,10 +46,10 @@ def copy(shop):
     asyncio.run(asyncio.wait_for(play_swap(shop), 30))
 
 
-def refill(shop, **fields):
+def replacement(shop, **fields):
     async def run():
         async with Client.local(shop.run_dir / "pyswarm.sock") as client:
-            replacement = Replacement(
+            replacement = ReplacementPlan(
                 subject=await client.get(Service, "shop_web"),
                 volumes=["shop_data"],
                 paused=[],
@@ -71,23 +71,25 @@ def is_due(shop):
     return shop.objects(lambda view: view.service_named("shop_web").is_pre_deploy_due)
 
 
-@pytest.mark.parametrize(("command", "cause"), [(copy, "volume copy"), (refill, "database load")])
+@pytest.mark.parametrize(("command", "cause"), [(copy, "volume copy"), (replacement, "database load")])
 def test_the_old_data_becomes_a_moment_with_the_old_code(shop, command, cause):
     command(shop)
-    [moment] = shop.objects(lambda view: [m for m in view.stack("shop").moments if m.kind == "replaced"])
-    assert (moment.cause, moment.revision, moment.is_pending) == (cause, 1, False)
-    assert [(volume.name, volume.kept) for volume in moment.volumes] == [("shop_data", "shop_data.kept-1")]
+    [point] = shop.objects(
+        lambda view: [m for m in view.stack("shop").restore_points if m.kind == "replaced"]
+    )
+    assert (point.cause, point.revision, point.is_pending) == (cause, 1, False)
+    assert [(volume.name, volume.kept) for volume in point.volumes] == [("shop_data", "shop_data.kept-1")]
 
 
 def test_a_refill_runs_the_migration_itself(shop):
-    refill(shop)
+    replacement(shop)
     assert (count_migrations(shop), is_due(shop)) == (2, False)
     assert "up to date" in shop("stack", "deploy", "shop").stdout
 
 
 @pytest.mark.parametrize("can_ask_again", [True, False])
 def test_a_commit_whose_answer_is_lost_is_never_called_undone(shop, monkeypatch, can_ask_again):
-    send = Client.refill
+    send = Client.replacement
 
     async def lose_answer(client, request):
         if request.action == "abandon" and not can_ask_again:
@@ -97,13 +99,13 @@ def test_a_commit_whose_answer_is_lost_is_never_called_undone(shop, monkeypatch,
             raise Conflict("no answer")
         return volumes
 
-    monkeypatch.setattr(Client, "refill", lose_answer)
+    monkeypatch.setattr(Client, "replacement", lose_answer)
     if can_ask_again:
-        refill(shop)
+        replacement(shop)
         assert count_migrations(shop) == 2
     else:
         with pytest.raises(Conflict, match="either its old or its new data"):
-            refill(shop)
+            replacement(shop)
 
 
 def test_a_migration_that_fails_on_the_new_data_stays_due(shop):
@@ -111,7 +113,7 @@ def test_a_migration_that_fails_on_the_new_data_stays_due(shop):
         NotConverged,
         match=r"(?s)pre_deploy command of shop_web failed.*was replaced.*restore shop --undo",
     ):
-        refill(shop, change_spec=lambda spec: replace(spec, pre_deploy=("CRASH",)))
+        replacement(shop, change_spec=lambda spec: replace(spec, pre_deploy=("CRASH",)))
     assert is_due(shop) and list(specs(shop)) == ["shop_web"]
 
 

@@ -4,12 +4,12 @@ from dataclasses import replace
 
 import pytest
 
-from manager.recovery.refresh_plans import plan_refresh
+from manager.releases.restores.refresh_plans import plan_refresh
 from pyswarm.errors import Invalid
 from pyswarm.objects import DatabaseFiles, Volume
 from tests.unit.previews import running_with_domains
+from tests.unit.restore_points import mark_stored, run
 from tests.unit.service_data import DATA, POSTGRES_16, image, report_content
-from tests.unit.stack_moments import mark_stored, run
 from tests.unit.stack_releases import service, write
 
 POSTGRES_15 = replace(POSTGRES_16, version="15")

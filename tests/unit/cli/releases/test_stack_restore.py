@@ -3,7 +3,7 @@
 import pytest
 
 from pyswarm.objects import GitSettings, GitSource, Volume
-from tests.unit.stack_moments import (
+from tests.unit.restore_points import (
     ROLLBACK,
     list_restored,
     read_image,

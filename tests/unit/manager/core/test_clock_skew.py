@@ -8,7 +8,7 @@ import pytest
 from manager.core import controller as module
 from manager.core.clock_skew import STABLE_AFTER
 from manager.core.state import View
-from manager.volumes.replication import backups_due
+from manager.data.replicas.replication import backups_due
 from pyswarm.objects import (
     Meta,
     Node,

@@ -6,16 +6,16 @@ from dataclasses import replace
 import pytest
 
 from manager.cluster.settings import update_cluster
+from manager.data.replicas.replication import next_backup
+from manager.data.requests.changes import request_backup
 from manager.mounts.backup_series import as_copy, expects_repository, request_state_backup
-from manager.volumes.changes import request_backup
-from manager.volumes.replication import next_backup
 from pyswarm.errors import Conflict, NotFound
 from pyswarm.objects import Secret, VolumeBackups, VolumeMove
 from pyswarm.rules.backups.series import latest_series
 from pyswarm.rules.volumes.backup_rules import choose_backup, choose_group
 from pyswarm.specs import BackupSpec, SecretSpec
 from tests.golden.stage import Stage
-from tests.unit.manager.volumes.staged_volumes import record
+from tests.unit.manager.data.staged_volumes import record
 
 BACKUP = BackupSpec(to="/backups", secret="key")
 

@@ -8,11 +8,11 @@ import pytest
 from manager.core.planner import Transaction
 from manager.core.staged import Staged
 from manager.core.state import State
+from manager.data.risks.mount_risks import find_added_writers
 from manager.dispatcher.records import report
 from manager.mounts.mount_contents import find_contents, record_contents
 from manager.mounts.volume_affinity import exclusive_volume
 from manager.releases.digests import read_candidate
-from manager.volumes.mount_risks import find_added_writers
 from pyswarm.identity.workloads import DEFAULTS_LABEL
 from pyswarm.objects import DatabaseFiles, Service, Task, TaskState, TaskStatus, TaskStatusUpdate, Volume
 from pyswarm.plumbing.clock import RandomIds

@@ -14,7 +14,7 @@ from pyswarm.rules.tasks.states import running
 from tests.golden.stage import Stage
 from tests.unit.cli_manager import CliManager
 from tests.unit.leader_parts import part
-from tests.unit.manager.volumes.staged_volumes import DATABASE
+from tests.unit.manager.data.staged_volumes import DATABASE
 from tests.unit.staged_risks import risks_of
 
 APP, BASE = f"app:1@sha256:{'a' * 64}", f"base:1@sha256:{'b' * 64}"

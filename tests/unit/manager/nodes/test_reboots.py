@@ -5,19 +5,19 @@ from dataclasses import replace
 import pytest
 
 from manager.auth.redaction import redacted
+from manager.data.replicas import replication as volume_replication
 from manager.domains.dns_records import dns_addresses
 from manager.networks.members import healthy
 from manager.nodes.reboots import TIME_LIMIT
 from manager.notifications import problems
-from manager.volumes import replication as volume_replication
 from pyswarm.errors import Conflict
 from pyswarm.objects import DnsAddress, ManagerStatus, NodeState
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
 from pyswarm.status.wording import advice
 from tests.golden.stage import Stage
+from tests.unit.manager.data.staged_volumes import DATABASE, home
 from tests.unit.manager.nodes.staged_reboots import phases, power_off, request
-from tests.unit.manager.volumes.staged_volumes import DATABASE, home
 
 FAILS_OVER = ("volume data copies=2 failover=1m", *DATABASE, "copied data n2")
 

@@ -5,7 +5,7 @@ import pytest
 from manager.dispatcher.assignments import same_for_agent
 from manager.networks.members import healthy
 from tests.golden.stage import Stage
-from tests.unit.manager.volumes.staged_volumes import DATABASE
+from tests.unit.manager.data.staged_volumes import DATABASE
 
 
 def serving(stage: Stage) -> list[str]:

@@ -17,8 +17,8 @@ from pyswarm.specs import with_container
 from pyswarm.transport.rpc import Peer
 from tests.unit import stack_releases
 from tests.unit.leader_parts import call, part
+from tests.unit.restore_points import restore
 from tests.unit.service_data import DATA, POSTGRES_16, report_content
-from tests.unit.stack_moments import restore
 from tests.unit.stack_releases import history, pinned, service, specs, write
 from tests.unit.timing import eventually
 

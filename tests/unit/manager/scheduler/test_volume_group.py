@@ -5,8 +5,8 @@ from itertools import permutations
 
 import pytest
 
+from manager.data.risks.data_warnings import data_warnings
 from manager.scheduler.scheduler import Scheduler
-from manager.volumes.data_warnings import data_warnings
 from pyswarm.identity.workloads import DEFAULTS_LABEL
 from pyswarm.objects import Service
 from pyswarm.rules.tasks.node_paths import NODES_LABEL

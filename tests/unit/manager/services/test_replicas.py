@@ -10,14 +10,14 @@ from cli.backups.volumes import groups
 from compose.convert import StackSpecs
 from deployer.anonymous_volumes import with_renewal
 from manager import query
+from manager.data.replicas.replication import replica_shortfall
+from manager.data.requests.changes import request_backup, with_new_spec
+from manager.data.risks.data_warnings import data_warnings
+from manager.data.risks.notes import notes_on_protection
+from manager.data.volumes.groups import consistency_group
 from manager.dispatcher.records import merged, report
 from manager.mounts.replica_volumes import new_records, of_replica
 from manager.nodes.changes import volumes_held_by
-from manager.volumes.changes import request_backup, with_new_spec
-from manager.volumes.data_warnings import data_warnings
-from manager.volumes.groups import consistency_group
-from manager.volumes.notes import notes_on_protection
-from manager.volumes.replication import replica_shortfall
 from pyswarm.diagnosis import explanations
 from pyswarm.errors import Conflict
 from pyswarm.identity.container_ids import hexadecimal

@@ -5,10 +5,10 @@ from dataclasses import replace
 import pytest
 
 from manager.core.state import Changed
-from manager.databases.refill_requests import Subject, stage_refill
+from manager.data.moves.moves import with_new_move
+from manager.data.replacements.requests import Subject, stage_replacement
 from manager.dispatcher.proxy_table import ProxyTracker
-from manager.volumes.moves import with_new_move
-from pyswarm.api import LEASE, RefillRequest
+from pyswarm.api import LEASE, ReplacementRequest
 from pyswarm.identity.stack_names import stack_labels
 from pyswarm.objects import Service, Volume, kind_of
 from pyswarm.specs import with_container
@@ -54,15 +54,15 @@ class Shop(Stage):
         sites = (site for site in self.tracker.value.services if site.maintenance)
         return {site.name: "held" if site.maintenance.holds_requests else "closed" for site in sites}
 
-    def refill(self, action, **fields) -> None:
-        request = RefillRequest(action=action, id="first000", service="db", **fields)
+    def replacement(self, action, **fields) -> None:
+        request = ReplacementRequest(action=action, id="first000", service="db", **fields)
         subject = Subject("shop", self.view.by_name(Service, "db"))
-        self._change(lambda tx: stage_refill(tx, subject, request))
+        self._change(lambda tx: stage_replacement(tx, subject, request))
         self.tick(0)
 
     def upgrade(self, image: str) -> None:
-        self.refill("begin", volumes=("data",))
-        self.refill("commit", spec=with_container(self.view.by_name(Service, "db").spec, image=image))
+        self.replacement("begin", volumes=("data",))
+        self.replacement("commit", spec=with_container(self.view.by_name(Service, "db").spec, image=image))
 
 
 CLOSED, HELD = {"web": "closed", "front": "closed"}, {"web": "held", "front": "held"}
@@ -78,7 +78,7 @@ def episodes(shop):
 
 
 def test_a_killed_client_leaves_no_page(shop):
-    shop.refill("begin", volumes=("data",), paused=("web",))
+    shop.replacement("begin", volumes=("data",), paused=("web",))
     assert shop.pages == CLOSED
     shop.tick(LEASE + 10)
     assert (episodes(shop), shop.pages) == ([CLOSED], {})

@@ -78,8 +78,8 @@ def test_max_attempts(restarts: int, again: bool) -> None:
 def test_an_eviction_does_not_count_as_an_attempt() -> None:
     policy = RestartPolicy(max_attempts=1)
     assert should_restart(ended(TaskState.SHUTDOWN, restarts=7), service(policy))
-    heir = after_eviction(ended(TaskState.SHUTDOWN, restarts=7, backoff=3))
-    assert (heir.delay, heir.restarts, heir.backoff) == (0.0, 7, 3)
+    successor = after_eviction(ended(TaskState.SHUTDOWN, restarts=7, backoff=3))
+    assert (successor.delay, successor.restarts, successor.backoff) == (0.0, 7, 3)
 
 
 @pytest.mark.parametrize(("since_crash", "is_crash_loop"), [("30s", True), ("120s", False)])
@@ -121,8 +121,8 @@ def test_back_off(delay: float | None, cap: float | None, waits: list[float]) ->
 
 
 def test_a_successful_exit_is_not_a_crash() -> None:
-    heir = after_end(ended(TaskState.COMPLETE, backoff=4), service(RestartPolicy()))
-    assert (heir.delay, heir.backoff, heir.restarts) == (5.0, 0, 1)
+    successor = after_end(ended(TaskState.COMPLETE, backoff=4), service(RestartPolicy()))
+    assert (successor.delay, successor.backoff, successor.restarts) == (5.0, 0, 1)
 
 
 @pytest.mark.parametrize(

@@ -3,9 +3,9 @@
 import pytest
 
 from pyswarm.objects import LogState
+from pyswarm.rules.backups import log_windows
+from pyswarm.rules.backups.log_windows import LogSource, Window
 from pyswarm.rules.backups.retention import LogMark, Snapshot, select_log_bases
-from pyswarm.rules.recovery import log_windows
-from pyswarm.rules.recovery.log_windows import LogSource, Window
 
 HOUR, WEEK = 3600, 7 * 86_400
 SOURCE = LogSource(system=1, timeline=2, segment_size=16 << 20)

@@ -9,7 +9,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from pyswarm.errors import Invalid
-from pyswarm.rules.recovery.times import format_time, parse_time
+from pyswarm.rules.backups.times import format_time, parse_time
 
 BERLIN = ZoneInfo("Europe/Berlin")
 

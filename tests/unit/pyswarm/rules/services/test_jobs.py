@@ -2,8 +2,8 @@
 
 import pytest
 
+from manager.data.requests.changes import move_volume
 from manager.notifications import problems
-from manager.volumes.changes import move_volume
 from pyswarm.diagnosis import explanations, health, stacks
 from pyswarm.objects import Service
 from pyswarm.rules.tasks.states import iteration_of

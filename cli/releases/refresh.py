@@ -1,0 +1,86 @@
+"""`pyswarm stack restore --from`: gives a stack a copy of another's data."""
+
+from collections.abc import Mapping
+
+import click
+
+from cli.app import current_app, show_warning, warn
+from cli.output.outcome import show_outcome
+from cli.output.replacing import showing_steps
+from pyswarm.api import PlanRefreshRequest, RefreshedVolume, RefreshPlan, UnmatchedCause
+from pyswarm.operations.backups.refresh import find_refresh_risks, plan_refresh, refresh_stack
+from pyswarm.operations.backups.restore_wording import describe_origin
+from pyswarm.plumbing.printable import plain
+from pyswarm.rules.backups.times import format_time
+lazy from pyswarm.client import Client
+
+_UNMATCHED: Mapping[UnmatchedCause, str] = {
+    "not-in-source": "stays as it is: {source} has no data under that name",
+    "not-in-target": "is not copied: {stack} uses no volume of that name",
+    "shared": "stays as it is: a service outside {stack} uses it",
+    "scattered": "stays as it is: it is not on one node's own disk in both stacks",
+    "bind": "is neither copied nor replaced: it is a directory of its node",
+}
+
+
+async def plan_and_refresh(client: Client, request: PlanRefreshRequest, *, dry_run: bool) -> None:
+    async with showing_steps() as show:
+        refresh = await plan_refresh(client, request, show)
+    plan = refresh.plan
+    _show_plan(plan, request)
+    for text in refresh.warnings:
+        show_warning(text)
+    risks = await find_refresh_risks(client, refresh)
+    if dry_run:
+        for risk in risks:
+            show_warning(risk.text)
+        return
+    # This asks before the status line begins, which would overwrite the question.
+    assert client.consent is not None
+    client.consent.announce(risks)
+    async with showing_steps() as show:
+        replaced = await refresh_stack(client, refresh, show)
+    await show_outcome(
+        client, plan.stack, f"{plan.stack} has a copy of the data of {plan.source}", brief=True
+    )
+    for job in plan.jobs:
+        warn(f"Job {job} is paused. To resume it, run `pyswarm service resume {job}`")
+    if replaced.way_back:
+        warn(f"To undo this, run `{replaced.way_back}`")
+
+
+def _show_plan(plan: RefreshPlan, request: PlanRefreshRequest) -> None:
+    time = (
+        f"of {format_time(plan.past.at)}, from {describe_origin(plan.past)}" if plan.past else "as it is now"
+    )
+    lines = [
+        f"Replacing the data of {plan.stack} on {current_app().cluster_description} with a copy of "
+        f"{plan.source} {time}"
+    ]
+    if plan.past and int(request.at) > int(plan.past.at):
+        lines.append(f"  That is the latest time up to {format_time(request.at)} that can be reached.")
+    rows = [(volume.title, _describe_volume(volume)) for volume in plan.volumes]
+    rows += [
+        (d.title, _UNMATCHED[d.cause].format(stack=plan.stack, source=plan.source)) for d in plan.unmatched
+    ]
+    width = max(len(title) for title, _ in rows)
+    lines += [f"  {title:{width}}  {text}" for title, text in rows]
+    lines.append(
+        f"  {plan.source} is not changed. {plan.stack} keeps its code, domains, variables and passwords."
+    )
+    steps = (
+        ("Stops {} for the switch, once the data is ready.", plan.stopped),
+        ("Runs the migration of {}.", plan.migrating),
+        ("Pauses {} until `pyswarm service resume`.", plan.jobs),
+    )
+    lines += [f"  {text.format(', '.join(names))}" for text, names in steps if names]
+    for line in lines:
+        click.echo(plain(line))
+
+
+def _describe_volume(volume: RefreshedVolume) -> str:
+    source = volume.source
+    text = f"is replaced by {'a dump' if volume.database else 'a copy'} of {source.title}"
+    if not volume.is_live:
+        text += f" from {format_time(source.at)}"
+    return f"{text}, which is older than the database" if source.is_too_old else text

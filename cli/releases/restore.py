@@ -1,0 +1,94 @@
+"""`pyswarm stack restore`: returns a stack's code and data to an earlier time."""
+
+import click
+
+from cli.app import connected, current_app, show_warning, warn
+from cli.backups.selection import parse_time
+from cli.consent import risk_options
+from cli.output.outcome import show_outcome
+from cli.output.replacing import showing_steps
+from cli.project import stack_argument
+from cli.releases.refresh import plan_and_refresh
+from pyswarm.api import PlanRefreshRequest, PlanRestoreRequest, RestorePlan
+from pyswarm.operations.backups import restore_wording as wording
+from pyswarm.operations.backups.stack_restore import find_restore_risks, plan_restore, restore_stack
+from pyswarm.plumbing.printable import plain
+from pyswarm.rules.stacks.names import check_name
+lazy from pyswarm.client import Client
+
+
+@click.command()
+@stack_argument()
+@click.option(
+    "--at",
+    metavar="TIME",
+    help="Return to this time or the latest before it, such as 14:32, 'yesterday 18:00' or '10 minutes ago'.",
+)
+@click.option("--undo", is_flag=True, help="Return to what the last restore, load, upgrade or copy replaced.")
+@click.option(
+    "--from",
+    "source",
+    metavar="STACK",
+    help="Take a copy of this other stack's data instead, by default as it is now.",
+)
+@click.option("--dry-run", is_flag=True, help="Show the plan without changing anything.")
+@risk_options
+@connected
+async def restore(
+    client: Client, name: str, at: str | None, undo: bool, source: str | None, dry_run: bool
+) -> None:
+    """Return a stack's code and data to an earlier time, by default the newest that can be reached.
+
+    `pyswarm stack backups` lists the times. The stack runs until its data is ready, and then pauses for the switch.
+    What it replaces is kept."""
+    if at is not None and undo:
+        raise click.UsageError("specify either --at or --undo")
+    if source is not None and undo:
+        raise click.UsageError("specify either --from or --undo")
+    check_name(name)
+    until = 0.0 if at is None else parse_time(at)
+    if source is not None:
+        check_name(source)
+        await plan_and_refresh(
+            client, PlanRefreshRequest(stack=name, source=source, at=until), dry_run=dry_run
+        )
+        return
+    request = PlanRestoreRequest(stack=name, goal="undo" if undo else "time", at=until)
+    await plan_and_restore(client, request, dry_run=dry_run)
+
+
+async def plan_and_restore(
+    client: Client, request: PlanRestoreRequest, *, dry_run: bool, quiet: bool = False
+) -> None:
+    async with showing_steps() as show:
+        plan = await plan_restore(client, request, show)
+    if dry_run or not quiet:
+        _show_plan(plan, request)
+    for text in plan.warnings:
+        show_warning(text)
+    if dry_run:
+        for risk in await find_restore_risks(client, plan):
+            show_warning(risk.text)
+        return
+    # This asks before the status line begins, which would overwrite the question.
+    assert client.consent is not None
+    client.consent.announce(await find_restore_risks(client, plan))
+    async with showing_steps() as show:
+        restored = await restore_stack(client, plan, show)
+    if not quiet:
+        await show_outcome(client, plan.stack, wording.describe_outcome(plan), brief=True)
+    for data in restored.beyond_undo:
+        warn(str(data))
+    if restored.undo_command:
+        warn(f"To undo this, run `{restored.undo_command}`")
+
+
+def _show_plan(plan: RestorePlan, request: PlanRestoreRequest) -> None:
+    app = current_app()
+    text = wording.describe_plan(plan, request.at, app.now())
+    width = max(len(title) for title, _ in text.rows)
+    details = (text.deviation, *(f"{title:{width}}  {fate}" for title, fate in text.rows), text.pause)
+    lines = [f"Restoring {plan.stack} on {app.cluster_description} to {text.goal}"]
+    lines += [f"  {detail}" for detail in details if detail]
+    for line in lines:
+        click.echo(plain(line))

@@ -1,0 +1,1 @@
+"""Backs up volumes and PostgreSQL's log, and lists what the destinations have."""

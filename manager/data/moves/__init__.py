@@ -1,0 +1,1 @@
+"""Moves volumes between nodes."""

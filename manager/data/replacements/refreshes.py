@@ -1,0 +1,89 @@
+"""The rules for a replacement that gives a stack a copy of another's data: who may ask, its risk, its jobs and its
+steps."""
+
+from collections.abc import Iterator
+from dataclasses import replace
+
+from manager.auth.rbac import Access
+from manager.core.planner import Transaction
+from manager.core.staged import Staged
+from manager.core.state import View
+from manager.services.schedules import set_paused
+from manager.tasks.slots import ServiceContext, create, group
+from pyswarm.errors import Invalid, NoSuchObject, PermissionDenied
+from pyswarm.objects import Reason, Service, Volume
+from pyswarm.plumbing.grouping import group_by
+from pyswarm.rules.services.steps import find_steps
+from pyswarm.rules.tasks.states import live, of_service
+from pyswarm.rules.volumes.volume_owners import display_name
+from pyswarm.status.risks import RiskCode, new_risk
+
+
+def authorize_refresh(view: View, access: Access, stack: str, source: str) -> None:
+    """Raise unless these are two deployed stacks, and the user is an operator of both."""
+    for name in (stack, source):
+        if not name or not access.may("operator", name):
+            raise PermissionDenied(
+                f"{access.name} may not copy the data of stack {source} to stack {stack}: this requires the operator "
+                "role for both"
+            )
+    if stack == source:
+        raise Invalid(
+            f"stack {stack} cannot be refreshed from itself: name another stack, or leave out --from"
+        )
+    for name in (stack, source):
+        if not view.revisions(name):
+            raise NoSuchObject("stack", name)
+
+
+def pause_jobs(tx: Transaction, stack: str) -> None:
+    """Pause the stack's schedules, and end the runs that have begun or wait to: they would act on the copied data."""
+    for service in list(tx.view.stack(stack).members(Service)):
+        if service.spec.cron is None or service.job_status is None:
+            continue
+        service = set_paused(tx, service, True)
+        if (job := service.job_status) and any(map(live, tx.view.tasks_of_service(service.id))):
+            ended = replace(job, timed_out=job.iteration, ended_iteration=job.iteration, ended_at=tx.now)
+            tx.put(replace(service, job_status=ended))
+
+
+def list_steps(view: View, stack: str) -> list[Service]:
+    """Return the stack's services whose completion others await, which is how a Compose file migrates."""
+    services = [service for service in view.stack(stack).members(Service) if not service.pending_delete]
+    names = find_steps(service.spec for service in services)
+    return [s for s in services if s.spec.name in names and s.spec.cron is None and not s.spec.stopped]
+
+
+def repeat_steps(tx: Transaction, stack: str) -> list[str]:
+    """Give each step a new run, and return their ids. They have completed only on the data that is replaced."""
+    steps = list_steps(tx.view, stack)
+    for step in steps:
+        if job := step.job_status:
+            tx.put(replace(step, job_status=replace(job, iteration=job.iteration + 1, last_execution=tx.now)))
+            continue
+        context = ServiceContext(tx.view, step, tx.now)
+        for slot in group(of_service(step, tx.view.tasks_of_service(step.id))).values():
+            if slot.tasks and not slot.live:
+                tx.put(create(context, slot))
+    return [step.id for step in steps]
+
+
+def find_refreshed_stacks(staged: Staged) -> Iterator[Reason]:
+    committed = [
+        (after.replacement, after)
+        for before, after in staged.changed(Volume)
+        if after
+        and after.replacement
+        and after.replacement.source_stack
+        and after.replacement.state == "committed"
+        if before is None or before.replacement is None or before.replacement.state != "committed"
+    ]
+    for (stack, source), pairs in group_by(
+        committed, lambda pair: (pair[0].stack, pair[0].source_stack)
+    ).items():
+        services = staged.view.stack(stack).members(Service)
+        hosts = sorted({route.host for service in services for route in service.spec.domains})
+        serving = f", which serves {', '.join(hosts[:3])}," if hosts else ""
+        names = ", ".join(sorted(display_name(volume) for _, volume in pairs))
+        text = f"stack {stack}{serving} loses its data in {names}, and gets a copy of the data of {source}"
+        yield new_risk(RiskCode.DATA_REPLACED, text, stack=stack, source=source)

@@ -1,0 +1,1 @@
+"""Keeps copies of volumes on other nodes, and fails over to them."""

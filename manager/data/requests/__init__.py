@@ -1,0 +1,1 @@
+"""Stages what users ask of a volume."""

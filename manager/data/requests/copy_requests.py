@@ -1,0 +1,87 @@
+"""Handles the request to copy one volume's data into another."""
+
+from collections.abc import Callable, Iterator
+from dataclasses import replace
+
+from manager import query
+from manager.core.planner import Transaction
+from manager.core.state import View
+from manager.data.requests.changes import move_volume
+from manager.data.volumes import copies as volume_copies
+from manager.data.volumes.groups import restore_group, staged_group
+from manager.data.volumes.operations import Operation, admit_operation
+from manager.mounts import replica_volumes
+from manager.services.desired import update_service
+from pyswarm.docker.labels import KEPT_OF
+from pyswarm.errors import Conflict, NotFound
+from pyswarm.identity.stack_names import stack_of
+from pyswarm.identity.workloads import keeps_anonymous_volumes
+from pyswarm.objects import Object, Volume, VolumeOwner
+from pyswarm.objects.anonymous_volumes import clean_path, renewal_count, unwritten_paths
+from pyswarm.rules.tasks.states import age_order
+from pyswarm.rules.volumes.volume_owners import inherited_volume
+from pyswarm.rules.volumes.volume_titles import mention_name
+from pyswarm.status.phrases import phrase
+
+
+def copy_volume(tx: Transaction, source: Volume, ref: str, visible: Callable[[Object], bool]) -> Volume:
+    """Start copying `source` into the volume `ref`, and return that volume. Raises NotFound or Conflict.
+
+    Kept data returns to its volume together with the data that the rest of the group had at the same moment."""
+    try:
+        target = query.find(tx.view, "volume", ref, visible)
+    except NotFound:
+        if (target := _record_unwritten(tx, ref, visible)) is None:
+            raise
+    assert isinstance(target, Volume), "a lookup of kind volume returns a Volume"
+    if target.owner and not replica_volumes.owner(tx.view, target) and tx.view.get(Volume, target.id):
+        target = _record_unwritten(tx, ref, visible) or target  # `ref` also names superseded volumes
+    if target.move and target.move.source == source.spec.name:
+        return target  # the request for another member has started this copy
+    copies = [(source, target), *_find_kept_together(tx.view, source, target, visible)]
+    for data, member in copies:
+        if problem := volume_copies.obstacle(tx.view, data, member):
+            raise Conflict(
+                phrase(
+                    "volume {} cannot be copied to {}: {}", mention_name(data), mention_name(member), problem
+                )
+            )
+    admit_operation(tx, staged_group(tx.view, target), Operation.COPY)
+    for (data, _), member in zip(copies, volume_copies.started_together(copies, tx.now), strict=True):
+        move_volume(tx, data, member.node_id)
+        tx.put(member)
+    return tx.view.get(Volume, target.id) or target
+
+
+def _find_kept_together(
+    view: View, source: Volume, target: Volume, visible: Callable[[Object], bool]
+) -> Iterator[tuple[Volume, Volume]]:
+    """If `source` is kept data of `target`, yield (kept volume, member) for other members' data of that time."""
+    if not source.kept_at or source.spec.labels.get(KEPT_OF) != target.spec.name:
+        return
+    same_time = [kept for kept in view.volumes() if kept.kept_at == source.kept_at and visible(kept)]
+    for member in restore_group(view, target):
+        candidates = [kept for kept in same_time if kept.spec.labels.get(KEPT_OF) == member.spec.name]
+        if candidates and member.id != target.id:
+            # Several replicas may have been kept. The source's node has to be reachable anyway.
+            yield next((kept for kept in candidates if kept.node_id == source.node_id), candidates[0]), member
+
+
+def _record_unwritten(tx: Transaction, ref: str, visible: Callable[[Object], bool]) -> Volume | None:
+    """Return a new inherited volume for `SERVICE[.REPLICA]:PATH`, if that replica has not written to the path yet.
+
+    The service is restarted, so that the replica mounts it."""
+    replica, _, path = ref.partition(":")
+    name, _, slot = (replica, "", "1") if tx.view.service_named(replica) else replica.rpartition(".")
+    service, path = tx.view.service_named(name), clean_path(path)
+    if service is None or not visible(service) or not keeps_anonymous_volumes(service.spec):
+        return None
+    tasks = (t for t in tx.view.tasks_of_service(service.id) if t.slot and str(t.slot) == slot)
+    task = max((t for t in tasks if path in unwritten_paths(t)), key=age_order, default=None)
+    if task is None:
+        return None
+    renewed, id = renewal_count(service.spec.task.container.labels), tx.view.new_id()
+    owner = VolumeOwner(service=name, replica=slot, path=path, renewed=renewed)
+    volume = inherited_volume(f"{name}-{id}", stack_of(service), owner)
+    update_service(tx, service, service.spec, force=True)
+    return replace(volume, id=id, node_id=task.node_id)

@@ -1,0 +1,99 @@
+"""Records what follows from replacing a volume's data, whichever command did it.
+
+The stack gets a *replaced* restore point with the old data, and its `pre_deploy` commands become due."""
+
+from collections.abc import Collection, Iterable, Iterator, Sequence
+from dataclasses import replace
+
+from manager import query
+from manager.core.state import Changed, Key, Plan, View
+from manager.data.restore_points.definitions import Put
+from manager.data.restore_points.recording import describe_volume, record_restore_point
+from manager.mounts.one_offs import origin_of
+from pyswarm.docker.labels import KEPT_OF
+from pyswarm.identity.stack_names import stack_of
+from pyswarm.identity.workloads import recorded_stack
+from pyswarm.objects import Omission, RestorePoint, SavedVolume, Service, Task, TaskState, Volume
+from pyswarm.rules.volumes.generations import generation_of
+
+
+def begin_replaced_point(view: View, put: Put, volumes: Sequence[Volume], cause: str, now: float) -> None:
+    """Record the code that belongs to the data which these volumes' moves replace. Call it before that code changes.
+
+    While the restore point is pending, its volumes' times are those by which their kept data is found."""
+    for stack in sorted({stack_of(volume) for volume in volumes}):
+        entries = [describe_volume(v, v.move.since) for v in volumes if v.move and stack_of(v) == stack]
+        if stack and view.revisions(stack):
+            record_restore_point(view, put, stack, "replaced", entries, now=now, cause=cause, is_pending=True)
+
+
+class ReplacedPoints:
+    """The reconciler that completes replaced restore points, and sets and clears `Service.data_replaced_at`."""
+
+    def keys(self, change: Changed, view: View) -> Iterator[Key]:
+        match change.before, change.after:
+            case Volume() as before, Volume() as after:
+                generation = generation_of(after)
+                if generation.id != generation_of(before).id and generation.origin in ("restore", "copy"):
+                    yield "replaced", after.id
+                if before.move and not after.move:
+                    yield from self.everything(view)
+            case _, RestorePoint(kind="replaced", is_pending=True) as point:
+                yield "point", point.id
+            case Task() as before, Task() as after if before.status.state != after.status.state:
+                if after.status.state == TaskState.COMPLETE:
+                    yield "completed", after.service_id
+            case _:
+                pass
+
+    def everything(self, view: View) -> Iterable[Key]:
+        return [("point", m.id) for m in view.all(RestorePoint) if m.kind == "replaced" and m.is_pending]
+
+    def plan(self, view: View, keys: Collection[Key], now: float) -> Plan:
+        plan, services = Plan(), dict[str, Service]()
+        for kind, id in keys:
+            if kind == "point" and (point := view.get(RestorePoint, id)) and point.is_pending:
+                _complete(view, point, plan, now)
+            elif kind == "completed" and (service := _find_migrated(view, id)):
+                services[service.id] = replace(service, data_replaced_at=0.0)
+            elif kind == "replaced" and (volume := view.get(Volume, id)):
+                services |= {s.id: replace(s, data_replaced_at=now) for s in list_migrating(view, volume)}
+        plan.puts.extend(services.values())
+        return plan
+
+
+def _complete(view: View, point: RestorePoint, plan: Plan, now: float) -> None:
+    for entry in point.volumes:
+        if (volume := view.by_name(Volume, entry.name)) and volume.move and volume.move.since == entry.at:
+            return
+    at = point.meta.created_at or now
+    entries = [replace(entry, at=at, kept=_find_kept(view, entry)) for entry in point.volumes]
+    # A node keeps nothing of a volume that was empty, new or elsewhere.
+    lacking = (Omission(name=entry.name) for entry in entries if not entry.kept)
+    if kept := tuple(entry for entry in entries if entry.kept):
+        plan.put(replace(point, at=at, volumes=kept, omitted=(*point.omitted, *lacking), is_pending=False))
+    else:
+        plan.delete(point)
+
+
+def _find_kept(view: View, entry: SavedVolume) -> str:
+    kept = (v for v in view.volumes() if v.spec.labels.get(KEPT_OF) == entry.name and v.kept_at == entry.at)
+    return next((volume.spec.name for volume in kept), "")
+
+
+def list_migrating(view: View, volume: Volume) -> list[Service]:
+    """Return the services with a `pre_deploy` command in the stacks that own or mount the volume."""
+    if volume.is_scratch:
+        return []
+    stacks = {stack_of(volume), *map(stack_of, query.services_with_volume(view, volume))} - {""}
+    services = (service for stack in sorted(stacks) for service in view.stack(stack).members(Service))
+    return [service for service in services if service.spec.pre_deploy and recorded_stack(service.spec)]
+
+
+def _find_migrated(view: View, job_id: str) -> Service | None:
+    """Return the service whose due command the completed job has run on the new data, as `stack run` may."""
+    job = view.get(Service, job_id)
+    service = job and origin_of(view, job.spec)
+    if job is None or service is None or not 0 < service.data_replaced_at <= job.meta.created_at:
+        return None
+    return service if job.spec.task.container.args == service.spec.pre_deploy else None

@@ -1,0 +1,1 @@
+"""What the leader's workers share: locks, transfers between agents, and their base classes."""

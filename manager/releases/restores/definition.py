@@ -1,0 +1,80 @@
+"""Gives a stack the code and settings of an earlier time, in the transaction that replaces its data. Does no I/O.
+
+This is a rollback whose target may have left the history, so it also brings back what has been removed since."""
+
+from dataclasses import replace
+
+from manager.auth.rbac import Access
+from manager.core.factory import ObjectFactory
+from manager.core.planner import Transaction
+from manager.core.sealed import unpack
+from manager.core.state import View
+from manager.data.restore_points.definitions import find_definition_of, list_files, read_variables
+from manager.data.restore_points.recording import adopt_restore_points
+from manager.data.risks.data_dependencies import find_dependencies
+from manager.releases import rollbacks
+from manager.releases.git.sources import pause_after_rollback
+from manager.stacks import variables
+from pyswarm.api import DeployResponse, RestoredCode, RevisionContent
+from pyswarm.errors import Invalid, NotFound
+from pyswarm.objects import SLOT_OF_LABEL, Config, Meta, RestorePoint, Secret, StackDefinition, Volume
+from pyswarm.rules.volumes.volume_owners import inherited_volume
+from pyswarm.specs import VERSION_OF_LABEL, base_name
+
+
+def restore(tx: Transaction, factory: ObjectFactory, code: RestoredCode, access: Access) -> DeployResponse:
+    """Stage the definition that `code` names, as a new revision. Raises NotFound if it is gone."""
+    view, stack = tx.view, code.stack
+    definition = find_definition(view, code)
+    if definition.removed_at and view.stack(stack).preview:
+        raise Invalid(f"preview {stack} cannot get the secrets and the data of a removed stack of its name")
+    later = (each for each in view.revisions(stack) if each.started_at > definition.revision.started_at)
+    undoes_release = any(revision.restores != definition.revision.number for revision in later)
+    # The data of a service that was added since stays, and may still need its password.
+    dependencies = find_dependencies(view, factory, stack)
+    needed = dependencies.passwords if dependencies else ()
+    variables.restore(tx, factory, access, definition.variables, read_variables(factory, definition), needed)
+    for file in list_files(view, definition):
+        _put_back(tx, file)
+    content = unpack(factory, definition.revision.content)
+    for volume in list(view.stack(stack).members(Volume)):
+        is_recreated = volume.replacement is not None and volume.spec.name in volume.replacement.created
+        if is_recreated and (removed := describe_removed(view, stack, volume.spec.name, content)):
+            tx.put(replace(volume, spec=removed.spec, owner=removed.owner))
+    adopt_restore_points(tx, stack, definition.removed_at)
+    response = rollbacks.restore(tx, factory, definition.revision, code, access)
+    return pause_after_rollback(tx, stack, response) if undoes_release else response
+
+
+def find_definition(view: View, code: RestoredCode) -> StackDefinition:
+    point = RestorePoint(id="", stack=code.stack, revision=code.revision, definition=code.definition)
+    definition = find_definition_of(view, point)
+    if definition is None or definition.revision.stack != code.stack:
+        raise NotFound(f"stack {code.stack} no longer has the code of that time: choose another")
+    return definition
+
+
+def describe_removed(view: View, stack: str, name: str, content: RevisionContent) -> Volume | None:
+    """Return the record, without an id, that a removed volume has under this content. None if that does not know it."""
+    declared = {spec.name: spec for spec in content.volumes}
+    if name in declared:
+        return Volume(id="", spec=declared[name])
+    entries = (entry for point in view.stack(stack).restore_points for entry in point.volumes)
+    if owner := next((entry.owner for entry in entries if entry.name == name), None):
+        return inherited_volume(name, stack, owner)
+    base, _, slot = name.rpartition(".")
+    if (model := declared.get(base)) and slot.isdecimal():
+        labels = {**model.labels, SLOT_OF_LABEL: base}
+        return Volume(id="", spec=replace(model, name=name, labels=labels, per_node=None))
+    return None
+
+
+def _put_back(tx: Transaction, file: Secret | Config) -> None:
+    """Recreate a removed secret or config. It keeps its id, by which the revision's services and files refer to it."""
+    if tx.view.get(type(file), file.id) is not None:
+        return
+    spec = file.spec
+    if tx.view.by_name(type(file), spec.name) is not None:
+        base = base_name(spec)
+        spec = replace(spec, name=f"{base}-{file.id[:10]}", labels={**spec.labels, VERSION_OF_LABEL: base})
+    tx.put(replace(file, meta=Meta(), spec=spec))

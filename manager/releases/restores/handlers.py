@@ -1,0 +1,141 @@
+"""The Control methods that plan a stack's restore, and download what it needs. A replacement then commits it."""
+
+from collections.abc import AsyncGenerator
+from contextlib import AsyncExitStack, suppress
+from dataclasses import dataclass, replace
+from functools import partial
+
+from manager.auth.permissions import Permissions
+from manager.auth.rbac import Access
+from manager.core.broker import LogBroker
+from manager.core.controller import Controller
+from manager.core.factory import ObjectFactory
+from manager.core.planner import Transaction
+from manager.core.writes import dry_run, when_free
+from manager.data.backups.catalog import RestorePointCatalog
+from manager.data.moves.mover import REPOSITORY_WAIT
+from manager.data.restore_points.recording import find_backed_up_volume
+from manager.data.transfers.locks import Locks
+from manager.data.transfers.transfer import Copy, ask_node, backup_of
+from manager.images.inventory import Inventory
+from manager.releases.restores import definition as restores
+from manager.releases.restores.images import fetch_images
+from manager.releases.restores.restore_plans import plan_restore
+from manager.releases.supervisor import RevisionSupervisor
+from pyswarm.api import (
+    DownloadProgress,
+    DownloadRequest,
+    PlanRestoreRequest,
+    RestoredCode,
+    RestorePlan,
+    RestorePointsRequest,
+)
+from pyswarm.api.node_commands import BackUpVolume, SettleVolume, TransferProgress
+from pyswarm.errors import Invalid, NoSuchObject, PermissionDenied, PyswarmError, reworded
+from pyswarm.identity.stack_names import stack_of
+from pyswarm.objects import Volume
+from pyswarm.plumbing.clock import Clock
+from pyswarm.plumbing.concurrency import run_concurrently, until_first, within
+from pyswarm.status.phrases import join, phrase
+from pyswarm.transport.rpc import Peer
+
+PROGRESS_PERIOD = 1.0
+
+
+@dataclass(frozen=True)
+class RestoreService:
+    controller: Controller
+    clock: Clock
+    permissions: Permissions
+    factory: ObjectFactory
+    broker: LogBroker
+    catalog: RestorePointCatalog
+    inventory: Inventory
+    supervisor: RevisionSupervisor
+    locks: Locks
+    node_id: str
+
+    async def plan(self, request: PlanRestoreRequest, peer: Peer) -> RestorePlan:
+        await self.controller.read(
+            lambda view: _require_operator(self.permissions.access(view, peer), request.stack)
+        )
+        await self.supervisor.advance(request.stack)
+        # What a command has replaced is on the nodes, and must be within reach while the destination is not.
+        asked = RestorePointsRequest(stack=request.stack, only_recorded=request.goal == "undo")
+        listing = await self.catalog.restore_points(asked, peer)
+
+        def try_out(tx: Transaction) -> RestorePlan:
+            access = self.permissions.begin(tx, peer)
+            plan = plan_restore(tx, self.factory, access, request, listing)
+            access.authorize(tx.view, tx.changes)
+            return plan
+
+        try:
+            plan = await when_free(self.controller, self.clock, partial(dry_run, try_out))
+        except PyswarmError as error:
+            raise reworded(error, join("\n", (phrase("{}", error), *listing.warnings))) from None
+        return replace(plan, images=tuple(sorted(await self._fetch_images(plan.code, peer, dry_run=True))))
+
+    async def download(self, request: DownloadRequest, peer: Peer) -> AsyncGenerator[DownloadProgress]:
+        stack = request.code.stack
+        await self.controller.read(lambda view: _require_operator(self.permissions.access(view, peer), stack))
+        if not request.volume:
+            await self._fetch_images(request.code, peer, dry_run=False)
+            return
+        backup, scratch = await self.controller.submit(partial(dry_run, partial(self._locate, request, peer)))
+        async with run_concurrently(self._fill(scratch, backup, request.snapshot)) as (filling,):
+            while not filling.done():
+                await until_first(filling, timeout=PROGRESS_PERIOD)
+                with suppress(PyswarmError):  # the download reports it
+                    asked = TransferProgress(name=scratch.spec.name)
+                    if transfer := await ask_node(self.broker, scratch.node_id, asked):
+                        yield DownloadProgress(done=transfer["done"], total=transfer["total"])
+            filling.result()
+
+    def _locate(self, request: DownloadRequest, peer: Peer, tx: Transaction) -> tuple[BackUpVolume, Volume]:
+        """Return the settings of the volume's backups, and the scratch volume."""
+        access, view = self.permissions.begin(tx, peer), tx.view
+        scratch, volume = (view.by_name(Volume, name) for name in (request.scratch, request.volume))
+        if scratch is None or not scratch.is_scratch or not access.may("operator", stack_of(scratch)):
+            raise NoSuchObject("volume", request.scratch)
+        if volume is None or stack_of(volume) != request.code.stack:
+            raise NoSuchObject("volume", request.volume)
+        if volume.replacement and request.volume in volume.replacement.created:
+            # Only its definition still has a removed volume's own destination, and the secret for that.
+            restores.restore(tx, self.factory, request.code, access)
+            access.authorize(view, tx.changes)
+        stack, source = request.code.stack, view.get(Volume, volume.id) or volume
+        for entry in (entry for point in view.stack(stack).restore_points for entry in point.volumes):
+            if (entry.name, entry.snapshot) == (request.volume, request.snapshot):
+                source = find_backed_up_volume(view, stack, entry)  # its backups may have ended since
+        return backup_of(view, source, self.factory.unseal), scratch
+
+    async def _fill(self, scratch: Volume, backup: BackUpVolume, snapshot: str) -> None:
+        """Download a backup. The node renames it into place, and does not download it again for a repeated request."""
+        name, node_id = scratch.spec.name, scratch.node_id
+        async with AsyncExitStack() as stack:
+            await within(REPOSITORY_WAIT, stack.enter_async_context(self.locks.share(backup.to)))
+            await Copy(self.broker, name, node_id, node_id).restore(backup, snapshot, snapshot)
+        await ask_node(self.broker, node_id, SettleVolume(name=name))
+
+    async def _fetch_images(self, code: RestoredCode, peer: Peer, *, dry_run: bool) -> set[str]:
+        """Bring back the images that no node or registry has, and return them. Raises Invalid if one has no backup."""
+        lost = await self.inventory.lost_images(
+            lambda tx: restores.restore(tx, self.factory, code, self.permissions.begin(tx, peer))
+        )
+        saved = await fetch_images(
+            self.controller, self.inventory, self.factory.unseal, lost, self.node_id, dry_run=dry_run
+        )
+        if missing := sorted(lost - saved):
+            raise Invalid(
+                f"stack {code.stack} cannot be restored to that time, because no ready node, registry or backup has "
+                f"the image {missing[0]}: bring back a node that has it, or choose another time"
+            )
+        return saved
+
+
+def _require_operator(access: Access, stack: str) -> None:
+    if not stack or not access.may("operator", stack):
+        raise PermissionDenied(
+            f"{access.name} may not restore stack {stack}: this requires the operator role for it"
+        )

@@ -1,0 +1,129 @@
+"""The Control methods that plan a stack's refresh from another, and copy its files. A replacement then commits it."""
+
+from collections.abc import AsyncGenerator, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, replace
+from functools import partial
+
+from manager.auth.permissions import Permissions
+from manager.auth.rbac import Access
+from manager.core.broker import LogBroker
+from manager.core.controller import Controller
+from manager.core.factory import ObjectFactory
+from manager.core.planner import Transaction
+from manager.core.state import View
+from manager.core.writes import dry_run, when_free
+from manager.data.backups.catalog import RestorePointCatalog
+from manager.data.replacements.refreshes import authorize_refresh
+from manager.data.replicas.group_transfer import send_group
+from manager.data.transfers.stored_data import require_data
+from manager.data.transfers.transfer import Copy, ask_node
+from manager.releases.restores.handlers import PROGRESS_PERIOD
+from manager.releases.restores.refresh_plans import plan_refresh
+from manager.releases.restores.restore_plans import plan_restore
+from pyswarm.api import (
+    CopyVolumesRequest,
+    DownloadProgress,
+    PlanRefreshRequest,
+    PlanRestoreRequest,
+    RefreshPlan,
+    RestorePlan,
+    RestorePointsRequest,
+    RestorePointsResponse,
+)
+from pyswarm.api.node_commands import SettleVolume, TransferProgress
+from pyswarm.errors import Conflict, NoSuchObject, PyswarmError
+from pyswarm.identity.stack_names import stack_of
+from pyswarm.objects import Volume
+from pyswarm.plumbing.clock import Clock, RandomIds
+from pyswarm.plumbing.concurrency import run_concurrently, until_first
+from pyswarm.plumbing.grouping import group_by
+from pyswarm.transport.rpc import Peer
+
+
+@dataclass(frozen=True, slots=True)
+class _Pair:
+    source: Volume
+    scratch: Volume
+
+    @property
+    def turn(self) -> tuple[bool, str]:
+        """Files follow the databases, which may refer to them. The volumes of one turn come from one snapshot."""
+        return not any(content.database for content in self.source.contents), self.source.node_id
+
+
+@dataclass(frozen=True)
+class RefreshService:
+    controller: Controller
+    clock: Clock
+    permissions: Permissions
+    factory: ObjectFactory
+    broker: LogBroker
+    catalog: RestorePointCatalog
+
+    async def plan(self, request: PlanRefreshRequest, peer: Peer) -> RefreshPlan:
+        stack, source = request.stack, request.source
+        await self.controller.read_latest(
+            lambda view: authorize_refresh(view, self.permissions.access(view, peer), stack, source)
+        )
+        if not request.at:
+            return await self.controller.read(lambda view: plan_refresh(view, stack, source, None))
+        listing = await self.catalog.restore_points(RestorePointsRequest(stack=source), peer)
+        choose = partial(dry_run, partial(self._choose_past, request, listing, peer))
+        past = await when_free(self.controller, self.clock, choose)
+        plan = await self.controller.read(lambda view: plan_refresh(view, stack, source, past))
+        return replace(plan, warnings=listing.warnings)
+
+    def _choose_past(
+        self, request: PlanRefreshRequest, listing: RestorePointsResponse, peer: Peer, tx: Transaction
+    ) -> RestorePlan:
+        asked = PlanRestoreRequest(stack=request.source, at=request.at)
+        return plan_restore(tx, self.factory, self.permissions.begin(tx, peer), asked, listing)
+
+    async def copy(self, request: CopyVolumesRequest, peer: Peer) -> AsyncGenerator[DownloadProgress]:
+        def locate(view: View) -> list[_Pair]:
+            access = self.permissions.access(view, peer)
+            return [_find_pair(view, access, *names) for names in sorted(request.scratch.items())]
+
+        pairs = await self.controller.read_latest(locate)
+        for _, batch in sorted(group_by(pairs, lambda pair: pair.turn).items()):
+            async with run_concurrently(self._copy_together(batch)) as (copying,):
+                while not copying.done():
+                    await until_first(copying, timeout=PROGRESS_PERIOD)
+                    yield await self._measure(batch)
+                copying.result()
+        for before, after in zip(pairs, await self.controller.read_latest(locate), strict=True):
+            if (before.source.id, before.source.generation) != (after.source.id, after.source.generation):
+                raise Conflict(f"volume {before.source.spec.name} was moved or replaced during the copy")
+
+    async def _copy_together(self, batch: Sequence[_Pair]) -> None:
+        sources, node_id = [pair.source for pair in batch], batch[0].source.node_id
+        await require_data(self.broker, await self.controller.read(lambda view: view.node(node_id)), sources)
+        copies = [
+            Copy(
+                self.broker, pair.source.spec.name, node_id, pair.scratch.node_id, into=pair.scratch.spec.name
+            )
+            for pair in batch
+        ]
+        await send_group(self.broker, self.clock, RandomIds(), sources, copies, known={})
+        for pair in batch:
+            await ask_node(self.broker, pair.scratch.node_id, SettleVolume(name=pair.scratch.spec.name))
+
+    async def _measure(self, batch: Sequence[_Pair]) -> DownloadProgress:
+        done = 0
+        with suppress(PyswarmError):  # the copy reports it
+            for scratch in (pair.scratch for pair in batch):
+                transfer = await ask_node(
+                    self.broker, scratch.node_id, TransferProgress(name=scratch.spec.name)
+                )
+                done += transfer["done"] if transfer else 0
+        return DownloadProgress(done=done)
+
+
+def _find_pair(view: View, access: Access, source_name: str, scratch_name: str) -> _Pair:
+    source, scratch = view.by_name(Volume, source_name), view.by_name(Volume, scratch_name)
+    if source is None or not source.node_id or not access.may("operator", stack_of(source)):
+        raise NoSuchObject("volume", source_name)
+    if scratch is None or not scratch.is_scratch or not access.may("operator", stack_of(scratch)):
+        raise NoSuchObject("volume", scratch_name)
+    return _Pair(source, scratch)

@@ -1,1 +1,0 @@
-"""Returns a stack to an earlier time."""

@@ -1,1 +1,0 @@
-"""Decides to which moment a stack returns."""

@@ -1,0 +1,106 @@
+"""A stack that gets another's data runs neither its jobs nor its unmigrated app on it."""
+
+from dataclasses import replace
+
+import pytest
+
+from manager.data.replacements.migration_holds import HOLD
+from manager.data.replacements.requests import Subject, stage_replacement
+from manager.services.desired import create_service
+from pyswarm.api import LEASE, ReplacementRequest
+from pyswarm.identity.one_off import one_off
+from pyswarm.objects import Volume
+from pyswarm.rules.tasks.states import running
+from pyswarm.specs import STACK_LABEL, Dependency
+
+STAGING = {STACK_LABEL: "staging"}
+
+
+@pytest.fixture
+def stage(stage):
+    stage.do("volume data")
+    data = stage.view.by_name(Volume, "data")
+    stage._put(replace(data, spec=replace(data.spec, labels=STAGING), node_id="n1", stored_on="n1"))
+    stage.do(
+        "create db image=db:1 volume=data",
+        "create web image=web:1",
+        "create mail image=mail:1 mode=job restart.condition=none cron=@hourly",
+    )
+    for name, command in (("db", ()), ("web", ("migrate",)), ("mail", ())):
+        service = stage.view.service_named(name)
+        stage._put(replace(service, spec=replace(service.spec, labels=STAGING, pre_deploy=command)))
+    stage.tick(3600)
+    assert list_running(stage) == {"db", "web", "mail"}
+    return stage
+
+
+def send(stage, action, **fields):
+    request = ReplacementRequest(action=action, id="first000", stack="staging", **fields)
+    stage._change(lambda tx: stage_replacement(tx, Subject("staging", source_stack="shop"), request))
+    stage.tick(0)
+
+
+def refresh(stage, *actions):
+    send(stage, "begin", volumes=("data",), paused=("web",), fills_first=True)
+    for action in actions:
+        send(stage, action)
+    stage.tick(1)
+
+
+def list_running(stage):
+    return {task.service_name for task in stage.view.tasks() if running(task)}
+
+
+def test_the_commit_ends_the_current_run_and_pauses_the_schedule(stage):
+    refresh(stage, "stop", "commit")
+    assert "mail" not in list_running(stage)
+    stage.tick(7200)
+    assert list_running(stage) == {"db", "web"}
+    assert stage.view.service_named("mail").job_status.failure is None
+
+    stage.do("resume mail")
+    stage.tick(3600)
+    assert "mail" in list_running(stage)
+
+
+def test_an_abandoned_refresh_pauses_nothing(stage):
+    refresh(stage, "stop")
+    stage.tick(LEASE + 1)
+    assert list_running(stage) == {"db", "web", "mail"}
+    assert not stage.view.service_named("mail").schedule_paused
+
+
+def test_the_app_waits_for_its_migration_however_long_that_takes(stage):
+    refresh(stage, "stop", "commit")
+    assert list_running(stage) == {"db"}
+    job = one_off(stage.view.service_named("web").spec, "migration", ("migrate",))
+    stage._change(lambda tx: create_service(tx, job))
+    stage.tick(3 * HOLD)
+    assert list_running(stage) == {"db", "web-migration"}
+
+    stage.do("complete web-migration.1")
+    assert list_running(stage) == {"db", "web"}
+
+
+@pytest.mark.parametrize("mode", ["", "mode=job"])
+def test_a_step_runs_again_on_the_new_data_before_the_app_starts(stage, mode):
+    stage.do(f"create migrate image=web:1 restart.condition=none {mode}", "complete migrate.1")
+    step, web = map(stage.view.service_named, ("migrate", "web"))
+    stage._put(replace(step, spec=replace(step.spec, labels=STAGING)))
+    awaited = Dependency(service="migrate", condition="service_completed_successfully")
+    stage._put(replace(web, spec=replace(web.spec, pre_deploy=(), depends_on=(awaited,))))
+    refresh(stage, "stop")
+    send(stage, "commit")
+    stage.tick(3 * HOLD)
+    assert list_running(stage) == {"db", "migrate"}
+
+    stage.do("complete migrate.1")
+    assert list_running(stage) == {"db", "web"}
+
+
+def test_the_app_starts_if_nobody_runs_its_migration(stage):
+    refresh(stage, "stop", "commit")
+    stage.do("new-leader")
+    stage.tick(HOLD)
+    assert list_running(stage) == {"db", "web"}
+    assert stage.view.service_named("web").is_pre_deploy_due

@@ -1,0 +1,158 @@
+"""List the times to which a stack can return, and restore it from the plan of `pyswarm stack restore`."""
+
+import logging
+from collections.abc import AsyncIterator, Sequence
+from contextlib import suppress
+from dataclasses import asdict, dataclass, field
+from datetime import timedelta, timezone, tzinfo
+from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
+
+from aiohttp import web
+
+from pyswarm.api import PlanRestoreRequest, RestorePlan
+from pyswarm.client import Client
+from pyswarm.errors import Invalid, PyswarmError
+from pyswarm.objects import Reason
+from pyswarm.operations.backups import restore_wording as wording
+from pyswarm.operations.backups.stack_restore import (
+    RestoredStack,
+    find_restore_risks,
+    plan_restore,
+    restore_stack,
+)
+from pyswarm.operations.volumes.events import Event, Notice
+from pyswarm.plumbing.concurrency import Background, until_first
+from pyswarm.rules.backups.times import format_time, parse_time
+from pyswarm.status.risks import is_refusing, name_refusing, risk_id, risk_name
+from pyswarm.transport.consent import Consent
+from web.forms import Form
+from web.request import Call, Route, json_response, read_object
+from web.routes.backups import PROGRESS_PERIOD
+
+log = logging.getLogger(__name__)
+
+RESTORES = web.AppKey("restores", Background)
+
+
+async def running_restores(app: web.Application) -> AsyncIterator[None]:
+    """An aiohttp cleanup context that owns the restores. Stopping the server interrupts them as Ctrl-C would."""
+    app[RESTORES] = restores = Background()
+    yield
+    await restores.end()
+
+
+def _read_zone(call: Call) -> tzinfo:
+    """Return the browser's `zone` or, if this machine does not know that name, its present `offset` in minutes."""
+    with suppress(ZoneInfoNotFoundError, ValueError, OSError):
+        return ZoneInfo(call.text("zone"))
+    try:
+        return timezone(timedelta(minutes=int(call.text("offset") or 0)))
+    except ValueError, OverflowError:
+        raise Invalid("offset must be the minutes by which the time zone is ahead of UTC") from None
+
+
+async def points(call: Call) -> web.StreamResponse:
+    """Return what `pyswarm stack backups` lists. A log's range has no `id`, and its time is that of its end."""
+    zone, listing = _read_zone(call), await call.client.restore_points(call.part("name"))
+    titles = wording.name_volumes(await call.client.volumes())
+    entries = [
+        {
+            "id": point.id,
+            "kind": point.kind,
+            "at": point.at,
+            "time": format_time(point.at, zone),
+            "revision": point.revision,
+            "notes": wording.describe_restore_point(point),
+        }
+        for point in listing.restore_points
+    ]
+    entries += [
+        {
+            "kind": "log",
+            "at": span.end,
+            "time": format_time(span.end, zone),
+            "volume": titles.get(span.volume, span.volume),
+            "notes": wording.describe_range(span, zone),
+        }
+        for span in wording.select_ranges(listing)
+    ]
+    return json_response({"points": entries, "warnings": wording.list_warnings(listing)})
+
+
+@dataclass(slots=True)
+class _Progress:
+    step: str = ""
+    notices: list[str] = field(default_factory=list[str])
+
+    def note(self, event: Event) -> None:
+        if isinstance(event, Notice):
+            self.notices.append(event.text)
+        else:
+            self.step = f"{event} {event.amount}".rstrip()
+
+
+async def restore(call: Call) -> web.StreamResponse:
+    """Send the `plan` for a `point`, a time (`at`) or `undo`. Carry it out once the browser answers with the names of
+    the `accepted` risks, and send the `progress` and the `outcome`.
+
+    The plan lives only in this connection, so it cannot be changed or run twice."""
+    async with call.socket() as socket:
+        zone = _read_zone(call)
+        request = _read_request(call, zone)
+        plan = await plan_restore(call.client, request)
+        risks = await find_restore_risks(call.client, plan)
+        text = wording.describe_plan(plan, request.at, call.clock.now(), zone)
+        warnings = [*plan.warnings, *(risk.text for risk in risks if not is_refusing(risk))]
+        await socket.send_json(
+            {"plan": {**asdict(text), "warnings": warnings, "risks": _group_refusing(risks)}}
+        )
+
+        names = Form(read_object(await anext(aiter(socket)))).texts("accepted")
+        # A risk that has arisen since is not accepted, even under the same name.
+        accepted = tuple(risk_id(risk) for risk in risks if risk_name(risk.code) in names)
+        client, progress = call.client.with_consent(Consent(lambda _: None, accepted=accepted)), _Progress()
+        # It outlasts the connection: a closed tab must not keep the migrations from running after the switch.
+        running = call.request.app[RESTORES].start(
+            _carry_out(client, plan, progress), f"restoring {plan.stack}"
+        )
+        while not running.done():
+            await until_first(running, timeout=PROGRESS_PERIOD)
+            await socket.send_json({"progress": asdict(progress)})
+        restored = running.result()
+        outcome = {
+            "text": wording.describe_outcome(plan, zone),
+            "notes": list(map(str, restored.beyond_undo)),
+            "can_undo": bool(restored.undo_command),
+        }
+        await socket.send_json({"outcome": outcome})
+    return socket.response
+
+
+def _read_request(call: Call, zone: tzinfo) -> PlanRestoreRequest:
+    stack = call.part("name")
+    if call.text("undo"):
+        return PlanRestoreRequest(stack=stack, goal="undo")
+    if point := call.text("point"):
+        return PlanRestoreRequest(stack=stack, point=point)
+    return PlanRestoreRequest(stack=stack, at=parse_time(call.text("at"), call.clock.now(), zone))
+
+
+def _group_refusing(risks: Sequence[Reason]) -> dict[str, list[str]]:
+    """Return the texts of the risks that need an acceptance, by the name that `--accept` takes."""
+    return {
+        name: [risk.text for risk in risks if risk_name(risk.code) == name] for name in name_refusing(risks)
+    }
+
+
+async def _carry_out(client: Client, plan: RestorePlan, progress: _Progress) -> RestoredStack:
+    try:
+        return await restore_stack(client, plan, progress.note)
+    except PyswarmError as error:  # the browser may have left
+        log.warning("restoring stack %s failed: %s", plan.stack, error)
+        raise
+
+
+ROUTES = (
+    Route("GET", "/api/stacks/{name}/restore-points", points),
+    Route("GET", "/api/stacks/{name}/restore", restore, needs="operator"),
+)

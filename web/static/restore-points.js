@@ -1,0 +1,160 @@
+// The times to which a stack can return, and the dialog that restores one. The server words both, as for the command line.
+
+import { socket } from "./api.js";
+import { dialog } from "./dialog.js";
+import { h, withCode } from "./dom.js";
+import { notify, notifyError } from "./notices.js";
+import { facts, since } from "./parts.js";
+import { riskField } from "./plan.js";
+import { mayOperate } from "./session.js";
+import { read } from "./store.js";
+
+const KINDS = { backup: "Backup", checkpoint: "Checkpoint", replaced: "Replaced data", log: "PostgreSQL's log" };
+const CONNECTION_LOST = "The connection was lost. A restore that has begun goes on, and the history shows it once it has switched.";
+
+const zone = Intl.DateTimeFormat().resolvedOptions().timeZone;
+const pathOf = (stack, resource, query = {}) => `/api/stacks/${encodeURIComponent(stack)}/${resource}?${new URLSearchParams({ ...query, zone, offset: String(-new Date().getTimezoneOffset()) })}`;
+const line = (style) => (text) => Boolean(text) && h("p", { class: `break ${style}` }, withCode(text));
+export const warningLine = line("plan-warning");
+
+/** Returns `{points, warnings}`, or undefined while the backup destination is being read. */
+export function readRestorePoints(stack) {
+  const { value, error } = read(pathOf(stack, "restore-points"));
+  return error ? { points: [], warnings: [`The backups cannot be listed: ${error}`] } : value;
+}
+
+/** A moment or a log's range, as an item of the history. */
+export function restorePointItem(stack, { id, kind, at, time, revision, volume, notes }) {
+  const restoreButton = () => h("button", { class: "button", "aria-label": `Restore ${KINDS[kind]} of ${time}`, onclick: () => restore(stack, id ? { point: id } : { at: time }) }, "Restore …");
+  return h(
+    "li",
+    { class: "restore-point", key: id ?? `${volume} ${at}` },
+    h("span", { class: "row" }, h("strong", { class: "grow" }, KINDS[kind]), mayOperate(stack) && restoreButton()),
+    Boolean(notes) && h("span", { class: "break" }, volume && `${volume}: `, notes),
+    h("span", { class: "muted small" }, !id && "until ", time),
+    id && h("span", { class: "muted small" }, since(at), " ago", revision > 0 && ` · with revision ${revision}`),
+  );
+}
+
+/** One plan and its restore. The server holds the plan for as long as the socket is open. */
+class Attempt {
+  /** @type {{goal: string, deviation?: string, rows: string[][], pause?: string, warnings: string[], risks: Record<string, string[]>} | null} */
+  plan = null;
+  accepted = new Set();
+  /** @type {{step: string, notices: string[]} | null} Null until the user has confirmed the plan. */
+  progress = null;
+  /** @type {{text: string, notes: string[], can_undo: boolean} | null} */
+  outcome = null;
+  error = "";
+  #stream;
+
+  constructor(stack, goal, redraw, ended) {
+    const message = (news) => {
+      Object.assign(this, news);
+      redraw();
+    };
+    const closed = (reason) => {
+      if (!this.outcome) message({ error: reason || CONNECTION_LOST });
+      if (this.progress) ended(this);
+    };
+    this.#stream = socket(pathOf(stack, "restore", goal), { message, opened: undefined, closed });
+  }
+
+  get isOver() {
+    return Boolean(this.outcome || this.error);
+  }
+
+  get isRunning() {
+    return Boolean(this.progress) && !this.isOver;
+  }
+
+  get canStart() {
+    return this.plan !== null && !this.progress && !this.isOver && Object.keys(this.plan.risks).every((name) => this.accepted.has(name));
+  }
+
+  start() {
+    this.progress = { step: "", notices: [] };
+    this.#stream.send({ accepted: [...this.accepted] });
+  }
+
+  discard() {
+    if (!this.progress) this.#stream.close();
+  }
+}
+
+/** `goal` is `{moment}`, `{undo}`, or `{at}` with a time that the user may edit. */
+async function restore(stack, goal) {
+  /** @type {Attempt | null} */
+  let attempt = null;
+  let isOpen = true;
+  let redraw = () => {};
+  const ended = ({ outcome, error }) => {
+    if (isOpen) return;
+    if (outcome) notify(`${outcome.text}.`);
+    else notifyError(error);
+  };
+  const plan = (wanted) => {
+    attempt?.discard();
+    attempt = wanted && new Attempt(stack, wanted, () => redraw(), ended);
+    redraw();
+  };
+  const start = () => {
+    attempt?.start();
+    redraw();
+  };
+  if (!goal.at) plan(goal);
+  const timeField = goal.at && timeForm(goal.at, plan);
+  const answer = await dialog(
+    goal.undo ? `Undo the restore of ${stack}` : `Restore ${stack}`,
+    (close, draw) => {
+      redraw = draw;
+      return h(
+        "div",
+        { class: "stack" },
+        !attempt?.progress && timeField,
+        attempt && [planSection(stack, attempt, draw), progressSection(attempt)],
+        h(
+          "div",
+          { class: "row end", key: "buttons" },
+          attempt?.outcome?.can_undo && h("button", { class: "button", key: "undo", onclick: () => close("undo") }, "Undo …"),
+          h("button", { class: "button quiet", key: "close", onclick: () => close() }, attempt?.isRunning ? "Continue in the background" : attempt?.progress ? "Close" : "Cancel"),
+          !attempt?.progress && h("button", { class: "button danger", key: "start", disabled: !attempt?.canStart, onclick: start }, `Restore ${stack}`),
+        ),
+      );
+    },
+    { wide: true },
+  );
+  isOpen = false;
+  plan(null);
+  if (answer === "undo") await restore(stack, { undo: "true" });
+}
+
+/** Calls `plan({at})` with the submitted time, and `plan(null)` whenever that is edited. */
+function timeForm(value, plan) {
+  const onsubmit = (event) => {
+    event.preventDefault();
+    plan({ at: new FormData(event.target).get("at") });
+  };
+  return h(
+    "form",
+    { key: "time", onsubmit, oninput: () => plan(null) },
+    h("label", { class: "field" }, h("span", {}, `Time in ${zone}`), h("input", { name: "at", value, required: true, autocomplete: "off", spellcheck: "false" }), h("small", { class: "muted" }, withCode("Such as `14:32:07`, `yesterday 18:00` or `10 minutes ago`."))),
+    h("button", { class: "button above", type: "submit" }, "Show plan"),
+  );
+}
+
+function planSection(stack, { plan, accepted, progress }, redraw) {
+  return plan && h("section", { class: "stack", key: "plan", "aria-label": "Plan" }, line("strong")(`Restoring ${stack} to ${plan.goal}`), warningLine(plan.deviation), facts(plan.rows), line("muted")(plan.pause), plan.warnings.map(warningLine), Object.entries(plan.risks).map(([name, texts]) => riskField(name, texts, accepted, redraw, Boolean(progress))));
+}
+
+function progressSection({ plan, progress, outcome, error, isOver, isRunning }) {
+  return h(
+    "div",
+    { class: "stack", key: "progress", role: "status" },
+    !(plan || isOver) && line("muted")("Planning …"),
+    progress?.notices.map(warningLine),
+    isRunning && [line("muted")(`${progress.step} …`), h("progress", { "aria-label": "Progress" })],
+    outcome && [line("strong")(`${outcome.text}.`), outcome.notes.map(warningLine)],
+    line("bad-text")(error),
+  );
+}
