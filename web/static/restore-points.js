@@ -23,7 +23,7 @@ export function readRestorePoints(stack) {
   return error ? { points: [], warnings: [`The backups cannot be listed: ${error}`] } : value;
 }
 
-/** A moment or a log's range, as an item of the history. */
+/** A restore point or a log's range, as an item of the history. */
 export function restorePointItem(stack, { id, kind, at, time, revision, volume, notes }) {
   const restoreButton = () => h("button", { class: "button", "aria-label": `Restore ${KINDS[kind]} of ${time}`, onclick: () => restore(stack, id ? { point: id } : { at: time }) }, "Restore …");
   return h(
@@ -82,7 +82,7 @@ class Attempt {
   }
 }
 
-/** `goal` is `{moment}`, `{undo}`, or `{at}` with a time that the user may edit. */
+/** `goal` is `{point}`, `{undo}`, or `{at}` with a time that the user may edit. */
 async function restore(stack, goal) {
   /** @type {Attempt | null} */
   let attempt = null;

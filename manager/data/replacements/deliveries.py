@@ -1,7 +1,7 @@
 """Finishes a committed replacement of files that a node cannot swap, as in a bind mount. A job copies them instead.
 
-The replacement's only volume is new, and the job keeps the old files in it. The job starts once the service has stopped,
-and is repeated until it succeeds. Only removing the job or its node gives it up."""
+The replacement's only volume is new, and the job keeps the old files in it. The job starts once the service has
+stopped, and is repeated until it succeeds. Only removing the job or its node gives it up."""
 
 from dataclasses import replace
 

@@ -69,8 +69,8 @@ def list_backups(view: View, stack: str) -> list[RestorePoint]:
 
 
 class RestorePointCollector:
-    """The reconciler that deletes restore points without data and definitions without a use. While a stack has a database log,
-    it also stores each of the stack's definitions."""
+    """The reconciler that deletes restore points without data and definitions without a use. While a stack has a
+    database log, it also stores each of the stack's definitions."""
 
     def keys(self, change: Changed, view: View) -> Iterable[Key]:
         before, after = change.of(Cluster)
