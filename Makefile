@@ -3,7 +3,7 @@ SHELL := /bin/bash
 PYTHON ?= python3
 BIN := .venv/bin
 PYTEST := $(BIN)/python -m pytest
-SOURCES := cli web deployer engine_api manager node_agent compose pyswarm tests proto benchmarks scripts examples
+SOURCES := cli web deployer node_admin engine_api manager node_agent compose pyswarm tests proto benchmarks scripts examples
 
 # Without cached bytecode, each pytest worker spends four seconds rewriting assertions.
 unexport PYTHONDONTWRITEBYTECODE

@@ -10,7 +10,7 @@ from typing import NoReturn
 
 _LAZY_PACKAGES = sys.stdlib_module_names | {
     *("cli", "compose", "deployer", "engine_api"),
-    *("manager", "node_agent", "pyswarm", "web"),
+    *("manager", "node_admin", "node_agent", "pyswarm", "web"),
     "google",  # protobuf, which would load its unused implementation in Python
 }
 """Other libraries import eagerly, because they may rely on the side effects of an import."""

@@ -628,3 +628,8 @@ class LogLine:
     stream: Literal["stdout", "stderr"]
     data: bytes
     """The text. It ends with a newline only if it completes a line."""
+
+
+def added_groups(task: Task) -> tuple[str, ...]:
+    """Return the supplementary groups that a task's spec gives to every process in its container."""
+    return (*task.spec.container.groups, *task.spec.container.group_add)

@@ -25,7 +25,7 @@ quietly() {
 }
 
 up() {
-    cli/machine/check-privileges.sh
+    node_admin/check-privileges.sh
     if ! $pyswarm node ls > /dev/null 2>&1; then
         echo "== pyswarm init"
         # If the machine has several addresses, use the one of its outbound route.

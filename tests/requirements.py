@@ -6,7 +6,7 @@ import shutil
 
 import pytest
 
-from cli.machine.privileges import check_privileges
+from node_admin.privileges import check_privileges
 from pyswarm.errors import Invalid
 
 _CORE_PROGRAMS = ("etcd", "runc", "conmon", "buildah", "nft", "haproxy", "busybox", "curl")

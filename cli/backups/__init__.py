@@ -1,1 +1,1 @@
-"""Saves images and volume data into a cluster backup, and restores them from it."""
+"""The options and the output of the commands for backups and restores."""

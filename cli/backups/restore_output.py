@@ -7,12 +7,12 @@ from dataclasses import replace
 import click
 
 from cli.app import warn
-from cli.backups import services
-from cli.backups.new_machine import Report
-from cli.backups.recovery import VolumeRecovery
-from cli.backups.restore_events import Event, Loading, LoadingEnded, ManagerReady, Step
-from cli.backups.survivors import Survey
 from cli.output.status_line import StatusLine
+from node_admin.backups import services
+from node_admin.backups.new_machine import Report
+from node_admin.backups.recovery import VolumeRecovery
+from node_admin.backups.restore_events import Event, Loading, LoadingEnded, ManagerReady, Step
+from node_admin.backups.survivors import Survey
 from pyswarm.diagnosis import explanations
 from pyswarm.docker import human
 from pyswarm.errors import PyswarmError

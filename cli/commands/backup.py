@@ -18,8 +18,9 @@ from cli.parsing import text_input
 from cli.parsing.parameters import DURATION, Parsed
 from pyswarm.docker.time_parsing import duration
 from pyswarm.errors import Conflict, Invalid
-lazy from cli.backups import over_ssh, state_table, to_file
+lazy from cli.backups import over_ssh, state_table
 lazy from cli.ssh.options import given_flags
+lazy from node_admin.backups import to_file
 lazy from pyswarm.client import Client
 lazy from pyswarm.host import nodeconfig
 lazy from pyswarm.host.nodeconfig import NodeConfig

@@ -31,11 +31,12 @@ from pyswarm.host import presence
 from pyswarm.plumbing import hostport
 lazy from cli.commands.node_settings import warn_of_listeners
 lazy from cli.consent import confirm_loss
-lazy from cli.machine import initializing, joining, leaving, source, tunnels
+lazy from cli.machine import joining, leaving, source, tunnels
 lazy from cli.machine.init import init as init_machine
 lazy from cli.output.autolock import UNLOCK_HINT
 lazy from cli.ssh import provisioning
 lazy from engine_api import structs
+lazy from node_admin import initializing
 lazy from pyswarm.api import InfoResponse, RotateRequest
 lazy from pyswarm.client import Client
 lazy from pyswarm.contexts import context_store

@@ -12,9 +12,10 @@ from cli.app import App, current_app, warn
 from cli.backups import status as backup_status
 from cli.completers import complete
 from cli.lazy import GoCommand
-from cli.machine import doctor_fix, privileges, tunnels
+from cli.machine import doctor_fix, tunnels
 from cli.output.peer_paths import overview
 from cli.output.wrap import paragraph
+from node_admin import privileges
 from pyswarm.api.node_commands import DescribeProgram, Examine, Way
 from pyswarm.diagnosis import channels
 from pyswarm.errors import NotFound, PyswarmError

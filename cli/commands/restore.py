@@ -18,8 +18,10 @@ from cli.parsing import text_input
 from cli.parsing.parameters import DURATION
 from cli.ssh.remote_command import on_selected_machine
 from pyswarm.errors import Invalid
-lazy from cli.backups import journal, new_machine, rendering, restore_output
-lazy from cli.machine import initializing, rejoining, restoring, state_backups
+lazy from cli.backups import rendering, restore_output
+lazy from cli.machine import rejoining
+lazy from node_admin import initializing, restoring, state_backups
+lazy from node_admin.backups import journal, new_machine
 lazy from pyswarm.host.nodeconfig import Ports
 lazy from pyswarm.plumbing.clock import SystemClock
 lazy from pyswarm.restic.repository import Repository
@@ -144,7 +146,7 @@ def restore(
     ports = Ports(api=api_port, etcd_client=etcd_client_port, etcd_peer=etcd_peer_port)
     options = initializing.InitOptions(state_dir=app.state_dir, run_dir=app.run_dir, ports=ports, **flags)
     with closing(restore_output.EventPrinter(SystemClock())) as printer:
-        report = new_machine.restore_cluster(request, options, printer.show)
+        report = new_machine.restore_cluster(request, options, printer.show, app.started_work)
     restore_output.print_report(report)
     restore_output.check_complete(report)
 

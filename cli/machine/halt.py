@@ -5,7 +5,7 @@ The node's state stays, so `pyswarm start` brings the node back after the packag
 
 import sys
 
-from cli.machine import leaving
+from node_admin import teardown
 from pyswarm.host import daemons, nodeconfig, telemetry, tmpfs
 
 
@@ -13,7 +13,7 @@ def halt() -> None:
     state, _ = nodeconfig.directories()
     config = nodeconfig.load(state)
     daemons.stop(config)
-    leaving.take_down(config, purge=False)
+    teardown.take_down(config, purge=False)
     tmpfs.remove(config.run)
 
 

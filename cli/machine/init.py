@@ -4,10 +4,10 @@ from collections.abc import Sequence
 
 from cli.app import warn, warn_of_ignored
 from cli.consent import confirm_loss
-from cli.machine.initializing import InitOptions, InitResult, create_cluster
 from cli.machine.unlock_key import read_unlock_key
+from node_admin.initializing import InitOptions, InitResult, create_cluster
 from pyswarm.host import presence
-lazy from cli.machine.restoring import force_new_cluster
+lazy from node_admin.restoring import force_new_cluster
 
 
 def init(options: InitOptions, flags: Sequence[str] = ()) -> InitResult:

@@ -23,7 +23,7 @@ grep -qs '^ID=ubuntu' /etc/os-release || dev+=(chromium fonts-dejavu-core)
 machines=(busybox-static curl debian-archive-keyring docker-registry e2fsprogs libfaketime mmdebstrap
     qemu-system-x86 qemu-utils xz-utils)
 fast_tests=(ca-certificates git iproute2 openssh-client openssl python3 python3-venv)
-probe=$(dirname "$0")/check-privileges.sh
+probe=$(dirname "$0")/../../node_admin/check-privileges.sh
 refuse_demo() {
     cat >&2 << 'TEXT'
 

@@ -16,9 +16,9 @@ from dataclasses import dataclass, replace
 
 import click
 
-from cli.machine import disk, initializing
 from manager.raft.etcd_process import find_etcd
 from manager.raft.versions import version_text
+from node_admin import disk, initializing
 from node_agent.network.tunnel import device as wireguard
 from pyswarm.api import Empty, IssueRequest, IssueResponse, methods
 from pyswarm.api.methods import Unary

@@ -29,7 +29,7 @@ from dataclasses import asdict, dataclass
 from pathlib import Path
 
 from cli.machine.lab_hardware import CGROUPS, Disk, Memory, call, unmount_below
-from cli.machine.privileges import ALTERNATIVES
+from node_admin.privileges import ALTERNATIVES
 from pyswarm.errors import Conflict, Fatal, Invalid, MissingProgram, NoSuchObject, Unavailable
 from pyswarm.host import presence, supervisor
 from pyswarm.host.daemons import systemd_runs

@@ -9,7 +9,6 @@ cleaned up.
 
 import asyncio
 import contextlib
-import subprocess
 import sys
 import time
 from collections.abc import Callable, Sequence
@@ -18,17 +17,17 @@ from functools import partial
 from pathlib import Path
 
 from cli.interrupts import started_work
-from cli.machine import disk
 from cli.machine.volume_guard import POLL_INTERVAL, check_volumes
 from cli.output.drain import show_drain
 from cli.output.status_line import StatusLine
 from manager.raft.addresses import voters
+from node_admin.teardown import delete_state, forget, take_down
 from pyswarm.api import Empty, methods
 from pyswarm.api.methods import Unary
 from pyswarm.client import Client
 from pyswarm.errors import Conflict, Fatal, Locked, NotFound, PyswarmError, Removed, Unavailable
 from pyswarm.host import clones, nodeconfig, presence, tmpfs
-from pyswarm.host.daemons import choose_service_manager, delete, stop, wait_until
+from pyswarm.host.daemons import choose_service_manager, stop, wait_until
 from pyswarm.host.nodeconfig import NodeConfig
 from pyswarm.objects import Node
 from pyswarm.operations.dns_withdrawal import wait_until_withdrawn
@@ -48,8 +47,6 @@ SUCCESSOR_TIMEOUT = 60.0
 """Seconds for which the only voting manager waits for a promoted node to vote."""
 NOTIFY_TIMEOUT = 5.0
 """Seconds that each manager has to acknowledge that this node has left."""
-KEPT = ("volumes", "images", "images-conf")
-"""The parts of the agent's state that stay when a node leaves, because the user may want them again."""
 
 
 def leave(
@@ -94,7 +91,7 @@ def leave(
             raise
         check_losses(_unchecked_volumes(state, "this machine is in no cluster"))
         tmpfs.remove(run)
-        _delete_state(state, purge=True)
+        delete_state(state, purge=True)
         return ()
     except Fatal:
         if not force:
@@ -300,34 +297,3 @@ async def _call_leader[T](config: NodeConfig, method: Unary[Empty, T], *, skip: 
         finally:
             await stub.close()
     raise failure
-
-
-def take_down(config: NodeConfig, *, purge: bool) -> None:
-    """Remove this node's containers and networks, and with `purge` its volumes and images."""
-    flags = ["--leave", *(["--purge"] if purge else [])]
-    command = [sys.executable, "-m", "node_agent.main", config.state_dir, *flags]
-    result = subprocess.run(command, capture_output=True, text=True, check=False, cwd="/")
-    if result.returncode:
-        raise Fatal(f"could not take down this node's containers: {result.stderr.strip()}")
-
-
-def forget(config: NodeConfig, *, purge: bool) -> None:
-    """Delete the node's state; without `purge`, volumes and images stay."""
-    tmpfs.remove(config.run)
-    _delete_state(config.state, purge=purge)
-
-
-def _delete_state(state: Path, *, purge: bool) -> None:
-    """Delete pyswarm's entries of the state directory, and the directory itself if nothing else is in it."""
-    if not disk.is_ours(state):
-        return
-    agent = state / "agent"
-    to_delete = [state / name for name in nodeconfig.STATE_ENTRIES if purge or name != "agent"]
-    if not purge and agent.is_dir():
-        to_delete += [path for path in agent.iterdir() if path.name not in KEPT]
-    # Delete the settings last: after an interruption, they still mark the directory as pyswarm's.
-    for path in (*state.glob(".node.json.*"), *reversed(to_delete)):
-        delete(path)
-    for path in (agent, state):
-        with contextlib.suppress(OSError):
-            path.rmdir()

@@ -3,9 +3,9 @@
 import ssl
 from pathlib import Path
 
-from cli.machine import initializing
 from cli.machine.joining import is_registration_decided
-from cli.machine.privileges import check_privileges
+from node_admin import initializing
+from node_admin.privileges import check_privileges
 from pyswarm.contexts import tls_probe
 from pyswarm.errors import Conflict, Invalid, PermissionDenied, Unavailable
 from pyswarm.host import daemons, nodeconfig, tmpfs

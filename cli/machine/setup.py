@@ -5,7 +5,8 @@ import subprocess
 from collections.abc import Sequence
 from pathlib import Path
 
-from cli.machine import distributions, scripts
+from cli.machine import distributions
+from node_admin import scripts
 from pyswarm.errors import Fatal, Invalid
 
 PROGRAM = Path(__file__).with_name("install-deps.sh")

@@ -5,8 +5,9 @@ import tarfile
 from collections.abc import Iterable, Mapping, Sequence
 from pathlib import Path
 
-from cli.machine import scripts, setup
+from cli.machine import setup
 from cli.ssh.firewall import Rule
+from node_admin import scripts
 
 
 def first_archive(rules: Sequence[Rule], *, install: bool, wheel: Path | None) -> bytes:

@@ -11,7 +11,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import IO
 
-from cli.machine import privileges, scripts
+from node_admin import privileges, scripts
 from pyswarm.contexts.ssh import connection
 from pyswarm.contexts.ssh.address import Address
 from pyswarm.errors import Fatal, PermissionDenied

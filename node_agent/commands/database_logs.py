@@ -10,14 +10,14 @@ from typing import Any
 
 from node_agent.command_exchange import Exchange, Handlers, on
 from node_agent.interfaces import RuntimePort
-from node_agent.recovery.log_repository import LogRepository, backups_of
-from node_agent.recovery.log_segments import Segments
-from node_agent.recovery.log_server import LogServer
-from node_agent.recovery.log_shipper import LogShipper
 from node_agent.storage import confined
 from node_agent.threads import in_thread
 from node_agent.volumes import disk
 from node_agent.volumes.moves import VolumeMoves
+from node_agent.volumes.postgres_log.log_repository import LogRepository, backups_of
+from node_agent.volumes.postgres_log.log_segments import Segments
+from node_agent.volumes.postgres_log.log_server import LogServer
+from node_agent.volumes.postgres_log.log_shipper import LogShipper
 from node_agent.volumes.store import remove_tree
 from pyswarm.api import node_commands as ask
 from pyswarm.errors import Invalid, NotFound

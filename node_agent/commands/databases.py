@@ -7,8 +7,7 @@ from functools import partial
 from pathlib import Path
 
 from node_agent.command_exchange import Exchange, Handlers, on
-from node_agent.interfaces import ExecInput, ExecRequest, RuntimePort
-from node_agent.task import lifecycle
+from node_agent.interfaces import ExecInput, ExecRequest, RuntimePort, added_groups
 from node_agent.threads import entered, in_thread
 from node_agent.volumes import disk
 from node_agent.volumes.store import check_name
@@ -94,9 +93,7 @@ class DatabaseCommands:
 
     async def _run(self, task: Task, argv: tuple[str, ...], write: Write) -> None:
         # As the container's main process, PostgreSQL takes a killed orphan for a crash, and ends all its sessions.
-        request = ExecRequest(
-            argv=argv, groups=lifecycle.added_groups(task), kills_children_first=True, bulk=True
-        )
+        request = ExecRequest(argv=argv, groups=added_groups(task), kills_children_first=True, bulk=True)
         events = await self._runtime.exec(task.id, request, _no_input())
         errors, code = b"", None
         while code is None:

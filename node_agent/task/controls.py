@@ -3,7 +3,7 @@
 import asyncio
 from collections.abc import Callable, Mapping, Sequence
 
-from node_agent.task import lifecycle
+from node_agent.interfaces import added_groups
 from node_agent.task.lifecycle import STOP_PER_SPEC, StopOverrides
 from node_agent.task.supervisor import Supervisor
 from pyswarm.errors import Invalid, NotFound, Unavailable
@@ -77,7 +77,7 @@ class TaskControls:
         An unknown task has none.
         """
         supervisor = self._supervisors.get(task_id)
-        return lifecycle.added_groups(supervisor.task) if supervisor is not None else ()
+        return added_groups(supervisor.task) if supervisor is not None else ()
 
     def outcomes(self, task_id: str) -> tuple[int, int]:
         """Return the number of health checks run for a task, and how many of them failed."""

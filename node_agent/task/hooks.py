@@ -4,7 +4,7 @@ import asyncio
 import logging
 from collections.abc import AsyncIterator
 
-from node_agent.interfaces import ExecInput, ExecRequest, Exit
+from node_agent.interfaces import ExecInput, ExecRequest, Exit, added_groups
 from node_agent.task import lifecycle
 from node_agent.task.assigned import AssignedTask
 from node_agent.task.context import NodeContext
@@ -58,7 +58,7 @@ class Hooks:
             argv=hook.command,
             env=hook.env,
             user=hook.user,
-            groups=lifecycle.added_groups(self._assigned.task),
+            groups=added_groups(self._assigned.task),
             working_dir=hook.working_dir,
             privileged=hook.privileged,
         )

@@ -73,11 +73,6 @@ class StepFailed(PyswarmError):
         self.reason = cause
 
 
-def added_groups(task: Task) -> tuple[str, ...]:
-    """Return the supplementary groups that a task's spec gives to every process in its container."""
-    return (*task.spec.container.groups, *task.spec.container.group_add)
-
-
 def stopping(desired: TaskState) -> bool:
     """Return whether the managers want the task to stop. This is false for the desired state COMPLETE, which tells a
     job's task to run to completion.

@@ -11,8 +11,9 @@ import time
 from collections.abc import Callable, Sequence
 from pathlib import Path
 
-from cli.machine import initializing, leaving
+from cli.machine import leaving
 from cli.machine.lab import Machine
+from node_admin import initializing
 from pyswarm.api import NodeCommand
 from pyswarm.client import Client
 from pyswarm.errors import PyswarmError

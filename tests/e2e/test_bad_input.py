@@ -13,7 +13,7 @@ from pathlib import Path
 
 import pytest
 
-from cli.machine import initializing
+from node_admin import initializing
 from pyswarm.host import daemons
 from pyswarm.objects import INTERNAL_KINDS, KINDS, TaskState
 from pyswarm.specs import ContainerSpec, ServiceMode, ServiceSpec, TaskSpec

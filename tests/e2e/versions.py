@@ -19,7 +19,17 @@ ROOT = Path(__file__).parents[2]
 PREVIOUS_RELEASE = release_of(PROTOCOL - 1)
 PREVIOUS_CODE = ROOT / f"tests/fixtures/code-{PREVIOUS_RELEASE}.tar.xz"
 """See tests/fixtures/record_code.sh."""
-PACKAGES = ("cli", "deployer", "engine_api", "pyswarm", "manager", "node_agent", "compose", "web")
+PACKAGES = (
+    "cli",
+    "deployer",
+    "engine_api",
+    "pyswarm",
+    "manager",
+    "node_admin",
+    "node_agent",
+    "compose",
+    "web",
+)
 
 
 def previous_wheel(directory: Path, version: str = PREVIOUS_RELEASE) -> Path:

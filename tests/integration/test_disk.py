@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from cli.machine.disk import check_layers
+from node_admin.disk import check_layers
 from pyswarm.errors import Fatal
 
 pytestmark = pytest.mark.root

@@ -9,10 +9,10 @@ from unittest.mock import AsyncMock
 
 import pytest
 
-from cli.backups import images as cli_images
 from manager.data.state_backups import destination
 from manager.data.transfers.locks import Locks
 from manager.images import backups
+from node_admin.backups import images as cli_images
 from pyswarm.api import Empty
 from pyswarm.api.node_commands import BuildImage, LoadImages, PushImage
 from pyswarm.errors import PyswarmError

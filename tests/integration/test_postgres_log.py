@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from node_agent.recovery import log_shipper
-from node_agent.recovery.log_repository import LogRepository
+from node_agent.volumes.postgres_log import log_shipper
+from node_agent.volumes.postgres_log.log_repository import LogRepository
 from pyswarm.errors import Invalid, NotFound
 from pyswarm.rules.databases.log_scripts import SPOOL
 from tests.integration.postgres_log import PROGRAMS, Node, make_directory

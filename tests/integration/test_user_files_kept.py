@@ -7,8 +7,9 @@ from pathlib import Path
 
 import pytest
 
-from cli.machine import disk, leaving
+from cli.machine import leaving
 from cli.machine.lab import Lab
+from node_admin import disk
 from node_agent.network import link_messages, netlink
 from pyswarm.errors import Conflict
 from pyswarm.host import tmpfs

@@ -26,7 +26,7 @@ TESTS = (
 )
 _IMPORT_EVERYTHING = """
 import importlib, pkgutil
-for top in ("cli", "compose", "deployer", "engine_api", "manager", "node_agent", "pyswarm", "web"):
+for top in ("cli", "compose", "deployer", "engine_api", "manager", "node_admin", "node_agent", "pyswarm", "web"):
     for module in pkgutil.walk_packages([top], top + "."):
         if not module.name.endswith("__main__"):
             importlib.import_module(module.name)

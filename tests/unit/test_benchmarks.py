@@ -7,7 +7,17 @@ from pathlib import Path
 import pytest
 
 BENCHMARKS = sorted((Path(__file__).parents[2] / "benchmarks").glob("*.py"))
-PACKAGES = ("cli", "compose", "deployer", "engine_api", "manager", "node_agent", "pyswarm", "web")
+PACKAGES = (
+    "cli",
+    "compose",
+    "deployer",
+    "engine_api",
+    "manager",
+    "node_admin",
+    "node_agent",
+    "pyswarm",
+    "web",
+)
 
 
 @pytest.mark.parametrize("script", BENCHMARKS, ids=lambda script: script.name)

@@ -9,7 +9,17 @@ import pytest
 from pyswarm.host import durable
 
 ROOT = Path(__file__).parents[2]
-PACKAGES = ("cli", "compose", "deployer", "engine_api", "manager", "node_agent", "pyswarm", "web")
+PACKAGES = (
+    "cli",
+    "compose",
+    "deployer",
+    "engine_api",
+    "manager",
+    "node_admin",
+    "node_agent",
+    "pyswarm",
+    "web",
+)
 EXCEPTIONS = {
     "pyswarm/host/durable.py": "the implementation",
     "node_agent/bundles/cache.py": "unpacked trees are discarded at boot",
@@ -23,7 +33,7 @@ EXCEPTIONS = {
     "manager/raft/etcd_process.py": "log rotation",
     "pyswarm/host/supervisor.py": "log rotation",
     "node_agent/task_storage/project/delivery.py": "synced together at the end",
-    "node_agent/recovery/log_segments.py": "input of a replay, in a scratch volume",
+    "node_agent/volumes/postgres_log/log_segments.py": "input of a replay, in a scratch volume",
     "node_agent/volumes/backup.py": "synced together at the end",
     "node_agent/volumes/copy.py": "synced together at the end",
     "node_agent/task_storage/task_files.py": "on a tmpfs",

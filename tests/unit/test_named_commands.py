@@ -14,7 +14,17 @@ from cli.main import cli
 ROOT = Path(__file__).parents[2]
 SOURCES = sorted(
     p
-    for d in ("cli", "web", "deployer", "engine_api", "manager", "node_agent", "compose", "pyswarm")
+    for d in (
+        "cli",
+        "web",
+        "deployer",
+        "engine_api",
+        "manager",
+        "node_admin",
+        "node_agent",
+        "compose",
+        "pyswarm",
+    )
     for p in (ROOT / d).rglob("*.py")
 )
 PAGES = sorted([*ROOT.glob("*.md"), *(ROOT / "docs").rglob("*.md")])

@@ -6,10 +6,10 @@ from types import SimpleNamespace
 
 import pytest
 
-from cli.backups.journal import existing_node
-from cli.machine.initializing import check_unused
 from manager.data.state_backups.checks import _missing_directories
 from manager.raft import joining
+from node_admin.backups.journal import existing_node
+from node_admin.initializing import check_unused
 from node_agent.volumes.copies import stored_data
 from node_agent.volumes.store import LocalVolume, VolumeStore
 

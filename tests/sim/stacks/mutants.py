@@ -11,7 +11,6 @@ from itertools import islice
 from unittest.mock import AsyncMock, patch
 
 from cli import interrupts
-from cli.backups import recovery
 from cli.compose.run import Foreground
 from manager import query
 from manager.auth import permissions, rbac
@@ -35,6 +34,7 @@ from manager.services.rollouts import canary, update
 from manager.startup import bootstrap
 from manager.tasks import records as task_records
 from manager.tasks import slots, stop_order
+from node_admin.backups import recovery
 from node_agent.task_storage.disks import rules as disk_rules
 from pyswarm.api import ALL_RISKS
 from pyswarm.client import Client

@@ -4,9 +4,9 @@ import re
 from dataclasses import replace
 from random import Random
 
-from cli.backups import recovery, volumes
-from cli.backups.new_machine import INHERENT_RISKS
-from cli.backups.survivors import Survey
+from node_admin.backups import recovery, volumes
+from node_admin.backups.new_machine import INHERENT_RISKS
+from node_admin.backups.survivors import Survey
 from pyswarm.objects import Node, VolumeBackups
 from pyswarm.plumbing.clock import rfc3339
 from pyswarm.transport.rpc import Peer

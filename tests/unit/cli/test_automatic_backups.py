@@ -6,9 +6,9 @@ import pytest
 from click.testing import CliRunner
 
 from cli.backups import state_table
-from cli.machine import state_backups as state
 from manager.data.state_backups import files
 from manager.keys.sealer import Sealer, new_key
+from node_admin import state_backups as state
 from pyswarm.host import nodeconfig
 from pyswarm.host.nodeconfig import SEAL_KEY
 from pyswarm.objects import Cluster

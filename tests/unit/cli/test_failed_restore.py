@@ -5,9 +5,9 @@ from dataclasses import replace
 
 import pytest
 
-from cli.backups import recovery
 from manager.data.backups.verifier import verification_time
 from manager.data.moves.mover import record_move
+from node_admin.backups import recovery
 from pyswarm.api.node_commands import ListBackups
 from pyswarm.client import Client
 from pyswarm.errors import Conflict

@@ -10,9 +10,7 @@ from dataclasses import replace
 
 import pytest
 
-from cli.backups import journal, new_machine, recovery, restore_output, services, survivors
-from cli.backups.images import RestoredImages
-from cli.backups.survivors import Declared, Survey
+from cli.backups import restore_output
 from cli.machine import rejoining
 from manager.data.replicas.replication import backups_due
 from manager.data.transfers.transfer import list_request
@@ -20,6 +18,9 @@ from manager.keys.sealer import Sealer
 from manager.mounts.backup_series import withholds_state
 from manager.startup.bootstrap import disconnected
 from manager.store.backup import Backup
+from node_admin.backups import journal, new_machine, recovery, services, survivors
+from node_admin.backups.images import RestoredImages
+from node_admin.backups.survivors import Declared, Survey
 from pyswarm.client import Client
 from pyswarm.diagnosis import explanations
 from pyswarm.docker.labels import KEPT_OF

@@ -7,9 +7,9 @@ import pytest
 
 from cli.commands.backup import read_passphrase
 from cli.commands.swarm import _read_ui_flags
-from cli.machine import state_backups
 from cli.parsing import text_input
 from manager.store import backup
+from node_admin import state_backups
 from pyswarm.errors import Invalid
 from pyswarm.images.dockerignore import included_names
 

@@ -8,14 +8,15 @@ from pathlib import Path
 
 import pytest
 
-from cli.machine import privileges, setup
+from cli.machine import setup
 from cli.ssh import payload, server
+from node_admin import privileges
 from pyswarm.self_update import own_wheel
 
 ROOT = Path(__file__).parents[4]
 SCRIPTS = {
     str(path.relative_to(ROOT)): path.read_bytes()
-    for package in ("cli", "pyswarm")
+    for package in ("cli", "node_admin", "pyswarm")
     for path in (ROOT / package).rglob("*.sh")
 }
 
@@ -23,7 +24,7 @@ SCRIPTS = {
 @pytest.fixture
 def converted(tmp_path, monkeypatch):
     root = tmp_path / "checkout"
-    files = {**SCRIPTS, "cli/__init__.py": b"", "pyswarm/__init__.py": b""}
+    files = {**SCRIPTS, "cli/__init__.py": b"", "node_admin/__init__.py": b"", "pyswarm/__init__.py": b""}
     for name, data in {**files, "pyproject.toml": (ROOT / "pyproject.toml").read_bytes()}.items():
         (root / name).parent.mkdir(parents=True, exist_ok=True)
         (root / name).write_bytes(data.replace(b"\n", b"\r\n"))

@@ -17,8 +17,9 @@ from typing import Any
 
 import pytest
 
-from cli.machine import initializing, leaving
-from cli.machine.initializing import InitOptions
+from cli.machine import leaving
+from node_admin import initializing
+from node_admin.initializing import InitOptions
 from pyswarm.errors import Conflict, Fatal, Invalid, NotFound
 from pyswarm.host import daemons, nodeconfig
 from pyswarm.host.nodeconfig import NodeConfig, Ports, write_private

@@ -11,13 +11,13 @@ from unittest.mock import AsyncMock, Mock
 
 import pytest
 
-from cli.machine import initializing, restoring
 from cli.machine.init import init, recover
-from cli.machine.initializing import InitOptions, InitResult
 from manager.keys.lock import Vault, as_text
 from manager.keys.sealer import KEY_BYTES, Sealer
 from manager.startup import recovery
 from manager.startup.bootstrap import NEW_ROOT, is_first
+from node_admin import initializing, restoring
+from node_admin.initializing import InitOptions, InitResult
 from pyswarm.errors import Conflict, Invalid, PermissionDenied, Unavailable
 from pyswarm.host import daemons, nodeconfig
 from pyswarm.host.nodeconfig import FORCE_NEW_CLUSTER, NodeConfig

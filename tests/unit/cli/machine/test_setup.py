@@ -5,8 +5,9 @@ from pathlib import Path
 
 import pytest
 
-from cli.machine import initializing, setup, source
+from cli.machine import setup, source
 from cli.main import run
+from node_admin import initializing
 
 GIT = {"url": "https://git.example.org/pyswarm", "vcs_info": {"vcs": "git", "commit_id": "c"}}
 

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from cli.machine import initializing
+from node_admin import initializing
 from pyswarm.errors import Unavailable
 from pyswarm.host import daemons, startup, supervisor
 from pyswarm.host.deadline import BUSY_FACTOR, IdleDeadline, any_busy

@@ -116,7 +116,7 @@ def test_other_commands_name_init_over_ssh(command):
 
 def test_doctor_notes_missing_privileges_without_failing(monkeypatch):
     monkeypatch.setattr("cli.commands.doctor._check_this_machine", lambda app: {"laptop": ()})
-    monkeypatch.setattr("cli.machine.privileges.missing_privilege", lambda: "this needs root: use sudo")
+    monkeypatch.setattr("node_admin.privileges.missing_privilege", lambda: "this needs root: use sudo")
     result = pyswarm("doctor")
     runtime, report = result.stdout.splitlines()
     assert runtime.endswith(

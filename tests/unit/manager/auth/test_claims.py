@@ -25,7 +25,7 @@ from tests.servicers import Calls
 from tests.unit.leader import leading
 
 ROOT, SHOP = Peer("admin", by="root"), Grant(role="operator", stack="shop")
-SOURCES = "cli", "compose", "deployer", "engine_api", "manager", "node_agent", "pyswarm", "web"
+SOURCES = "cli", "compose", "deployer", "engine_api", "manager", "node_admin", "node_agent", "pyswarm", "web"
 NOT_LABELS = re.compile(
     r"pyswarm\.(sock|json|v1\.|cli\.main|host\.supervisor)"  # files and modules
     r"|pyswarm\.(bootstrap|self_update(\.installing)?)"

@@ -5,12 +5,12 @@ from pathlib import Path
 
 import pytest
 
-from cli.machine import initializing
 from cli.output import pretty
 from cli.ssh.server import Server
 from manager.keys import join_address
 from manager.raft import addresses, roles
 from manager.raft.membership import MemberState
+from node_admin import initializing
 from pyswarm.api import IssueRequest
 from pyswarm.contexts.ssh.address import Address
 from pyswarm.errors import Conflict, Invalid

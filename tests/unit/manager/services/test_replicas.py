@@ -6,7 +6,6 @@ from unittest.mock import AsyncMock
 
 import pytest
 
-from cli.backups.volumes import groups
 from compose.convert import StackSpecs
 from deployer.anonymous_volumes import with_renewal
 from manager import query
@@ -18,6 +17,7 @@ from manager.data.volumes.groups import consistency_group
 from manager.dispatcher.records import merged, report
 from manager.mounts.replica_volumes import new_records, of_replica
 from manager.nodes.changes import volumes_held_by
+from node_admin.backups.volumes import groups
 from pyswarm.diagnosis import explanations
 from pyswarm.errors import Conflict
 from pyswarm.identity.container_ids import hexadecimal

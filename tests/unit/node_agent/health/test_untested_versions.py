@@ -30,7 +30,7 @@ def future_machine(tmp_path, monkeypatch):
     monkeypatch.setenv("PATH", str(tmp_path))
     for name in ("CONFIG", "STATE_DIR", "RUN_DIR"):
         monkeypatch.setenv(f"PYSWARM_{name}", str(tmp_path / name.lower()))
-    monkeypatch.setattr("cli.machine.privileges.missing_privilege", lambda: "")
+    monkeypatch.setattr("node_admin.privileges.missing_privilege", lambda: "")
     state = facts.MachineState(now=0.0, programs={"runc": "8.0.0"})
     monkeypatch.setattr(facts, "gather", lambda *_, **__: state)
 

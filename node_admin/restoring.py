@@ -8,8 +8,6 @@ from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
 
-from cli.machine import initializing, state_backups
-from cli.machine.initializing import InitOptions, InitResult
 from manager.data.state_backups import files
 from manager.keys.identity import node_tls
 from manager.keys.lock import Vault
@@ -20,6 +18,8 @@ from manager.startup.repair import lacking_space
 from manager.startup.voting import etcd_config, other_managers
 from manager.store.backup import Backup
 from manager.store.etcd_client import EtcdClient
+from node_admin import initializing, state_backups
+from node_admin.initializing import InitOptions, InitResult
 from pyswarm.client import Client
 from pyswarm.docker import human
 from pyswarm.errors import Conflict, Fatal, Invalid, PyswarmError

@@ -6,13 +6,13 @@ from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 
-from cli.backups import volumes as volume_backup
-from cli.backups.restore_events import Loading, LoadingEnded, OnEvent
-from cli.backups.survivors import Survey
-from cli.backups.volumes import cluster_view
 from manager.data.volumes.groups import restore_group
 from manager.keys.sealer import Sealer
 from manager.store.backup import Backup
+from node_admin.backups import volumes as volume_backup
+from node_admin.backups.restore_events import Loading, LoadingEnded, OnEvent
+from node_admin.backups.survivors import Survey
+from node_admin.backups.volumes import cluster_view
 from pyswarm.api.node_commands import Backup as VolumeBackup
 from pyswarm.api.node_commands import ListBackups
 from pyswarm.client import Client

@@ -8,17 +8,16 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 
-from cli.backups import images, recovery, services, survivors, volumes
-from cli.backups.journal import START_AGAIN, Journal, existing_node, read_journal, workspace
-from cli.backups.log_replay import replay_logs
-from cli.backups.recovery import VolumeRecovery
-from cli.backups.restore_events import Loading, LoadingEnded, ManagerReady, OnEvent, Step
-from cli.backups.survivors import Survey
-from cli.interrupts import started_work
-from cli.machine import initializing, state_backups
 from manager.data.state_backups import destination
 from manager.store.backup import Backup, is_encrypted
 from manager.store.backup_images import archives
+from node_admin import initializing, state_backups
+from node_admin.backups import images, recovery, services, survivors, volumes
+from node_admin.backups.journal import START_AGAIN, Journal, existing_node, read_journal, workspace
+from node_admin.backups.log_replay import replay_logs
+from node_admin.backups.recovery import VolumeRecovery
+from node_admin.backups.restore_events import Loading, LoadingEnded, ManagerReady, OnEvent, Step
+from node_admin.backups.survivors import Survey
 from pyswarm.client import Client
 from pyswarm.diagnosis import explanations
 from pyswarm.errors import Conflict, Invalid, NotFound
@@ -32,6 +31,7 @@ from pyswarm.plumbing.concurrency import both
 from pyswarm.restic.repository import Repository
 from pyswarm.rules.backups.series import copy_of
 from pyswarm.status.risks import RiskCode
+from pyswarm.transport.started_work import StartedWork
 
 INHERENT_RISKS = (
     # The survey has settled which nodes are lost, and `recovery.plan` which source each volume gets.
@@ -107,7 +107,9 @@ async def fetch_state(request: Restore, directory: Path) -> tuple[Path, str]:
     return await destination.fetch(request.source, snapshot, directory), snapshot
 
 
-def restore_cluster(request: Restore, options: initializing.InitOptions, on_event: OnEvent) -> Report:
+def restore_cluster(
+    request: Restore, options: initializing.InitOptions, on_event: OnEvent, work: StartedWork
+) -> Report:
     """Restore a cluster on this machine, or continue doing so."""
     initializing.check_machine()
     with workspace(options.state_dir) as directory:
@@ -140,7 +142,7 @@ def restore_cluster(request: Restore, options: initializing.InitOptions, on_even
             )
         )
         config = nodeconfig.load(options.state_dir)
-        return asyncio.run(_DataRestore(request, journal, backup, config, on_event).run(survey))
+        return asyncio.run(_DataRestore(request, journal, backup, config, on_event).run(survey, work))
 
 
 def _journal_for(request: Restore, state_dir: Path) -> Journal:
@@ -201,9 +203,9 @@ class _DataRestore:
     config: NodeConfig
     on_event: OnEvent
 
-    async def run(self, survey: Survey) -> Report:
+    async def run(self, survey: Survey, work: StartedWork) -> Report:
         async with Client.local(self.config.socket) as client:
-            return await self._restore(client.recording(started_work()).accepting(*INHERENT_RISKS), survey)
+            return await self._restore(client.recording(work).accepting(*INHERENT_RISKS), survey)
 
     async def _restore(self, client: Client, survey: Survey) -> Report:
         source, stacks = self.request.source, self.request.stacks

@@ -5,14 +5,14 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from cli.backups import images as image_backup
-from cli.backups import volumes as volume_backup
-from cli.machine import state_backups
 from manager.keys.lock import Vault
 from manager.keys.sealer import Sealer
 from manager.main import vault_socket
 from manager.store import backup
 from manager.store.backup_images import adding
+from node_admin import state_backups
+from node_admin.backups import images as image_backup
+from node_admin.backups import volumes as volume_backup
 from pyswarm.api import Empty, methods
 from pyswarm.errors import Locked, Unavailable
 from pyswarm.host import durable, manager_findings

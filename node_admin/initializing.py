@@ -18,8 +18,8 @@ from pathlib import Path
 from typing import Any
 lazy import ctypes
 
-from cli.machine import disk, leaving
-from cli.machine.privileges import ALTERNATIVES, missing_privilege
+from node_admin import disk, teardown
+from node_admin.privileges import ALTERNATIVES, missing_privilege
 from pyswarm.client import Client
 from pyswarm.errors import Conflict, Fatal, Invalid, Locked, PyswarmError, Unavailable
 from pyswarm.host import daemons, manager_findings, nodeconfig, presence, tmpfs
@@ -30,8 +30,8 @@ from pyswarm.objects import Cluster, Node, NodeState
 from pyswarm.plumbing import hostport
 from pyswarm.plumbing.clock import RandomIds, SystemClock
 from pyswarm.specs import ClusterSpec, EncryptionMode, ExternalCA, NodeSpec, RaftSettings
-lazy from cli.machine import state_backups
 lazy from manager.startup import bootstrap
+lazy from node_admin import state_backups
 lazy from pyswarm.rules import validate
 lazy from pyswarm.rules.networks.address_pools import check_pool_flags, new_cluster_pools
 lazy from pyswarm.rules.networks.encryption import with_chosen_mode
@@ -174,9 +174,9 @@ def undo(config: NodeConfig, *, remove_all: bool) -> None:
     not exist before."""
     with contextlib.suppress(PyswarmError, OSError, subprocess.SubprocessError):
         stop(config)
-        leaving.take_down(config, purge=False)
+        teardown.take_down(config, purge=False)
     with contextlib.suppress(PyswarmError, OSError, subprocess.SubprocessError):
-        leaving.forget(config, purge=remove_all)
+        teardown.forget(config, purge=remove_all)
 
 
 def check_machine() -> None:

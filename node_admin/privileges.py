@@ -3,7 +3,7 @@
 import subprocess
 from pathlib import Path
 
-from cli.machine import scripts
+from node_admin import scripts
 from pyswarm.errors import Invalid
 
 PROBE = Path(__file__).with_name("check-privileges.sh")

@@ -6,8 +6,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable
 from dataclasses import dataclass
 from pathlib import Path
 
-from node_agent.interfaces import ExecInput, ExecRequest, RuntimePort
-from node_agent.task import lifecycle
+from node_agent.interfaces import ExecInput, ExecRequest, RuntimePort, added_groups
 from node_agent.threads import entered, in_thread
 from pyswarm.errors import Invalid
 from pyswarm.objects import Task
@@ -84,7 +83,7 @@ class LogServer:
         request = ExecRequest(
             argv=TOOLS.command(script, self.path, *arguments),
             env=(f"PGDATA={self.path}",),
-            groups=lifecycle.added_groups(self.task),
+            groups=added_groups(self.task),
             kills_children_first=True,  # PostgreSQL takes a killed orphan for a crash
             bulk=True,
         )

@@ -7,7 +7,7 @@ file.
 from collections.abc import Iterator, Sequence
 from contextlib import aclosing
 
-from cli.backups.images import chunks
+from node_admin.backups.images import chunks
 from pyswarm.api.node_commands import LoadVolume, SaveVolume
 from pyswarm.errors import Conflict
 from pyswarm.objects import Node, NodeState, Volume

@@ -12,7 +12,7 @@ from pathlib import Path
 
 from pydantic import BaseModel, ValidationError
 
-from cli.backups.survivors import Verdicts
+from node_admin.backups.survivors import Verdicts
 from pyswarm.errors import Conflict, Fatal
 from pyswarm.host import durable, nodeconfig, presence, supervisor
 from pyswarm.host.descriptors import closing_fd

@@ -1,7 +1,7 @@
 """Brings each PostgreSQL of a restored cluster from its backup to the end of its log, before its service starts."""
 
-from cli.backups.recovery import VolumeRecovery
-from cli.backups.restore_events import OnEvent, Step
+from node_admin.backups.recovery import VolumeRecovery
+from node_admin.backups.restore_events import OnEvent, Step
 from pyswarm.api.node_commands import FetchLog, ListBackups, SeedVolume
 from pyswarm.client import Client
 from pyswarm.errors import PyswarmError, Unavailable

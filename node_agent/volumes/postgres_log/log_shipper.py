@@ -9,11 +9,11 @@ import math
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 
-from node_agent.recovery.log_repository import LogRepository, backups_of, piece_name
-from node_agent.recovery.log_server import LogServer, Survey
 from node_agent.threads import in_thread
 from node_agent.volumes import disk
 from node_agent.volumes.backup import VolumeBackups
+from node_agent.volumes.postgres_log.log_repository import LogRepository, backups_of, piece_name
+from node_agent.volumes.postgres_log.log_server import LogServer, Survey
 from node_agent.volumes.store import remove_tree
 from pyswarm.api.node_commands import ShipLog, Shipped
 from pyswarm.errors import Invalid

@@ -7,7 +7,7 @@ from collections.abc import AsyncIterator, Iterator, Mapping, Sequence
 from contextlib import aclosing
 from dataclasses import dataclass, replace
 
-from cli.backups.restore_events import Loading, LoadingEnded, OnEvent
+from node_admin.backups.restore_events import Loading, LoadingEnded, OnEvent
 from pyswarm.api.node_commands import LoadImages, NodeRequest, RestoreImage, SaveImages
 from pyswarm.errors import PyswarmError, Unavailable
 from pyswarm.images.image_sources import ImageSources, find_sources
