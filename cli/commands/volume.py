@@ -330,7 +330,7 @@ async def _wait_for_arrival(client: Client, found: Volume, *, detach: bool) -> N
     if not detach:
         before = await client.volumes()
         status = StatusLine(sys.stderr, current_app().clock)
-        steps = COPY_STEPS if found.move and found.move.source else MOVE_STEPS
+        steps = COPY_STEPS if found.gets_new_data else MOVE_STEPS
         meter = TransferMeter(status.show_amount)
         measuring = follow_group(client, [found], lambda transfer: meter.update(transfer.done))
         async with status.ticking(), run_concurrently(measuring):

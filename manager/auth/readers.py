@@ -28,6 +28,7 @@ from pyswarm.objects import (
     VolumeBackups,
     VolumeMove,
 )
+from pyswarm.objects.volume_operations import Restore
 from pyswarm.plumbing.message import Message
 from pyswarm.status import scopes, wording
 from pyswarm.status.phrases import HIDDEN, Phrase, hide
@@ -77,9 +78,9 @@ class Reader:
                 return self._render_fields(
                     replace(value, settings_from=self._name_volume(value.settings_from))
                 )
-            case VolumeMove():
-                group = tuple(map(self._name_volume, value.backup_group))
-                return self._render_fields(replace(value, backup_group=group))
+            case VolumeMove(operation=Restore() as restore):
+                group = tuple(map(self._name_volume, restore.expected_group))
+                return self._render_fields(value.with_operation(replace(restore, expected_group=group)))
             case Message():
                 return self._render_fields(value)
             case _:

@@ -40,6 +40,7 @@ from pyswarm.objects import (
     unique_name,
 )
 from pyswarm.objects.kinds import KIND_OF
+from pyswarm.objects.volume_operations import Copy, Restore
 from pyswarm.plumbing.clock import IdSource
 from pyswarm.rules.backups.reference import BackupReference
 from pyswarm.rules.domains.syntax import wildcard_for
@@ -118,6 +119,18 @@ def _ids(files: Iterable[FileReference]) -> Iterable[str]:
     return [file.source_id for file in files]
 
 
+def _list_copy_sources(volume: Volume) -> list[str]:
+    names = [volume.move.scratch] if volume.move else []
+    if isinstance(copy := volume.operation, Copy):
+        names.append(copy.source)
+    return names
+
+
+def _list_restore_sources(volume: Volume) -> list[str]:
+    restore = volume.operation
+    return [BackupReference.parse(restore.reference).volume] if isinstance(restore, Restore) else []
+
+
 def _files(spec: TaskSpec) -> Iterable[str]:
     return _ids((*spec.container.configs, *spec.container.secrets))
 
@@ -184,14 +197,12 @@ class Tables:
         self.volumes_with_unmounted_data = self._index(
             Volume, lambda v: {use.stack for use in v.uses if use.left or use.stack_removed}
         )
-        self.volumes_by_source = self._index(Volume, lambda v: (v.move.source,) if v.move else ())
+        self.volumes_by_source = self._index(Volume, _list_copy_sources)
         self.volumes_by_role = self._index(
             Volume,
             lambda v: ("scratch",) if v.is_scratch else ("replaced",) if v.replacement else (),
         )
-        self.volumes_by_backup_source = self._index(
-            Volume, lambda v: (BackupReference.parse(v.move.snapshot).volume,) if v.move else ()
-        )
+        self.volumes_by_backup_source = self._index(Volume, _list_restore_sources)
         self.services_by_previous_file = self._index(
             Service, lambda s: _files(s.previous_spec.task) if s.previous_spec else ()
         )

@@ -6,7 +6,8 @@ from dataclasses import replace
 from manager.core.planner import Transaction
 from manager.core.state import View
 from pyswarm.errors import Conflict
-from pyswarm.objects import Cluster, Object, Verification, Volume, VolumeBackups, VolumeCopy, VolumeMove
+from pyswarm.objects import Cluster, Object, Verification, Volume, VolumeBackups, VolumeCopy
+from pyswarm.objects.volume_operations import Restore
 from pyswarm.rules.backups.reference import BackupReference
 from pyswarm.rules.backups.series import copy_of, descends_from, is_copy, same_writer, taken_over
 from pyswarm.rules.volumes.backup_rules import backup_settings, in_data_repository
@@ -42,17 +43,17 @@ def as_copy(obj: Object, writer: str) -> Object:
             return obj
 
 
-def after_restore(volume: Volume, move: VolumeMove, writer: str, now: float) -> VolumeBackups:
-    """Return the backup status of a volume that was restored from the series `move.series`.
+def after_restore(volume: Volume, restore: Restore, writer: str, now: float) -> VolumeBackups:
+    """Return the backup status of a volume that was restored from the series `restore.series`.
 
     A volume keeps its own series. Only a new volume, whose backups are still provisional, becomes a copy."""
     backups, series = volume.backups, series_of(volume)
-    if BackupReference.parse(move.snapshot).volume:  # series are related only within one volume name
+    if BackupReference.parse(restore.reference).volume:  # series are related only within one volume name
         return replace(backups, provisional_until=0.0)
     is_new = not (backups.series or backups.snapshot) or now < backups.provisional_until
-    related = descends_from(series, move.series) or descends_from(move.series, series)
-    if is_new and not related and not same_writer(series, move.series):
-        series = copy_of(move.series, writer)
+    related = descends_from(series, restore.series) or descends_from(restore.series, series)
+    if is_new and not related and not same_writer(series, restore.series):
+        series = copy_of(restore.series, writer)
     destination = volume.spec.backup.to if volume.spec.backup is not None else backups.destination
     return replace(backups, series=series, provisional_until=0.0, destination=destination)
 

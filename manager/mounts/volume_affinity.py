@@ -38,6 +38,7 @@ from pyswarm.objects import (
     volume_name,
 )
 from pyswarm.objects.anonymous_volumes import is_inherited, mounts_of
+from pyswarm.objects.volume_operations import Copy, Load, Move, Restore
 from pyswarm.objects.volumes import only_reads
 from pyswarm.rules.data.mounts import database_sources
 from pyswarm.rules.tasks.constraints import meets_placement
@@ -204,7 +205,7 @@ def _is_closed_to(volume: Volume, task: Task) -> bool:
         return True
     # A replacement's own jobs are those that mount its scratch volume.
     return move.replacement.fills_first or not any(
-        mount.source == move.source for mount in task.spec.container.mounts
+        mount.source == move.scratch for mount in task.spec.container.mounts
     )
 
 
@@ -219,9 +220,13 @@ def awaits_disk_check(view: View, volume: Volume) -> bool:
 
 
 def _waiting_code(move: VolumeMove) -> Code:
-    if move.source:
-        return Code.WAITING_FOR_VOLUME_COPY
-    return Code.WAITING_FOR_VOLUME_RESTORE if move.snapshot else Code.WAITING_FOR_VOLUME_MOVE
+    match move.operation:
+        case Move():
+            return Code.WAITING_FOR_VOLUME_MOVE
+        case Restore():
+            return Code.WAITING_FOR_VOLUME_RESTORE
+        case Copy() | Load():
+            return Code.WAITING_FOR_VOLUME_COPY
 
 
 def waiting_for_volume(view: View, volume: str, node_id: str, refusal: Reason) -> Reason:

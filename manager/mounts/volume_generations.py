@@ -10,6 +10,7 @@ from manager.mounts.backup_series import after_failover, after_restore, with_new
 from pyswarm.docker.labels import KEPT_OF
 from pyswarm.identity.stack_names import stack_labels, stack_of
 from pyswarm.objects import Generation, GenerationOrigin, Volume, VolumeCopy, VolumeMove
+from pyswarm.objects.volume_operations import Copy, Load, Move, Restore
 from pyswarm.rules.volumes.generations import continues, generation_of, has_data
 from pyswarm.specs import VolumeSpec
 
@@ -80,21 +81,25 @@ def _before_replacement(volume: Volume, now: float) -> Volume:
 
 def arriving_generation(volume: Volume, move: VolumeMove) -> Generation:
     """Return the generation of the data that a move, restore or copy brings."""
-    if move.snapshot:
-        return _next_generation(volume, "restore", move.backup or move.snapshot, move.since)
-    if move.source:
-        return _next_generation(volume, "copy", move.source, move.since)
-    return generation_of(volume)
+    match move.operation:
+        case Move():
+            return generation_of(volume)
+        case Restore(backup_id=backup_id, reference=reference):
+            return _next_generation(volume, "restore", backup_id or reference, move.since)
+        case Copy(source):
+            return _next_generation(volume, "copy", source, move.since)
+        case Load():
+            return _next_generation(volume, "copy", move.scratch, move.since)
 
 
 def arrived(volume: Volume, move: VolumeMove, now: float) -> Volume:
     """Return the volume after a completed move, restore or copy."""
     generation = arriving_generation(volume, move)
-    if move.snapshot or move.source:
+    if not isinstance(move.operation, Move):
         # The user has chosen this data, so its backups are not provisional.
         backups = replace(volume.backups, provisional_until=0.0)
-        if move.snapshot:
-            backups = after_restore(volume, move, generation.id, now)
+        if isinstance(move.operation, Restore):
+            backups = after_restore(volume, move.operation, generation.id, now)
         return replace(
             with_generation(_before_replacement(volume, now), generation, move.to), backups=backups
         )
@@ -133,7 +138,7 @@ def _with_unchecked(volume: Volume, node_ids: Iterable[str]) -> Volume:
 def is_swapping(volume: Volume) -> bool:
     """Return whether a restore or copy may already have replaced the data on its target node."""
     move = volume.move
-    return move is not None and bool(move.snapshot or move.source) and move.phase in ("finishing", "finished")
+    return move is not None and volume.gets_new_data and move.phase in ("finishing", "finished")
 
 
 def from_backup(volume: Volume, node_ids: Iterable[str]) -> Volume:
@@ -205,7 +210,7 @@ def is_superseded(volume: Volume, node_id: str) -> bool:
     What a former home node was left with, or a replica that has outlived its home, may have writes that nobody chose
     to lose."""
     if node_id == volume.node_id:
-        return volume.move is not None and bool(volume.move.snapshot or volume.move.source)
+        return volume.gets_new_data
     was_replaced_at_home = generation_of(volume).origin in ("restore", "copy") and not any(
         copy.was_home for copy in volume.replaced_copies
     )

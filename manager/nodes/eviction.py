@@ -175,8 +175,7 @@ def _newly_assigned(before: object, after: Task) -> bool:
 def _mark_replaced(view: View, task: Task) -> Task:
     """A server that only has to stop for a copy or a restore returns afterwards, whatever its restart policy."""
     service = view.get(Service, task.service_id)
-    moves = (volume.move for volume in local_volumes(view, task))
-    gets_new_data = any(move and (move.snapshot or move.source) for move in moves)
+    gets_new_data = any(volume.gets_new_data for volume in local_volumes(view, task))
     if service and gets_new_data and can_pause(service.spec) and not is_job(service):
         return replace(task, stopped_by_replacement=True)
     return task

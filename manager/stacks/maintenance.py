@@ -11,6 +11,7 @@ from manager.mounts.volume_affinity import in_final_sync
 from pyswarm.identity.stack_names import stack_of
 from pyswarm.objects import MaintenancePage, Service, Task, Volume, volume_name
 from pyswarm.objects.anonymous_volumes import mounts_of
+from pyswarm.objects.volume_operations import Restore
 from pyswarm.rules.databases.database_users import uses_database
 from pyswarm.rules.domains.maintenance_page import render
 from pyswarm.rules.tasks.states import age_order, fits_nowhere, is_job, live, running, slot_key
@@ -45,9 +46,8 @@ def _list_stops(view: View, successor: Task, tasks: Sequence[Task]) -> Iterator[
 
 def _find_operation(volume: Volume, since: float) -> Stop | None:
     """Return the operation that keeps tasks from the volume, or has done so after this time."""
-    move = volume.move
-    if move and (in_final_sync(volume) or move.snapshot):
-        return "new data" if move.snapshot or move.source else "move"
+    if in_final_sync(volume) or isinstance(volume.operation, Restore):
+        return "new data" if volume.gets_new_data else "move"
     is_replaced = volume.generation is not None and volume.generation.origin in ("restore", "copy")
     if is_replaced and since <= max(volume.replaced_at, default=0.0):
         return "new data"

@@ -19,6 +19,7 @@ from pyswarm.client import Client
 from pyswarm.errors import Conflict, PyswarmError, Unavailable, Unconfirmed, accept_flags
 from pyswarm.identity.stack_names import stack_of
 from pyswarm.objects import Cluster, Node, Secret, Service, Volume
+from pyswarm.objects.volume_operations import Restore
 from pyswarm.operations.backups.events import Notice, Transferring
 from pyswarm.operations.backups.progress import follow_group
 from pyswarm.operations.backups.volume_restore import older_backup_remedy
@@ -202,7 +203,7 @@ class Downloads:
     async def wait_for_earlier(self) -> None:
         """Wait for the downloads that an interrupted attempt has started. `fetch` repeats those that fail."""
         for volume in await self.client.volumes():
-            if volume.move is not None and volume.move.snapshot:
+            if isinstance(volume.operation, Restore):
                 with suppress(Conflict):
                     await self._follow(volume, [volume])
 

@@ -11,6 +11,7 @@ from pyswarm.api.reboots import RebootNodesRequest
 from pyswarm.api.releases import CancelReleaseRequest, RollbackStackRequest
 from pyswarm.api.replacements import ReplacementRequest
 from pyswarm.objects import Service, VolumeMove
+from pyswarm.objects.volume_operations import Copy, Load, Move, Restore
 
 
 class LastingWork(NamedTuple):
@@ -98,11 +99,15 @@ def update(request: UpdateRequest, response: ObjectBox | None) -> LastingWork:
 def _volume_move(name: str, move: VolumeMove) -> LastingWork:
     follow = f"see `pyswarm why {name}`"
     content_is_kept = "The previous content is kept, and `pyswarm volume ls` then lists it"
-    if move.snapshot:
-        return LastingWork(f"restore of {name}", f"{follow}. {content_is_kept}")
-    if move.source:
-        return LastingWork(f"copy to {name}", f"{follow}. {content_is_kept}")
-    return LastingWork(f"move of {name}", f"{follow}. Afterwards, `pyswarm volume move` can move it back")
+    match move.operation:
+        case Move():
+            return LastingWork(
+                f"move of {name}", f"{follow}. Afterwards, `pyswarm volume move` can move it back"
+            )
+        case Restore():
+            return LastingWork(f"restore of {name}", f"{follow}. {content_is_kept}")
+        case Copy() | Load():
+            return LastingWork(f"copy to {name}", f"{follow}. {content_is_kept}")
 
 
 def _service_update(service: Service, *, is_rollback: bool) -> LastingWork:

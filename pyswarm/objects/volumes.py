@@ -1,12 +1,13 @@
 """Volumes, with their moves, copies and backups."""
 
-from dataclasses import field
+from dataclasses import field, replace
 from typing import Literal
 
 from pyswarm.objects.anonymous_volumes import ANONYMOUS, SLOT, is_inherited, mounts_of
 from pyswarm.objects.contents import MountContent, PastContent
 from pyswarm.objects.meta import Meta, Reason
 from pyswarm.objects.tasks import Task
+from pyswarm.objects.volume_operations import Copy, Load, Move, Operation, Restore
 from pyswarm.plumbing.message import Message, dataclass
 from pyswarm.specs import Mount, VolumeSpec
 
@@ -68,39 +69,68 @@ class Replacement(Message):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class VolumeMove(Message):
-    """A volume's move to another node. See `manager.data.moves.moves`."""
+    """The progress of the `operation` that runs on a volume.
+
+    The fields from `snapshot` to `copied_from` store that operation in the form that 0.10.0 reads. Only this class
+    knows that form."""
 
     to: str
-    """The id of the node that will become the volume's home."""
+    """The id of the node that will be the volume's home."""
     group: str
-    """The id of the group of volumes that move together, because tasks mount them together."""
+    """With `since`: what the volumes of one operation share. It is the id of one of them."""
     phase: MovePhase = "copying"
     since: float = 0.0
     known: str = ""
     """The id of the last completed incremental transfer. The next transfer sends only what has changed since."""
     error: str = ""
-    """Why the move cannot be done."""
-    snapshot: str = ""
-    """For a restore: the backup that the data comes from. "" for an ordinary move, whose data comes from the home
-    node."""
-    backup: str = ""
-    """The id of the backup to restore for this volume, when several volumes are restored together (a consistency
-    group). The field `snapshot` cannot hold it, because in such a restore `snapshot` has the same value for all the
-    volumes: the backup of the one volume whose id is in the field `group`."""
-    series: str = ""
-    """For a restore: the series of the restored backup (see `VolumeBackups.series`), set once the backup has been
-    downloaded."""
-    any_stack: bool = False
-    """For a restore: whether the backup may be that of another stack, because an administrator has named a volume
-    that the cluster does not have, or the backup's id."""
-    source: str = ""
-    """For `volume copy`: the name of the volume that the data comes from. The home node does not change."""
-    backup_time: float = 0.0
-    """For a restore: `UpdateRequest.backup_time`."""
-    backup_group: tuple[str, ...] = ()
-    """For a restore without `only`: `UpdateRequest.backup_group`."""
+    """Why the operation cannot be done."""
     replacement: Replacement | None = None
-    """Set if `source` is a scratch volume that a client fills first."""
+    """None in a move, and in a restore or copy that has not begun yet."""
+    snapshot: str = ""
+    backup: str = ""
+    series: str = ""
+    any_stack: bool = False
+    backup_time: float = 0.0
+    backup_group: tuple[str, ...] = ()
+    source: str = ""
+    copied_from: str = ""
+
+    @property
+    def operation(self) -> Operation:
+        if self.snapshot:
+            return Restore(
+                reference=self.snapshot,
+                any_stack=self.any_stack,
+                expected_time=self.backup_time,
+                expected_group=self.backup_group,
+                backup_id=self.backup or None,
+                series=self.series,
+            )
+        if self.replacement:
+            return Copy(self.copied_from) if self.copied_from else Load()
+        return Copy(self.source) if self.source else Move()
+
+    @property
+    def scratch(self) -> str:
+        """Return the name of the volume in which the `replacement` makes the new data, or "" without one."""
+        return self.source if self.replacement else ""
+
+    def with_operation(self, operation: Restore | Copy) -> VolumeMove:
+        if isinstance(operation, Copy):
+            return replace(self, source=operation.source)
+        return replace(
+            self,
+            snapshot=operation.reference,
+            any_stack=operation.any_stack,
+            backup_time=operation.expected_time,
+            backup_group=operation.expected_group,
+            backup=operation.backup_id or "",
+            series=operation.series,
+        )
+
+    def with_scratch(self, name: str, replacement: Replacement) -> VolumeMove:
+        """Return the record of a replacement that begins. Unless it is a restore or a copy, it becomes a load."""
+        return replace(self, replacement=replacement, source=name, copied_from=self.source)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -304,8 +334,7 @@ class Volume(Message):
     volume may then start on any node. On a node without the data, it gets an empty volume, even if the data still
     exists elsewhere."""
     move: VolumeMove | None = None
-    """The move to another home node that is in progress, if any. The volume's data remains on the current home node
-    until the move changes `node_id`."""
+    """The progress of the running `operation`, if any. The data remains on the home node until `node_id` changes."""
     trouble: str = ""
     """Why the volume's last move or restore failed, as text (see `move_reason`)."""
     copies: tuple[VolumeCopy, ...] = ()
@@ -372,6 +401,14 @@ class Volume(Message):
     """In a kept volume: when it may be deleted, or 0 for never. See `pyswarm.rules.volumes.kept_data`."""
     is_checkpoint: bool = False
     """Whether this kept volume is a copy of data that stayed in use."""
+
+    @property
+    def operation(self) -> Operation | None:
+        return self.move.operation if self.move else None
+
+    @property
+    def gets_new_data(self) -> bool:
+        return isinstance(self.operation, Restore | Copy | Load)
 
     @property
     def replacement(self) -> Replacement | None:

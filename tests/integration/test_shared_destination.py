@@ -92,7 +92,7 @@ class Site:
 
     def restore(self, backup, writer: str) -> None:
         move = VolumeMove(to="n1", group=self.volume.id, snapshot=backup["id"], series=backup["series"])
-        self.stage._put(replace(self.volume, backups=after_restore(self.volume, move, writer, 0.0)))
+        self.stage._put(replace(self.volume, backups=after_restore(self.volume, move.operation, writer, 0.0)))
 
     def take_over(self) -> None:
         if is_copy(self.cluster.backup_series):

@@ -8,6 +8,7 @@ from manager.mounts import replica_volumes
 from manager.mounts.backup_series import destination_of
 from pyswarm.identity.stack_names import member_name, stack_of
 from pyswarm.objects import Volume, VolumeBackups
+from pyswarm.objects.volume_operations import Restore
 from pyswarm.rules.backups.reference import BackupReference
 from pyswarm.rules.volumes.volume_owners import display_name
 
@@ -24,9 +25,11 @@ def source_named(view: View, target: Volume, name: str) -> Volume:
 
 def source_of(view: View, target: Volume) -> Volume:
     """Return the volume whose backups the running restore of `target` reads."""
-    return source_named(
-        view, target, BackupReference.parse(target.move.snapshot if target.move else "").volume
-    )
+    match target.operation:
+        case Restore(reference=reference):
+            return source_named(view, target, BackupReference.parse(reference).volume)
+        case _:
+            return target
 
 
 def sources(view: View, target: Volume, name: str, group: Sequence[Volume]) -> Mapping[str, str]:

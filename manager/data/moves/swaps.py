@@ -54,7 +54,7 @@ def _is_due_to_swap(volume: Volume) -> bool:
 
 def _can_swap(view: View, volume: Volume) -> bool:
     move = _move_of(volume)
-    scratch = view.by_name(Volume, move.source)
+    scratch = view.by_name(Volume, move.scratch)
     is_written = scratch is not None and volume_copies.writing_tasks(view, scratch)
     return move.phase == "stopping" and not is_written and not is_in_use(view, volume)
 

@@ -135,7 +135,7 @@ def _begin(tx: Transaction, subject: Subject, request: ReplacementRequest) -> li
             raise Conflict(f"volume {name} already exists")
         spec = VolumeSpec(name=name, labels={**stack_labels(subject.stack), BACKUP_LABEL: "false"})
         tx.put(Volume(id=tx.view.new_id(), spec=spec, node_id=node_id, is_scratch=True))
-        move = VolumeMove(to=node_id, group=volumes[0].id, since=tx.now, source=name)
+        move = VolumeMove(to=node_id, group=volumes[0].id, since=tx.now).with_scratch(name, replacement)
         homed = replace(volume, node_id=volume.node_id or node_id, anywhere=False)
         started.append(replace(homed, move=move, trouble="", move_reason=None))
     return with_replacement(started, replace(replacement, paused=tuple(sorted(paused - {service_id}))))

@@ -117,7 +117,7 @@ def stopped_tasks(view: View, service_ids: Iterable[str]) -> list[Task]:
 
 
 def _replacement_from(view: View, scratch: Volume) -> Replacement | None:
-    targets = (v for v in view.volumes_being_replaced() if v.move and v.move.source == scratch.spec.name)
+    targets = (v for v in view.volumes_being_replaced() if v.move and v.move.scratch == scratch.spec.name)
     return next((target.replacement for target in targets), None)
 
 
@@ -164,7 +164,7 @@ def _release(view: View, replacement: Replacement, plan: Plan) -> None:
 def _has_jobs(view: View, volume: Volume) -> bool:
     """A removed job's task counts until its node has confirmed the end, also while that node is down."""
     assert volume.move is not None, "it is being replaced"
-    scratch = volume.move.source
+    scratch = volume.move.scratch
     is_planned = any(workload_of(job.spec) is ONE_OFF for job in view.services_with_volume(scratch))
     return is_planned or bool(users(view, scratch, volume.move.to))
 

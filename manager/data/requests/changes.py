@@ -10,7 +10,7 @@ from manager.data.moves.moves import with_new_move
 from manager.data.moves.restore_members import first_home, members_to_restore
 from manager.data.moves.restore_sources import source_named, sources
 from manager.data.volumes.groups import staged_group
-from manager.data.volumes.operations import Operation, admit_operation, cancel_operations, refuse_if_committed
+from manager.data.volumes.operations import admit_operation, cancel_operations, refuse_if_committed
 from manager.data.volumes.users import (
     is_data_missing,
     is_disk_awaited,
@@ -35,6 +35,7 @@ from manager.tasks.retry import retry_failed
 from pyswarm.errors import Conflict, Invalid
 from pyswarm.identity.stack_names import stack_of
 from pyswarm.objects import Node, OtherData, Volume, VolumeMove
+from pyswarm.objects.volume_operations import Move, Restore
 from pyswarm.rules import validate
 from pyswarm.rules.backups.reference import LATEST, BackupReference
 from pyswarm.rules.backups.series import is_copy
@@ -58,7 +59,8 @@ def bind_volume(tx: Transaction, volume: Volume, node: str) -> Volume:
     Raises NotFound for an unknown node, and Conflict if that operation has to finish."""
     node_id = query.find(tx.view, "node", node).id if node else ""
     move = volume.move
-    if move is not None and not move.snapshot and move.to == node_id and tx.view.is_ready(volume.node_id):
+    is_arriving = move is not None and move.to == node_id and not isinstance(move.operation, Restore)
+    if is_arriving and tx.view.is_ready(volume.node_id):
         raise Conflict(
             f"volume {volume.spec.name} is already moving to node {tx.view.hostname(node_id)}, which does not have "
             "all of its data yet: wait for the move to finish"
@@ -165,7 +167,7 @@ def move_volume(tx: Transaction, volume: Volume, node: str) -> Volume:
     if to.id == volume.node_id == destination:
         return volume
     group = move_group(tx.view, volume)
-    admit_operation(tx, group, Operation.MOVE)
+    admit_operation(tx, group, Move)
     if to.id == volume.node_id:
         cancel_operations(tx, group)
         return tx.view.get(Volume, volume.id) or volume
@@ -241,7 +243,7 @@ def restore_volume(
     wanted = query.find(tx.view, "node", node).id if node else first_home([volume, *members])
     names = sources(tx.view, volume, reference.volume, members)
     group = [each for each in members if each.id in names]
-    admit_operation(tx, [*group, *staged_group(tx.view, volume)], Operation.RESTORE)
+    admit_operation(tx, [*group, *staged_group(tx.view, volume)], Restore)
     eligible = eligible_nodes(tx.view, group)
     to = tx.view.get(Node, wanted) or next(iter(eligible), None)
     if to is None:
@@ -273,17 +275,13 @@ def restore_volume(
     phase = "copying" if len(group) > 1 or (in_use and not in_final_sync(volume)) else "stopping"
     any_stack = tx.view.by_name(Volume, source.spec.name) is None or (admin and reference.snapshot != LATEST)
     for each in group:
-        backup = str(replace(reference, volume=names[each.id]))
-        move = VolumeMove(
-            to=to.id,
-            group=volume.id,
-            phase=phase,
-            since=tx.now,
-            snapshot=backup,
+        restore = Restore(
+            reference=str(replace(reference, volume=names[each.id])),
             any_stack=any_stack,
-            backup_time=backup_time,
-            backup_group=() if only else backup_group,
+            expected_time=backup_time,
+            expected_group=() if only else backup_group,
         )
+        move = VolumeMove(to=to.id, group=volume.id, phase=phase, since=tx.now).with_operation(restore)
         tx.put(
             replace(
                 each, node_id=each.node_id or to.id, move=move, trouble="", move_reason=None, anywhere=False

@@ -9,7 +9,7 @@ from manager.core.state import View
 from manager.data.requests.changes import move_volume
 from manager.data.volumes import copies as volume_copies
 from manager.data.volumes.groups import restore_group, staged_group
-from manager.data.volumes.operations import Operation, admit_operation
+from manager.data.volumes.operations import admit_operation
 from manager.mounts import replica_volumes
 from manager.services.desired import update_service
 from pyswarm.docker.labels import KEPT_OF
@@ -18,6 +18,7 @@ from pyswarm.identity.stack_names import stack_of
 from pyswarm.identity.workloads import keeps_anonymous_volumes
 from pyswarm.objects import Object, Volume, VolumeOwner
 from pyswarm.objects.anonymous_volumes import clean_path, renewal_count, unwritten_paths
+from pyswarm.objects.volume_operations import Copy
 from pyswarm.rules.tasks.states import age_order
 from pyswarm.rules.volumes.volume_owners import inherited_volume
 from pyswarm.rules.volumes.volume_titles import mention_name
@@ -36,7 +37,7 @@ def copy_volume(tx: Transaction, source: Volume, ref: str, visible: Callable[[Ob
     assert isinstance(target, Volume), "a lookup of kind volume returns a Volume"
     if target.owner and not replica_volumes.owner(tx.view, target) and tx.view.get(Volume, target.id):
         target = _record_unwritten(tx, ref, visible) or target  # `ref` also names superseded volumes
-    if target.move and target.move.source == source.spec.name:
+    if target.operation == Copy(source.spec.name):
         return target  # the request for another member has started this copy
     copies = [(source, target), *_find_kept_together(tx.view, source, target, visible)]
     for data, member in copies:
@@ -46,7 +47,7 @@ def copy_volume(tx: Transaction, source: Volume, ref: str, visible: Callable[[Ob
                     "volume {} cannot be copied to {}: {}", mention_name(data), mention_name(member), problem
                 )
             )
-    admit_operation(tx, staged_group(tx.view, target), Operation.COPY)
+    admit_operation(tx, staged_group(tx.view, target), Copy)
     for (data, _), member in zip(copies, volume_copies.started_together(copies, tx.now), strict=True):
         move_volume(tx, data, member.node_id)
         tx.put(member)

@@ -11,6 +11,7 @@ from pyswarm.identity.mentions import about
 from pyswarm.identity.stack_names import stack_of
 from pyswarm.identity.workloads import keeps_anonymous_volumes
 from pyswarm.objects import SLOT_OF_LABEL, Service, Volume
+from pyswarm.objects.volume_operations import Copy, Load, Restore
 from pyswarm.plumbing.grouping import group_by
 from pyswarm.rules.tasks.states import live
 from pyswarm.rules.volumes.data_loss import anonymous_paths, mounted_names
@@ -71,21 +72,22 @@ def describe_transfers(staged: Staged) -> Iterator[Draft]:
         move, name = volume.move, quote_name(volume)
         if move is None and before.move is not None:
             yield Draft("changes", phrase("The move or restore of {} is cancelled", name))
-        if move is None or move == before.move or move.source:
+        if move is None or move == before.move or isinstance(move.operation, Copy | Load):
             continue
         begun.append(volume)
         target = view.hostname(move.to)
-        if not move.snapshot:
+        if not isinstance(restore := move.operation, Restore):
             yield Draft("changes", phrase("{} moves to `{}`", _title(volume), target), volume)
             continue
-        age = f" of {human.ago(move.backup_time, staged.tx.now).lower()}" if move.backup_time else ""
+        saved_at = restore.expected_time
+        age = f" of {human.ago(saved_at, staged.tx.now).lower()}" if saved_at else ""
         yield Draft(
             "changes", phrase("{} gets the data of the backup{}, on `{}`", _title(volume), age, target)
         )
         if view.is_ready(volume.node_id):
             yield Draft("stays", phrase("The present data of {}, as a separate volume", name), volume)
     if services := _list_services(view, begun):
-        is_restore = any(volume.move and volume.move.snapshot for volume in begun)
+        is_restore = any(volume.gets_new_data for volume in begun)
         reason = "for a restart with the restored data" if is_restore else "for the last step of the copy"
         yield Draft("pauses", phrase("{}, {}", list_names(services), reason))
 

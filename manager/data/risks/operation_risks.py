@@ -14,8 +14,9 @@ from manager.mounts.volume_generations import copy_on
 from pyswarm.docker.labels import KEPT_OF
 from pyswarm.identity.mentions import mention
 from pyswarm.identity.stack_names import stack_of
-from pyswarm.objects import SLOT_OF_LABEL, Node, Reason, Volume, VolumeMove, volume_name
+from pyswarm.objects import SLOT_OF_LABEL, Node, Reason, Volume, volume_name
 from pyswarm.objects.anonymous_volumes import mounts_of
+from pyswarm.objects.volume_operations import Copy, Move, Operation, Restore
 from pyswarm.rules.backups.reference import LATEST, BackupReference
 from pyswarm.rules.tasks.states import running
 from pyswarm.rules.volumes.backup_rules import exclusion, find_logged_stack
@@ -40,24 +41,19 @@ class ArrivingData(NamedTuple):
 
 
 def find_arriving_data(staged: Staged) -> Iterator[ArrivingData]:
-    for volume, move in _list_started_moves(staged):
-        if move.replacement:
-            continue  # its data is made for the service as it will run
-        if move.source:
-            yield ArrivingData([volume], move.source, None)
-        elif move.snapshot and move.group == volume.id:
-            reference = BackupReference.parse(move.snapshot)
-            is_own_latest = move.snapshot == LATEST
-            written_at = move.backup_time or (volume.backups.at if is_own_latest else 0.0)
-            group = [volume, *_list_restored_with(staged, volume)]
-            yield ArrivingData(group, reference.volume or volume.spec.name, written_at)
+    """A load is left out, because its data is made for the service as it will run."""
+    for volume, copy in _list_started(staged, Copy):
+        yield ArrivingData([volume], copy.source, None)
+    for named, restore, others in _list_restores(staged):
+        source = BackupReference.parse(restore.reference).volume or named.spec.name
+        is_own_latest = restore.reference == LATEST
+        written_at = restore.expected_time or (named.backups.at if is_own_latest else 0.0)
+        yield ArrivingData([named, *others], source, written_at)
 
 
 def find_stopped_runs(staged: Staged) -> Iterator[Reason]:
     """Find the jobs and one-off commands that a move would stop halfway."""
-    for volume, move in _list_started_moves(staged):
-        if move.snapshot or move.source:
-            continue  # the data that they work on is replaced anyway
+    for volume, _ in _list_started(staged, Move):
         for task in filter(running, staged.view.tasks_of_node(volume.node_id)):
             mounted = (volume_name(task, mount) for mount in mounts_of(task))
             if task.job_iteration is not None and volume.spec.name in mounted:
@@ -146,7 +142,7 @@ def find_members_without_replica(staged: Staged) -> Iterator[Reason]:
 def find_cut_off_writers(staged: Staged) -> Iterator[Reason]:
     """Find the unreachable nodes that lose a volume without knowing it."""
     for before, after in staged.updated(Volume):
-        is_restored = after.move is not None and after.move != before.move and bool(after.move.snapshot)
+        is_restored = after.move != before.move and isinstance(after.operation, Restore)
         leaves_home = is_restored or after.node_id != before.node_id
         if leaves_home and (text := second_writer_warning(before, staged.view.nodes())):
             yield new_risk(RiskCode.HOME_MAY_STILL_WRITE, text, volume=before.spec.name, node=before.node_id)
@@ -154,10 +150,8 @@ def find_cut_off_writers(staged: Staged) -> Iterator[Reason]:
 
 def find_other_services_data(staged: Staged) -> Iterator[Reason]:
     """Find the volumes that are restored with the named one, and have the data of services that do not write to it."""
-    for named, move in _list_started_moves(staged):
-        if not move.snapshot or move.group != named.id:
-            continue
-        for member in _list_restored_with(staged, named):
+    for named, _, members in _list_restores(staged):
+        for member in members:
             if others := join(", ", sorted(_name_writers(staged, member) - _name_writers(staged, named))):
                 text = phrase(
                     "this also takes the data of {} in {} back, because services use these volumes together; "
@@ -171,13 +165,13 @@ def find_other_services_data(staged: Staged) -> Iterator[Reason]:
 
 def find_unrestored_members(staged: Staged) -> Iterator[Reason]:
     """Find the volumes that a restore leaves as they are, although they belong to the group, or did at the backup."""
-    for named, move in _list_started_moves(staged):
-        if not move.backup_group or move.group != named.id:
+    for named, restore, others in _list_restores(staged):
+        if not restore.expected_group:
             continue
-        restored = [named, *_list_restored_with(staged, named)]
+        restored = [named, *others]
         texts = _describe_new_members(staged, restored)
         restored_sources = {source_of(staged.view, volume).spec.name for volume in restored}
-        for name in sorted(set(move.backup_group) - restored_sources):
+        for name in sorted(set(restore.expected_group) - restored_sources):
             member = staged.view.by_name(Volume, name)
             shown = mention(member) if member else mention(named, name)
             texts[shown] = _describe_former_member(staged, named, shown)
@@ -219,8 +213,8 @@ def _describe_former_member(staged: Staged, named: Volume, name: str) -> str:
 def find_split_groups(staged: Staged) -> Iterator[Reason]:
     """Find the copies that bring back the kept data of only one of the volumes that are written together."""
     view = staged.view
-    for target, move in _list_started_moves(staged):
-        source = view.by_name(Volume, move.source)
+    for target, copy in _list_started(staged, Copy):
+        source = view.by_name(Volume, copy.source)
         if source is None or KEPT_OF not in source.spec.labels:
             continue
         with_kept_data = {kept.spec.labels.get(KEPT_OF) for kept in view.volumes()}
@@ -244,18 +238,20 @@ def find_split_groups(staged: Staged) -> Iterator[Reason]:
             yield new_risk(RiskCode.GROUP_SPLIT, text, volume=mention(target), other=mention(member))
 
 
-def _list_started_moves(staged: Staged) -> list[tuple[Volume, VolumeMove]]:
-    """Return the moves, restores and copies that the change starts."""
-    started: list[tuple[Volume, VolumeMove]] = []
+def _list_started[Kind: Operation](staged: Staged, kind: type[Kind]) -> Iterator[tuple[Volume, Kind]]:
+    """Yield the operations of this kind that the change starts."""
     for before, after in staged.changed(Volume):
-        if after and after.move and (before is None or before.move != after.move):
-            started.append((after, after.move))
-    return started
+        if after and isinstance(after.operation, kind) and (before is None or before.move != after.move):
+            yield after, after.operation
 
 
-def _list_restored_with(staged: Staged, named: Volume) -> list[Volume]:
-    moves = _list_started_moves(staged)
-    return [volume for volume, move in moves if move.group == named.id and volume.id != named.id]
+def _list_restores(staged: Staged) -> Iterator[tuple[Volume, Restore, list[Volume]]]:
+    """Yield the volume that each started restore names, its operation, and the other volumes of its group."""
+    started = list(_list_started(staged, Restore))
+    for named, restore in started:
+        group = [volume for volume, _ in started if volume.move and volume.move.group == named.id]
+        if named in group:
+            yield named, restore, [volume for volume in group if volume != named]
 
 
 def _name_writers(staged: Staged, volume: Volume) -> set[str]:

@@ -14,6 +14,7 @@ from pyswarm.docker.labels import KEPT_OF
 from pyswarm.identity.mentions import mention
 from pyswarm.objects import SLOT_OF_LABEL, Service, Task, Volume, VolumeMove
 from pyswarm.objects.anonymous_volumes import clean_path
+from pyswarm.objects.volume_operations import Copy
 from pyswarm.objects.volumes import writes_to
 from pyswarm.rules.backups.reference import BackupReference
 from pyswarm.rules.tasks.states import holds_resources
@@ -87,7 +88,8 @@ def started_together(copies: Sequence[tuple[Volume, Volume]], now: float) -> Ite
     node_id = first_target.node_id or first_source.node_id
     phase = "stopping" if all(source.node_id == node_id for source, _ in copies) else "copied"
     for source, target in copies:
-        move = VolumeMove(to=node_id, group=first_target.id, phase=phase, since=now, source=source.spec.name)
+        move = VolumeMove(to=node_id, group=first_target.id, phase=phase, since=now)
+        move = move.with_operation(Copy(source.spec.name))
         yield replace(target, node_id=node_id, anywhere=False, move=move, trouble="", move_reason=None)
 
 

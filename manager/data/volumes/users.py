@@ -22,6 +22,7 @@ from pyswarm.objects import (
     TaskState,
     Volume,
 )
+from pyswarm.objects.volume_operations import Restore
 from pyswarm.plumbing.grouping import group_by
 from pyswarm.rules.tasks.constraints import meets_placement
 from pyswarm.rules.tasks.states import age_order, awaited_disk, holds_resources, live, lost
@@ -88,10 +89,8 @@ def is_in_use(view: View, volume: Volume) -> bool:
     """Return whether a task on the volume's home node may still write to it.
 
     Data that comes from a backup, or from a replacement on another node, does not wait for a home node that is down."""
-    move = volume.move
-    is_home_needless = move is not None and (
-        move.snapshot or (move.replacement and move.to != volume.node_id)
-    )
+    leaves_home = volume.move is not None and volume.move.to != volume.node_id
+    is_home_needless = isinstance(volume.operation, Restore) or (volume.gets_new_data and leaves_home)
     if is_home_needless and not view.is_ready(volume.node_id):
         return False
     return bool(users(view, volume.spec.name, volume.node_id))

@@ -10,6 +10,7 @@ from pyswarm.docker.labels import KEPT_OF, KEPT_SOURCE
 from pyswarm.docker.time_parsing import parse_rfc3339
 from pyswarm.errors import Conflict, PyswarmError
 from pyswarm.objects import Node, NodeState, Volume
+from pyswarm.objects.volume_operations import Load, Restore
 from pyswarm.remote import node_client
 from pyswarm.remote.resuming import outlast_outages
 from pyswarm.rules.volumes.volume_owners import display_name
@@ -157,7 +158,7 @@ async def replaced_data(client: Client, volume: Volume, before: Sequence[Volume]
     left = [
         ReplacedData(old, left_on=hosts[old.node_id])
         for old in group.values()
-        if (move.snapshot or move.replacement)
+        if isinstance(old.operation, Restore | Load)
         and old.move
         and old.node_id != old.move.to
         and old.node_id in hosts

@@ -37,7 +37,7 @@ async def borrow_volume(client: Client, stack: str, key: str, node_id: str) -> A
         [volume] = await outlast_outages(client, partial(client.replacement, begin), ignore)
         assert volume.move is not None, "it is being replaced"
         async with run_concurrently(keep_lease()):
-            yield Scratch({key: volume.move.source}, {key: node_id}, renew)
+            yield Scratch({key: volume.move.scratch}, {key: node_id}, renew)
     finally:
         with suppress(PyswarmError):
             await within(ABANDON_TIMEOUT, client.replacement(replace(request, action="abandon")))

@@ -16,6 +16,7 @@ from pyswarm.api.replacements import scratch_name
 from pyswarm.errors import Conflict, Invalid, NotFound, PyswarmError, Unavailable, reworded
 from pyswarm.identity.stack_names import stack_filter, stack_of
 from pyswarm.objects import Reason, Service, Volume
+from pyswarm.objects.volume_operations import Load
 from pyswarm.operations.events import ignore
 from pyswarm.operations.volumes.copies import ReplacedData, replaced_data
 from pyswarm.operations.volumes.events import Notice, OnEvent, Step, StepBegun
@@ -273,7 +274,7 @@ class _Replacement:
     async def _fill_and_stop(self, fill: Fill) -> None:
         moves = {volume.spec.name: volume.move for volume in self._volumes if volume.move}
         scratch = Scratch(
-            {name: move.source for name, move in moves.items()},
+            {name: move.scratch for name, move in moves.items()},
             {name: move.to for name, move in moves.items()},
             partial(self._send, self._request),
         )
@@ -376,7 +377,7 @@ async def wait_for_replacements(client: Client, subject: Service | str, on_event
 
 
 def _is_replaced_for(volume: Volume, subject: Service | str) -> bool:
-    if volume.replacement is None or volume.replacement.is_loan:
+    if volume.operation != Load() or volume.replacement is None or volume.replacement.is_loan:
         return False
     return (
         stack_of(volume) == subject

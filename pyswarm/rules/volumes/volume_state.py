@@ -5,6 +5,7 @@ from dataclasses import replace
 
 from pyswarm.identity.stack_names import stack_of
 from pyswarm.objects import Cluster, Node, Reason, Volume, VolumeMove
+from pyswarm.objects.volume_operations import Copy, Load, Move, Restore
 from pyswarm.rules.tasks.states import lost
 from pyswarm.rules.volumes.backup_rules import backup_settings
 from pyswarm.specs import COPY_EVERY
@@ -89,14 +90,13 @@ def failing(volume: Volume) -> Mapping[str, str]:
 
 def on_its_way(volume: Volume) -> str:
     """Return `moving`, `restoring` or `copying`; "" if the volume is doing none of these."""
-    if volume.move is None:
-        return ""
-    return "restoring" if volume.move.snapshot else "copying" if volume.move.source else "moving"
+    words = {Move: "moving", Restore: "restoring", Copy: "copying", Load: "copying"}
+    return words[type(volume.operation)] if volume.operation else ""
 
 
 def move_outcome(move: VolumeMove) -> str:
     """Return the word that completes "the volume was"."""
-    return "restored" if move.snapshot else "filled" if move.source else "moved"
+    return {Move: "moved", Restore: "restored", Copy: "filled", Load: "filled"}[type(move.operation)]
 
 
 def copied_at(volume: Volume) -> float:
