@@ -6,7 +6,7 @@ from pathlib import Path
 
 from pyswarm.errors import Conflict, Fatal
 from pyswarm.host import presence
-from pyswarm.host.nodeconfig import RESTORE_JOURNAL, STATE_DIR, STATE_ENTRIES
+from pyswarm.host.nodeconfig import LASTING_ENTRIES, RESTORE_JOURNAL, STATE_DIR, STATE_ENTRIES
 
 
 def is_ours(state: Path) -> bool:
@@ -14,12 +14,14 @@ def is_ours(state: Path) -> bool:
 
     If the directory also holds unrelated files, it may have been given as --state-dir by mistake, and a `log` in it
     could be the user's. Such a directory is accepted only if it has a node's `node.json`, or if it has none of
-    pyswarm's entry names except `agent`, where `pyswarm leave` keeps volumes and images.
+    pyswarm's entry names except those that `pyswarm leave` keeps.
     """
     marked = any(presence.exists(state / name) for name in ("node.json", RESTORE_JOURNAL))
     if state == STATE_DIR or marked or not _is_shared(state):
         return True
-    return not any(presence.exists(state / name) for name in STATE_ENTRIES if name != "agent") and (
+    return not any(
+        presence.exists(state / name) for name in STATE_ENTRIES if name not in LASTING_ENTRIES
+    ) and (
         not presence.exists(state / "agent")
         or any((state / "agent" / name).is_dir() for name in ("volumes", "images"))
     )

@@ -3,9 +3,11 @@
 from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
+from tempfile import TemporaryDirectory
 
 from manager.data.state_backups import files
 from manager.keys.identity import node_tls
+from manager.keys.lock import Vault
 from manager.keys.sealer import Sealer
 from manager.startup.voting import etcd_config
 from manager.store import backup
@@ -17,7 +19,7 @@ from pyswarm.host import durable
 from pyswarm.host.nodeconfig import SEAL_KEY, NodeConfig
 from pyswarm.objects import StoredBundle
 from pyswarm.operations.backups.events import Notice, OnNotice
-from pyswarm.plumbing.clock import SystemClock
+from pyswarm.plumbing.clock import RandomIds, SystemClock
 
 
 async def take(config: NodeConfig, sealer: Sealer) -> Backup:
@@ -40,6 +42,15 @@ def keep_replaced(state: Path, sealer: Sealer, restored: Path) -> Path | None:
         return None
     durable.write(copy, latest.path.read_bytes())
     return copy
+
+
+def set_aside(state: Path) -> Path | None:
+    """Move a leaving manager's automatic backups and their key out of the next cluster's way. Returns the newest."""
+    if (latest := files.newest_intact(state / files.DIRECTORY, None)) is None:
+        return None
+    durable.make_directory(former := state / "former-clusters" / RandomIds().new_id())
+    durable.rename(state / "manager", former / "manager")
+    return former / files.DIRECTORY / latest.path.name
 
 
 def load(file: Path, passphrase: str, sealer: Sealer | None, on_notice: OnNotice) -> Backup:
@@ -70,6 +81,11 @@ def read(file: Path, passphrase: str, sealer: Sealer | None = None) -> Backup:
     if not files.is_automatic(file):
         return backup.load(file, passphrase)
     key = file.resolve().parent.parent / SEAL_KEY.name
+    with TemporaryDirectory() as run:
+        if sealer is None and (vault := Vault(key.parent.parent, Path(run))).locked:
+            if not passphrase:
+                raise Invalid(f"{file} is locked: give its cluster's unlock key in --passphrase-file")
+            sealer = vault.open(passphrase)
     if sealer is None and not key.exists():
         raise Invalid(
             f"{file} is an automatic backup, which needs its manager's key in {key}: restore it on that manager, "

@@ -7,9 +7,9 @@ from pathlib import Path
 
 from node_admin import disk
 from pyswarm.errors import Fatal
-from pyswarm.host import nodeconfig, tmpfs
+from pyswarm.host import tmpfs
 from pyswarm.host.daemons import delete
-from pyswarm.host.nodeconfig import NodeConfig
+from pyswarm.host.nodeconfig import LASTING_ENTRIES, STATE_ENTRIES, NodeConfig
 
 KEPT = ("volumes", "images", "images-conf")
 """The parts of the agent's state that stay when a node leaves, because the user may want them again."""
@@ -35,7 +35,7 @@ def delete_state(state: Path, *, purge: bool) -> None:
     if not disk.is_ours(state):
         return
     agent = state / "agent"
-    to_delete = [state / name for name in nodeconfig.STATE_ENTRIES if purge or name != "agent"]
+    to_delete = [state / name for name in STATE_ENTRIES if purge or name not in LASTING_ENTRIES]
     if not purge and agent.is_dir():
         to_delete += [path for path in agent.iterdir() if path.name not in KEPT]
     # Delete the settings last: after an interruption, they still mark the directory as pyswarm's.

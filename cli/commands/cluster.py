@@ -372,7 +372,7 @@ def join(
 
 @click.command(cls=GoCommand)
 @click.option("-f", "--force", is_flag=True, help="Force this node to leave the swarm, ignoring warnings.")
-@click.option("--purge", is_flag=True, help="Also delete this node's volumes and images.")
+@click.option("--purge", is_flag=True, help="Also delete this node's volumes, images and automatic backups.")
 @click.option(
     "--abandon-volumes",
     is_flag=True,

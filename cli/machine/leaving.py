@@ -35,6 +35,7 @@ from pyswarm.plumbing.clock import SystemClock
 from pyswarm.rules.nodes.held_images import name_images
 from pyswarm.transport.leader_search import LeaderSearch
 from pyswarm.transport.rpc import TLS, Stub, channel
+lazy from node_admin.state_backups import set_aside
 lazy from node_agent.images.store.image_store import ImageStore
 lazy from node_agent.volumes.copies import COPIED
 lazy from node_agent.volumes.store import is_empty
@@ -65,7 +66,7 @@ def leave(
     Returns warnings for the user if the managers could not be notified. Raises Conflict if this node is a manager and
     `force` is not set, or if services need its volumes (see `volume_guard.check_volumes`).
 
-    Volumes and images are deleted only if `purge` is set, which also needs `force` or `abandon` unless the leader
+    Volumes, images and backups are deleted only with `purge`, which also needs `force` or `abandon` unless the leader
     confirms that the cluster can do without them.
 
     Before anything changes, `announce` is called with a warning for each volume that will be deleted or that services
@@ -131,6 +132,12 @@ def leave(
         own = config.api_address if config.role == "manager" else ""
         with contextlib.suppress(PyswarmError):  # the managers then notice the missing heartbeats
             asyncio.run(_call_leader(config, methods.LEAVE, skip=own))
+    # A manager that has resigned is a worker by now: its cluster lives on, and it must not keep that cluster's keys.
+    if config.role == "manager" and not purge and (backup := set_aside(state)):
+        warnings.append(
+            f"the cluster's automatic backups stay, with its secrets: `pyswarm restore {backup}` brings it back, "
+            f"and deleting {backup.parents[2]} erases it"
+        )
     forget(config, purge=purge)
     return [*dns, *warnings]
 

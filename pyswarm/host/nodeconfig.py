@@ -39,7 +39,18 @@ DAMAGED_RECORDS = Path("manager/damaged-records")
 FORCE_NEW_CLUSTER = Path("manager/force-new-cluster")
 """A marker file in the state directory. While its command holds a lock on it, a starting manager forms a one-member
 Raft group from its data."""
-STATE_ENTRIES = ("node.json", "node.json.lock", "certs", "etcd", "manager", "agent", "log", "program")
+LASTING_ENTRIES = ("agent", "former-clusters")
+"""The entries that stay when the node leaves: its volumes and images, and its automatic backups."""
+STATE_ENTRIES = (
+    "node.json",
+    "node.json.lock",
+    "certs",
+    "etcd",
+    "manager",
+    "log",
+    "program",
+    *LASTING_ENTRIES,
+)
 """All files and directories that pyswarm creates in the state directory. Anything else there is the user's, and is
 never deleted."""
 RESTORE_JOURNAL = Path("manager/restore.json")

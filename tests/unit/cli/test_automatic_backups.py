@@ -1,14 +1,21 @@
 """Listing automatic backups, and keeping one across a restore."""
 
+from dataclasses import replace
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 from click.testing import CliRunner
 
 from cli.backups import state_table
+from cli.machine import leaving
 from manager.data.state_backups import files
+from manager.keys.lock import Vault, as_text
 from manager.keys.sealer import Sealer, new_key
+from manager.store import backup
+from node_admin import disk
 from node_admin import state_backups as state
+from pyswarm.errors import Invalid
 from pyswarm.host import nodeconfig
 from pyswarm.host.nodeconfig import SEAL_KEY
 from pyswarm.objects import Cluster
@@ -70,3 +77,31 @@ def test_this_machines_state_does_not_stand_in_for_another_clusters(tmp_path, ow
         ]
         result = CliRunner().invoke(Program("pyswarm"), arguments)
     assert (result.exit_code, "a manager of that cluster" in result.stderr) == (code, bool(code))
+
+
+@pytest.mark.parametrize("unlock_key", ["", as_text(new_key())], ids=["plain", "autolock"])
+def test_the_backups_outlast_leaving_until_a_purge(tmp_path, monkeypatch, unlock_key) -> None:
+    for name in ("stop", "take_down"):
+        monkeypatch.setattr(leaving, name, Mock())
+    node = replace(config(tmp_path, managers=()), run_dir=str(tmp_path / "agent/run"))
+    (tmp_path / "photos").mkdir()
+    named = {}
+    for cluster in ("first", "second"):  # a new cluster in between must not displace the first one's
+        nodeconfig.save(node)
+        saved = backup.Backup(created_at=1, revision=1, objects=(Cluster(id=cluster),), seal_keys=())
+        back_up(tmp_path, backup.pack(saved))
+        for directory in (node.run, tmp_path / "certs"):
+            directory.mkdir(parents=True)
+        (tmp_path / "certs/node.key").write_text("key")
+        SEALER.save(tmp_path / SEAL_KEY)
+        Vault(node.state, node.run).follow(SEALER, unlock_key)
+        (warning,) = leaving.leave(node.state, node.run, force=True)
+        named[cluster] = Path(warning.split("`")[1].removeprefix("pyswarm restore "))
+        assert disk.is_ours(tmp_path) and not (tmp_path / "manager").exists()
+    for cluster, file in named.items():
+        assert state.read(file, unlock_key).objects[0].id == cluster
+    if unlock_key:
+        with pytest.raises(Invalid, match="unlock key"):
+            state.read(named["first"], "")
+    leaving.leave(node.state, node.run, force=True, purge=True)
+    assert [path.name for path in tmp_path.iterdir()] == ["photos"]
