@@ -6,7 +6,6 @@ from manager.core.clock_skew import ClockSkewReconciler
 from manager.core.state import Reconciler
 from manager.data.moves.drain import IdleVolumeDrain
 from manager.data.moves.moves import VolumeMoves
-from manager.data.replacements.migration_holds import MigrationHolds
 from manager.data.replacements.states import Replacements
 from manager.data.replicas.failover import VolumeFailover
 from manager.data.restore_points.replaced import ReplacedPoints
@@ -29,6 +28,7 @@ from manager.nodes.drain_outcome import DrainRecorder
 from manager.nodes.eviction import ConstraintEnforcer
 from manager.nodes.rebalance import Rebalancer
 from manager.nodes.reboots import RebootSequencer
+from manager.releases.due_commands import DueCommands
 from manager.scheduler.path_affinity import PathRecorder
 from manager.secrets.collector import VersionCollector
 from manager.services.autoscale import Autoscaler, Meter, TaskUse
@@ -67,7 +67,7 @@ def reconcilers(
         Replacements(),
         VolumeMoves(),
         ReplacedPoints(),
-        MigrationHolds(),
+        DueCommands(),
         GroupSettings(),
         VolumeFailover(),
         ConstraintEnforcer(),

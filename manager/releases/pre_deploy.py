@@ -30,6 +30,11 @@ def due(
             continue
         if before is None or _release(before.spec) != _release(after.spec):
             names.add(after.spec.name)
+    return in_order(names, specs)
+
+
+def in_order(names: Iterable[str], specs: Sequence[ServiceSpec]) -> tuple[str, ...]:
+    """Return the names with dependencies before their dependents."""
     by_name = {spec.name: spec for spec in specs}
     return tuple(sorted(names, key=lambda name: (len(_dependencies(by_name, name)), name)))
 
@@ -50,7 +55,7 @@ def note_success(tx: Transaction, revision: StackRevision) -> None:
     """Record that the revision's present command has run on the data that was there when the revision began."""
     service = tx.view.service_named(RevisionProgress.of(revision).commands[0])
     if service is not None and 0 < service.data_replaced_at <= revision.meta.created_at:
-        tx.put(replace(service, data_replaced_at=0.0))
+        tx.put(replace(service, data_replaced_at=0.0, pre_deploy_job=""))
 
 
 def _release(spec: ServiceSpec) -> object:
@@ -92,13 +97,7 @@ def start(tx: Transaction, revision: StackRevision, specs: Sequence[ServiceSpec]
     early = sorted(name for name in missing - held if not held & _dependencies(by_name, name).keys())
     started = tuple(new_service(tx, by_name[name]).id for name in early)
     leftovers.start_after_removed(tx, started)
-    awaited = (each for each in dependencies.values() if tx.view.service_named(each.service) is not None)
-    job = one_off(service, f"pre-deploy-{revision.number}-{len(progress.commands)}", service.pre_deploy)
-    job = replace(job, depends_on=tuple(replace(each, restart=False) for each in awaited))
-    # The command gets the volumes that the new version will get, also those that have outlasted `stack rm`.
-    current = tx.view.service_named(service.name) or Service(id="")
-    job = one_offs.with_volumes_of(tx.view, replace(current, spec=service), job)
-    job = one_offs.with_hand_over(service, job)
+    job = describe_job(tx.view, service, specs, f"pre-deploy-{revision.number}-{len(progress.commands)}")
     absent = [name for name in by_name if name != service.name and tx.view.service_named(name) is None]
     # The command of a cancelled or failed deploy may still be stopping, and must not work beside this one.
     removed = (old for old in tx.view.services() if old.pending_delete)
@@ -107,6 +106,18 @@ def start(tx: Transaction, revision: StackRevision, specs: Sequence[ServiceSpec]
     if earlier:
         tx.put(replace(created, replaces=tuple(earlier)))
     return updated(revision, progress.command_started(created.id, started, absent))
+
+
+def describe_job(view: View, service: ServiceSpec, specs: Sequence[ServiceSpec], suffix: str) -> ServiceSpec:
+    """Return the job for the service's command. It waits for those of the service's dependencies that exist."""
+    dependencies = _dependencies({spec.name: spec for spec in specs}, service.name).values()
+    awaited = tuple(replace(each, restart=False) for each in dependencies if view.service_named(each.service))
+    job = replace(one_off(service, suffix, service.pre_deploy), depends_on=awaited)
+    # The command gets the volumes that the new version will get, also those that have outlasted `stack rm`.
+    current = view.service_named(service.name) or Service(id="")
+    return one_offs.with_hand_over(
+        service, one_offs.with_volumes_of(view, replace(current, spec=service), job)
+    )
 
 
 def remove(tx: Transaction, ids: Iterable[str]) -> None:

@@ -186,7 +186,9 @@ class Service(Message):
     data_replaced_at: float = 0.0
     """Set while its `pre_deploy` command is due, because data of its stack was replaced at this time."""
     held_until: float = 0.0
-    """Set while its tasks wait for that command. See `manager.data.replacements.migration_holds`."""
+    """Set while its tasks wait for such a command. Only a 0.10.0 leader ends the wait at this time."""
+    pre_deploy_job: str = ""
+    """The name of the job that the leader has started for the due command. See `manager.releases.due_commands`."""
     maintenance: Maintenance | None = None
     """The same in all services of a stack. It is not in the spec, so that deploys and rollbacks keep it."""
 

@@ -7,13 +7,14 @@ from dataclasses import replace
 
 from manager.core.planner import Transaction
 from manager.core.state import Plan, View
-from manager.data.restore_points.replaced import list_migrating
+from manager.data.restore_points.replaced import make_commands_due
 from manager.mounts import one_offs
 from manager.mounts.volume_generations import without_move
 from manager.services.desired import create_service, with_one_off_login
 from pyswarm.errors import Invalid
 from pyswarm.identity.one_off import ONE_OFF_LABEL
 from pyswarm.objects import Service, TaskState, Volume
+from pyswarm.rules.databases.database_remedies import can_pause
 from pyswarm.rules.tasks.states import age_order, is_job
 from pyswarm.specs import ServiceSpec
 
@@ -39,10 +40,11 @@ def advance(view: View, volume: Volume, plan: Plan, now: float, *, has_stopped: 
             plan.put(replace(job, pending_delete=True))
         # Only a success sets `kept_at`, by which the client tells the two ends apart.
         plan.put(replace(without_move(volume), kept_at=move.since if is_complete else 0.0))
-        if is_complete:
-            plan.puts.extend(replace(each, data_replaced_at=now) for each in list_migrating(view, volume))
-        elif service := view.get(Service, replacement.service_id):  # it must not start on a part of its files
-            plan.put(replace(service, spec=replace(service.spec, stopped=True)))
+        plan.puts.extend(make_commands_due(view, volume, now) if is_complete else ())
+        service = view.get(Service, replacement.service_id)
+        # It must not start on a part of its files. One that cannot be paused was stopped for the copy.
+        if service and not (is_complete and can_pause(service.spec)):
+            plan.put(replace(service, spec=replace(service.spec, stopped=not is_complete)))
     elif job.id in replacement.paused:
         if has_stopped and view.is_ready(move.to):
             paused = tuple(id for id in replacement.paused if id != job.id)

@@ -13,10 +13,14 @@ from manager.tasks.slots import ServiceContext, create, group
 from pyswarm.errors import Invalid, NoSuchObject, PermissionDenied
 from pyswarm.objects import Reason, Service, Volume
 from pyswarm.plumbing.grouping import group_by
+from pyswarm.rules.data.mounts import database_sources
 from pyswarm.rules.services.steps import find_steps
-from pyswarm.rules.tasks.states import live, of_service
+from pyswarm.rules.tasks.states import is_job, live, of_service
 from pyswarm.rules.volumes.volume_owners import display_name
 from pyswarm.status.risks import RiskCode, new_risk
+
+DATABASE_WAIT = 120.0
+"""Seconds for which due `pre_deploy` commands wait for a database that cannot start."""
 
 
 def authorize_refresh(view: View, access: Access, stack: str, source: str) -> None:
@@ -45,6 +49,17 @@ def pause_jobs(tx: Transaction, stack: str) -> None:
         if (job := service.job_status) and any(map(live, tx.view.tasks_of_service(service.id))):
             ended = replace(job, timed_out=job.iteration, ended_iteration=job.iteration, ended_at=tx.now)
             tx.put(replace(service, job_status=ended))
+
+
+def hold_for_migration(tx: Transaction, stack: str) -> None:
+    """Keep the apps from starting on the copied data until their commands have ended. Those need the databases."""
+    for service in list(tx.view.stack(stack).members(Service)):
+        if service.spec.pre_deploy and not (is_job(service) or database_sources(service)):
+            tx.put(
+                replace(
+                    service, data_replaced_at=tx.now, pre_deploy_job="", held_until=tx.now + DATABASE_WAIT
+                )
+            )
 
 
 def list_steps(view: View, stack: str) -> list[Service]:

@@ -9,8 +9,7 @@ from manager.core.planner import Transaction
 from manager.core.state import View
 from manager.data.moves.swaps import give_up_if_stuck
 from manager.data.replacements import deliveries
-from manager.data.replacements.migration_holds import hold_for_migration
-from manager.data.replacements.refreshes import pause_jobs, repeat_steps
+from manager.data.replacements.refreshes import hold_for_migration, pause_jobs, repeat_steps
 from manager.data.replacements.states import (
     abandoned,
     is_intact,

@@ -55,9 +55,9 @@ class ReplacedPoints:
             if kind == "point" and (point := view.get(RestorePoint, id)) and point.is_pending:
                 _complete(view, point, plan, now)
             elif kind == "completed" and (service := _find_migrated(view, id)):
-                services[service.id] = replace(service, data_replaced_at=0.0)
+                services[service.id] = replace(service, data_replaced_at=0.0, pre_deploy_job="")
             elif kind == "replaced" and (volume := view.get(Volume, id)):
-                services |= {s.id: replace(s, data_replaced_at=now) for s in list_migrating(view, volume)}
+                services |= {s.id: s for s in make_commands_due(view, volume, now)}
         plan.puts.extend(services.values())
         return plan
 
@@ -81,19 +81,22 @@ def _find_kept(view: View, entry: SavedVolume) -> str:
     return next((volume.spec.name for volume in kept), "")
 
 
-def list_migrating(view: View, volume: Volume) -> list[Service]:
-    """Return the services with a `pre_deploy` command in the stacks that own or mount the volume."""
+def make_commands_due(view: View, volume: Volume, now: float) -> list[Service]:
+    """Return the services with a `pre_deploy` command in the stacks that own or mount the volume, with that due."""
     if volume.is_scratch:
         return []
     stacks = {stack_of(volume), *map(stack_of, query.services_with_volume(view, volume))} - {""}
     services = (service for stack in sorted(stacks) for service in view.stack(stack).members(Service))
-    return [service for service in services if service.spec.pre_deploy and recorded_stack(service.spec)]
+    migrating = (service for service in services if service.spec.pre_deploy and recorded_stack(service.spec))
+    return [replace(service, data_replaced_at=now, pre_deploy_job="") for service in migrating]
 
 
 def _find_migrated(view: View, job_id: str) -> Service | None:
     """Return the service whose due command the completed job has run on the new data, as `stack run` may."""
     job = view.get(Service, job_id)
     service = job and origin_of(view, job.spec)
+    if job and service and job.spec.name == service.pre_deploy_job:  # even if the clock was set back
+        return service
     if job is None or service is None or not 0 < service.data_replaced_at <= job.meta.created_at:
         return None
     return service if job.spec.task.container.args == service.spec.pre_deploy else None

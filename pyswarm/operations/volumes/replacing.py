@@ -110,7 +110,7 @@ Fill = Callable[[Scratch], Awaitable[None]]
 async def replace_data(
     client: Client, wanted: ReplacementPlan, fill: Fill, on_event: OnEvent = ignore
 ) -> Replaced:
-    """Have `fill` make the new data, switch to it, run the due `pre_deploy` commands, and wait for the services.
+    """Have `fill` make the new data, switch to it, and wait for the due `pre_deploy` commands and the services.
 
     Until the switch begins, a failure or a cancellation leaves the old data and specs, and from then on the managers
     finish it. An error says which of the two it is."""

@@ -1,21 +1,25 @@
-"""Brings services into service on new data: runs the `pre_deploy` commands that it has made due, and waits."""
+"""Waits until services serve on new data, and reports the `pre_deploy` commands that the leader runs on it."""
 
-from collections.abc import Container, Iterable, Sequence
-from contextlib import suppress
-from dataclasses import replace
-from graphlib import TopologicalSorter
+import asyncio
+from collections.abc import Iterable, Mapping, Sequence
+from functools import partial
 
 from pyswarm.errors import NotFound
-from pyswarm.identity.one_off import one_off
 from pyswarm.identity.stack_names import stack_filter
 from pyswarm.objects import Service
+from pyswarm.operations.events import ignore
 from pyswarm.operations.volumes.events import OnEvent, Step, StepBegun
-from pyswarm.plumbing.clock import RandomIds, SystemClock
+from pyswarm.plumbing.clock import SystemClock
+from pyswarm.plumbing.concurrency import run_concurrently, until_first
+from pyswarm.remote.resuming import outlast_outages
 from pyswarm.remote.wait import NotConverged, Wait, converged
 from pyswarm.rules.data.mounts import database_sources
 from pyswarm.rules.services.convergence.progress import Progress
 from pyswarm.rules.tasks.states import is_job
 lazy from pyswarm.client import Client
+
+BEGIN_TIMEOUT = 150.0
+"""Seconds for which a due command may not begin although the databases serve. A 0.10.0 leader never begins it."""
 
 
 class _Unseen:
@@ -35,35 +39,41 @@ async def wait_until_serving(client: Client, services: Iterable[Service]) -> Non
 async def start_on_new_data(
     client: Client, stack: str, services: Sequence[Service], on_event: OnEvent
 ) -> None:
-    """Run the stack's due commands, and wait for the services. Raises NotConverged.
-
-    An app may be unhealthy until its migration has run, so the commands wait only for the databases."""
+    """Wait for the stack's due commands and for the services. Raises NotConverged."""
     on_event(StepBegun(Step.STARTING))
-    members = {each.spec.name: each for each in await client.services([stack_filter(stack)])} if stack else {}
-    if any(member.is_pre_deploy_due for member in members.values()):
+    if stack and await _read_due(client, stack):
         await wait_until_serving(client, filter(database_sources, services))
-        needs = {name: [dep.service for dep in each.spec.depends_on] for name, each in members.items()}
-        for name in TopologicalSorter(needs).static_order():
-            if name in members and members[name].is_pre_deploy_due:
-                on_event(StepBegun(Step.MIGRATING, subject=name))
-                await _run_command(client, members[name], members)
+        while due := await _read_due(client, stack):
+            works = _await_failure(client, due, on_event), _await_change(client, stack, due)
+            async with run_concurrently(*works) as (failure, change):
+                await until_first(failure, change)
+                if await _read_due(client, stack) == due:  # a job is also removed when it has succeeded
+                    raise NotConverged(await failure)
         on_event(StepBegun(Step.STARTING))
     await wait_until_serving(client, services)
 
 
-async def _run_command(client: Client, service: Service, deployed: Container[str]) -> None:
-    """If this is cancelled, the command goes on: half a migration may be worse than none."""
-    spec = one_off(service.spec, f"pre-deploy-{RandomIds().new_id()[:6]}", service.spec.pre_deploy)
-    awaited = tuple(replace(dep, restart=False) for dep in service.spec.depends_on if dep.service in deployed)
-    job = await client.create(replace(spec, depends_on=awaited), resolve_image="never")
-    failure = None
-    try:
-        await converged(client, Wait(services=[job.id]), SystemClock(), _Unseen())
-    except NotConverged as error:
-        failure = error
-    with suppress(NotFound):
-        await client.remove("service", job.id)
-    if failure:
-        raise NotConverged(
-            f"the pre_deploy command of {service.spec.name} failed, and the next deploy runs it again: {failure}"
-        )
+async def _read_due(client: Client, stack: str) -> dict[str, str]:
+    """Return the `pre_deploy_job` of each service whose command is due, by the service's name."""
+    services = await outlast_outages(client, partial(client.services, [stack_filter(stack)]), ignore)
+    return {service.spec.name: service.pre_deploy_job for service in services if service.is_pre_deploy_due}
+
+
+async def _await_change(client: Client, stack: str, due: Mapping[str, str]) -> None:
+    while await _read_due(client, stack) == due:
+        await client.wait_for_change(stack_filter(stack))
+
+
+async def _await_failure(client: Client, due: Mapping[str, str], on_event: OnEvent) -> str:
+    """Follow the command that has begun, and return why it has failed, with its output."""
+    if name := next((name for name, job in due.items() if job), None):
+        on_event(StepBegun(Step.MIGRATING, subject=name))
+        try:
+            job = await client.get(Service, due[name])
+            await converged(client, Wait(services=[job.id]), SystemClock(), _Unseen())
+        except (NotConverged, NotFound) as error:
+            return f"the pre_deploy command of {name} failed, and the next deploy runs it again: {error}"
+    await asyncio.sleep(BEGIN_TIMEOUT)
+    return (
+        f"the managers have not run the pre_deploy command of {min(due)}: to run it, deploy the stack again"
+    )

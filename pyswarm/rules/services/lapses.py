@@ -58,7 +58,8 @@ def _find_due_command(service: Service) -> Lapse | None:
     if not service.is_pre_deploy_due:
         return None
     cause = "its `pre_deploy` command has not run since its stack's data was replaced, so the schema may be too old"
-    return Lapse("migration", cause, "To run it, deploy the stack again, even without a change.")
+    log = f"See `pyswarm logs {service.pre_deploy_job}`. " if service.pre_deploy_job else ""
+    return Lapse("migration", cause, f"{log}If it has failed, deploy the stack again, even without a change.")
 
 
 def _find_serving_lapse(tasks: Sequence[Task], spec: ServiceSpec, now: float) -> Lapse | None:

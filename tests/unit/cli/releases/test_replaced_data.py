@@ -1,6 +1,7 @@
 """Whichever command replaces a stack's data, the old data becomes a restore point, and `pre_deploy` becomes due."""
 
 import asyncio
+import time
 from dataclasses import replace
 
 import pytest
@@ -81,7 +82,7 @@ def test_the_old_data_becomes_a_moment_with_the_old_code(shop, command, cause):
     assert [(volume.name, volume.kept) for volume in point.volumes] == [("shop_data", "shop_data.kept-1")]
 
 
-def test_a_refill_runs_the_migration_itself(shop):
+def test_a_replacement_waits_for_the_migration(shop):
     replacement(shop)
     assert (count_migrations(shop), is_due(shop)) == (2, False)
     assert "up to date" in shop("stack", "deploy", "shop").stdout
@@ -108,29 +109,36 @@ def test_a_commit_whose_answer_is_lost_is_never_called_undone(shop, monkeypatch,
             replacement(shop)
 
 
-def test_a_migration_that_fails_on_the_new_data_stays_due(shop):
+def test_a_copy_is_migrated_without_a_client(shop):
+    copy(shop)
+    deadline = time.monotonic() + 10
+    while is_due(shop) and time.monotonic() < deadline:
+        time.sleep(0.02)
+    assert (count_migrations(shop), is_due(shop)) == (2, False)
+
+
+def test_a_migration_that_fails_on_the_new_data_stays_due_until_a_deploy(shop):
     with pytest.raises(
         NotConverged,
-        match=r"(?s)pre_deploy command of shop_web failed.*was replaced.*restore shop --undo",
+        match=r"(?s)pre_deploy command of shop_web failed.*exit \(3\).*was replaced.*restore shop --undo",
     ):
         replacement(shop, change_spec=lambda spec: replace(spec, pre_deploy=("CRASH",)))
-    assert is_due(shop) and list(specs(shop)) == ["shop_web"]
+    assert is_due(shop)
+    assert "`pyswarm logs shop_web-pre-deploy-" in " ".join(shop("why", "shop_web").stdout.split())
+
+    assert "up to date" not in shop("stack", "deploy", "shop").stdout
+
+    assert not is_due(shop) and list(specs(shop)) == ["shop_web"]
 
 
-def test_after_a_copy_an_unchanged_deploy_runs_the_migration_once(shop):
-    copy(shop)
-    assert count_migrations(shop) == 1
+def test_an_unchanged_deploy_runs_a_migration_that_is_still_due(shop):
+    def cancel(tx):
+        tx.put(replace(tx.view.service_named("shop_web"), data_replaced_at=tx.now, pre_deploy_job="removed"))
+
+    shop._call(cancel)
     assert "runs on the replaced data" in shop("stack", "deploy", "--dry-run", "shop").stdout
-    assert "`pre_deploy` command has not run" in " ".join(shop("why", "shop_web").stdout.split())
 
     assert "up to date" not in shop("stack", "deploy", "shop").stdout
 
     assert (count_migrations(shop), is_due(shop)) == (2, False)
     assert "up to date" in shop("stack", "deploy", "shop").stdout
-
-
-def test_a_deploy_with_another_command_settles_it_too(shop, project):
-    copy(shop)
-    write(project, {"web": hooked(2, "other", volumes=["data:/data"])}, volumes={"data": {}})
-    shop("stack", "deploy", "shop")
-    assert not is_due(shop)

@@ -85,9 +85,10 @@ def test_the_services_start_only_once_the_copy_is_complete(stage, faults):
     assert images(stage) == COPYING
 
     stage.do("complete db-copy.1", "tick 60")
+    stage.do(f"complete {service(stage).pre_deploy_job}.1")
 
     assert (images(stage), kept(stage).move, stage.view.service_named("db-copy")) == (NEW, None, None)
-    assert service(stage).is_pre_deploy_due and kept(stage).kept_at
+    assert not service(stage).is_pre_deploy_due and kept(stage).kept_at
 
 
 def test_the_copy_waits_for_a_server_that_the_refill_could_not_pause(stage):
