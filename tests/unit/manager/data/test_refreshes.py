@@ -9,7 +9,7 @@ from manager.data.replacements.requests import Subject, stage_replacement
 from manager.services.desired import create_service
 from pyswarm.api import LEASE, ReplacementRequest
 from pyswarm.identity.one_off import one_off
-from pyswarm.objects import Volume
+from pyswarm.objects import DatabaseFiles, MountContent, Volume
 from pyswarm.rules.tasks.states import running
 from pyswarm.specs import STACK_LABEL, Dependency
 
@@ -84,8 +84,12 @@ def test_an_abandoned_refresh_pauses_nothing(stage):
 
 
 def test_the_leader_runs_the_migration_and_the_app_waits_however_long_that_takes(stage):
+    data = MountContent(
+        source="data", target="/data", database=DatabaseFiles(engine="postgres", version="15")
+    )
+    stage._put(replace(stage.view.service_named("db"), contents=(data,)))
     refresh(stage, "stop", "commit")
-    assert list_running(stage) == {"db"}
+    assert list_running(stage) == {"db"}, "the database has only just started"
     stage.do("new-leader", "tick 10", "new-leader")
     stage.tick(3 * DATABASE_WAIT)
     job = job_of(stage)
