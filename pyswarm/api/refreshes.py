@@ -4,7 +4,7 @@ from dataclasses import field
 from typing import Literal
 
 from pyswarm.api.restores import RestoredVolume, RestorePlan
-from pyswarm.objects import MountContent
+from pyswarm.objects import MountContent, PlanBasis
 from pyswarm.plumbing.message import Message, dataclass
 from pyswarm.specs import StrMap
 
@@ -67,6 +67,7 @@ class RefreshPlan(Message):
     jobs: tuple[str, ...] = ()
     """Those that have a schedule, which is paused."""
     warnings: tuple[str, ...] = ()
+    basis: PlanBasis | None = None
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -5,7 +5,7 @@ from dataclasses import field
 from typing import Literal
 
 from pyswarm.api.restores import RestoredCode
-from pyswarm.objects import Reason, Volume
+from pyswarm.objects import PlanBasis, Reason, Volume
 from pyswarm.plumbing.message import Message, dataclass
 from pyswarm.specs import ServiceSpec
 
@@ -53,6 +53,8 @@ class ReplacementRequest(Message):
     """For `commit`, after `node`: the one-off job that keeps the old files, and copies the new ones into place."""
     source_stack: str = ""
     """For `begin`: see `Replacement.source_stack`. It needs `stack`, and excludes `code`."""
+    basis: PlanBasis | None = None
+    """For `begin`: what the plan has seen, with the volumes that it reads. By default, the present state."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -2,7 +2,7 @@
 
 from typing import Literal
 
-from pyswarm.objects import RestorePointKind
+from pyswarm.objects import PlanBasis, RestorePointKind
 from pyswarm.plumbing.message import Message, dataclass
 from pyswarm.specs import ServiceSpec
 
@@ -87,6 +87,7 @@ class RestorePlan(Message):
     images: tuple[str, ...] = ()
     """The images that only the backup destination still has."""
     warnings: tuple[str, ...] = ()
+    basis: PlanBasis | None = None
 
     @property
     def stack(self) -> str:

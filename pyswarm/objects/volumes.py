@@ -9,7 +9,7 @@ from pyswarm.objects.meta import Meta, Reason
 from pyswarm.objects.tasks import Task
 from pyswarm.objects.volume_operations import Copy, Load, Move, Operation, Restore
 from pyswarm.plumbing.message import Message, dataclass
-from pyswarm.specs import Mount, VolumeSpec
+from pyswarm.specs import Mount, StrMap, VolumeSpec
 
 MovePhase = Literal["copying", "copied", "stopping", "finishing", "finished"]
 GenerationOrigin = Literal["first", "restore", "copy", "empty", "failover"]
@@ -32,6 +32,15 @@ class Generation(Message):
     """After a failover: the time of the parent's state that this generation continues."""
     volume_id: str = ""
     """Tells the data apart from that of a removed volume with the same name."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class PlanBasis(Message):
+    """What a plan has seen of a stack and of volumes, by name. See `manager.data.replacements.basis`."""
+
+    revision: str = ""
+    variables: str = ""
+    generations: StrMap = field(default_factory=dict[str, str])
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -60,6 +69,8 @@ class Replacement(Message):
     job_id: str = ""
     """The job that copies the new files after the commit, if no node swaps them. See
     `manager.data.replacements.deliveries`."""
+    basis: PlanBasis | None = None
+    """What must not change before the commit. None in a loan, and if 0.10.0 began it."""
 
     @property
     def held_services(self) -> tuple[str, ...]:

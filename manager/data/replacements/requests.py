@@ -9,6 +9,7 @@ from manager.core.planner import Transaction
 from manager.core.state import View
 from manager.data.moves.swaps import give_up_if_stuck
 from manager.data.replacements import deliveries
+from manager.data.replacements.basis import read_basis, require_unchanged
 from manager.data.replacements.refreshes import hold_for_migration, pause_jobs, repeat_steps
 from manager.data.replacements.states import (
     abandoned,
@@ -72,6 +73,9 @@ def stage_replacement(
     replacement = volumes[0].replacement if volumes else None
     if replacement is not None and (replacement.service_id, replacement.stack) != subject.key:
         raise Conflict(f"replacement {request.id} is not of {subject.name}")
+    basis = replacement.basis if replacement else request.basis
+    if basis and request.action != "abandon" and not any(map(is_committed, volumes)):
+        require_unchanged(tx.view, subject.stack, basis, tx.sees)  # each renewal too, so that it fails early
     if replacement is None and request.action == "begin":
         volumes = _begin(tx, subject, request)
     elif replacement is not None and replacement.state == "committed":
@@ -111,6 +115,8 @@ def _begin(tx: Transaction, subject: Subject, request: ReplacementRequest) -> li
     volumes = [_find_volume(tx, subject, name, is_new=name in created) for name in names]
     nodes = _choose_nodes(tx, subject, volumes)
     service_id, stack = subject.key
+    is_loan = bool(stack and request.node) and len(created) == len(names)
+    used = [*names, *(request.basis.generations if request.basis else ())]
     replacement = Replacement(
         id=request.id,
         service_id=service_id,
@@ -121,7 +127,8 @@ def _begin(tx: Transaction, subject: Subject, request: ReplacementRequest) -> li
         volumes=tuple(volume.spec.name for volume in volumes),
         created=created,
         source_stack=subject.source_stack,
-        is_loan=bool(stack and request.node) and len(created) == len(names),
+        is_loan=is_loan,
+        basis=None if is_loan else read_basis(tx.view, subject.stack, used, tx.sees),
     )
     paused = {_find_neighbour(tx, subject, name).id for name in request.paused}
     started: list[Volume] = []

@@ -15,7 +15,7 @@ from pyswarm.rules.data.mounts import written_sources
 from pyswarm.rules.tasks.states import is_global
 from pyswarm.rules.volumes.generations import has_data
 from pyswarm.rules.volumes.volume_owners import display_name
-from pyswarm.rules.volumes.volume_state import on_its_way
+from pyswarm.rules.volumes.volume_state import is_committed, on_its_way
 from pyswarm.rules.volumes.volume_titles import bound_path
 
 KEPT_CHECKPOINTS = 3
@@ -131,7 +131,8 @@ def _find_obstacle(view: View, stack: str, volume: Volume, strangers: set[str]) 
         return "its data is not on a single node's own disk"
     if home is None or not view.is_ready(home.id) or not has_data(volume):
         return "no reachable node has its data"
-    if volume.move is not None:
+    # Until its commit, a replacement leaves the data as it is, and the deploy makes it fail.
+    if volume.move is not None and (volume.replacement is None or is_committed(volume)):
         return f"its data is {on_its_way(volume)}"
     return ""
 

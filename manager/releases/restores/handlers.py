@@ -14,6 +14,7 @@ from manager.core.planner import Transaction
 from manager.core.writes import dry_run, when_free
 from manager.data.backups.catalog import RestorePointCatalog
 from manager.data.moves.mover import REPOSITORY_WAIT
+from manager.data.replacements.basis import read_basis
 from manager.data.restore_points.recording import find_backed_up_volume
 from manager.data.transfers.locks import Locks
 from manager.data.transfers.transfer import Copy, ask_node, backup_of
@@ -60,15 +61,17 @@ class RestoreService:
             lambda view: _require_operator(self.permissions.access(view, peer), request.stack)
         )
         await self.supervisor.advance(request.stack)
-        # What a command has replaced is on the nodes, and must be within reach while the destination is not.
-        asked = RestorePointsRequest(stack=request.stack, only_recorded=request.goal == "undo")
+        # Checkpoints and replaced data are on the nodes, and must be within reach while the destination is not.
+        asked = RestorePointsRequest(stack=request.stack, only_recorded=request.goal != "time")
         listing = await self.catalog.restore_points(asked, peer)
 
         def try_out(tx: Transaction) -> RestorePlan:
             access = self.permissions.begin(tx, peer)
             plan = plan_restore(tx, self.factory, access, request, listing)
             access.authorize(tx.view, tx.changes)
-            return plan
+            tx.undo()
+            names = (volume.name for volume in plan.volumes)
+            return replace(plan, basis=read_basis(tx.view, request.stack, names, access.sees))
 
         try:
             plan = await when_free(self.controller, self.clock, partial(dry_run, try_out))

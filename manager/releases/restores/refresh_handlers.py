@@ -92,6 +92,7 @@ class RefreshService:
                     await until_first(copying, timeout=PROGRESS_PERIOD)
                     yield await self._measure(batch)
                 copying.result()
+        # A 0.10.0 client does not pass the plan's basis on, and a move may have taken files away.
         for before, after in zip(pairs, await self.controller.read_latest(locate), strict=True):
             if (before.source.id, before.source.generation) != (after.source.id, after.source.generation):
                 raise Conflict(f"volume {before.source.spec.name} was moved or replaced during the copy")

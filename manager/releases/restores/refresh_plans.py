@@ -6,6 +6,7 @@ from dataclasses import replace
 
 from manager import query
 from manager.core.state import View
+from manager.data.replacements.basis import read_basis
 from manager.data.replacements.refreshes import list_steps
 from manager.data.replacements.targets import is_on_one_node
 from manager.data.restore_points.recording import list_binds
@@ -56,7 +57,9 @@ def plan_refresh(view: View, stack: str, source: str, past: RestorePlan | None) 
     if not volumes:
         raise Invalid(f"no volume of stack {stack} has the name of one with data in stack {source}")
     services, steps = services_of(view, stack), list_steps(view, stack)
+    used = [*(volume.name for volume in volumes), *(v.source.name for v in volumes if v.is_live)]
     return RefreshPlan(
+        basis=read_basis(view, stack, used, lambda _: True),  # the user operates both stacks
         stack=stack,
         source=source,
         past=past and RestorePlan(code=past.code, kind=past.kind, cause=past.cause),

@@ -108,6 +108,7 @@ async def _describe_replacement(client: Client, refresh: Refresh) -> Replacement
         paused=[s for s in await client.services([stack_filter(plan.stack)]) if s.spec.name in first],
         cause="stack restore --from",
         fills_first=True,
+        basis=plan.basis,
         source_stack=plan.source,
     )
 

@@ -80,6 +80,7 @@ async def _describe_replacement(client: Client, plan: RestorePlan) -> Replacemen
         paused=[service for service in services if restored.isdisjoint(database_sources(service))],
         cause="stack restore",
         fills_first=True,
+        basis=plan.basis,
         code=plan.code,
     )
 

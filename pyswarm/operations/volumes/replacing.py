@@ -15,7 +15,7 @@ from pyswarm.api.node_commands import FindSwapObstacle
 from pyswarm.api.replacements import scratch_name
 from pyswarm.errors import Conflict, Invalid, NotFound, PyswarmError, Unavailable, reworded
 from pyswarm.identity.stack_names import stack_filter, stack_of
-from pyswarm.objects import Reason, Service, Volume
+from pyswarm.objects import PlanBasis, Reason, Service, Volume
 from pyswarm.objects.volume_operations import Load
 from pyswarm.operations.events import ignore
 from pyswarm.operations.volumes.copies import ReplacedData, replaced_data
@@ -69,6 +69,7 @@ class ReplacementPlan:
     delivery: Delivery | None = None
     source_stack: str = ""
     """See `Replacement.source_stack`."""
+    basis: PlanBasis | None = None
 
     @property
     def name(self) -> str:
@@ -160,6 +161,7 @@ class _Replacement:
             paused=tuple(service.spec.name for service in wanted.paused),
             fills_first=wanted.fills_first,
             source_stack=wanted.source_stack,
+            basis=wanted.basis,
             code=wanted.code,
             node=delivery.node_id if delivery else "",
             labels=delivery.labels if delivery else {},
