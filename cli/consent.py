@@ -11,7 +11,13 @@ from cli.lazy import option_set
 lazy from pyswarm.api import ALL_RISKS
 lazy from pyswarm.client import Client
 lazy from pyswarm.objects import Reason
-lazy from pyswarm.status.risks import LEFT_DATA, RISK_NAMES
+lazy from pyswarm.status.risks import (
+    FORMER_NAMES,
+    LEFT_DATA,
+    RISK_NAMES,
+    describe_unknown_name,
+    select_questions,
+)
 lazy from pyswarm.status.wording import text_before_change
 lazy from pyswarm.transport.consent import Consent
 
@@ -33,10 +39,11 @@ def skips_question(context: click.Context, _: click.Parameter, value: bool) -> b
 def _store_accepted(context: click.Context, _: click.Parameter, values: Sequence[str]) -> None:
     if not values:
         return
-    names = tuple(name.strip() for value in values for name in value.split(","))
-    if unknown := [name for name in names if name not in RISK_NAMES]:
-        raise click.BadParameter(f"no risk is called {unknown[0]!r}. A refusal names the risk to accept")
-    context.meta[_ACCEPTED] = names
+    names = dict.fromkeys(name.strip() for value in values for name in value.split(","))
+    for name in names:
+        if name not in RISK_NAMES and not context.resilient_parsing:
+            click.echo(f"warning: {describe_unknown_name(name)}", err=True)
+    context.meta[_ACCEPTED] = tuple(name for name in names if name in RISK_NAMES | FORMER_NAMES)
 
 
 accept_option = click.option(
@@ -92,6 +99,15 @@ def accepts_all_risks() -> bool:
 def will_ask() -> bool:
     """Return whether this command stops for an answer if it meets a risk."""
     return not accepts_all_risks() and _has_terminal()
+
+
+def confirm_plan(client: Client, risks: Sequence[Reason]) -> None:
+    """Have the user accept the risks of a plan that was just shown. A terminal asks once, even if there is none."""
+    assert client.consent is not None
+    asks_about_risks = bool(select_questions(risks, client.consent.acceptances))
+    client.consent.announce(risks)
+    if will_ask() and not asks_about_risks:
+        click.confirm("Are you sure you want to continue?", abort=True, err=True)
 
 
 def confirm_loss(warnings: Sequence[str], *, force: bool) -> None:

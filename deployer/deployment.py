@@ -303,7 +303,8 @@ class Deployment:
             difference = selection and await earlier_selection.compare(
                 self.client, self.stack.name, selection
             )
-            self._own_risks = (difference.risk,) if difference else ()
+            risk = difference and difference.find_risk(prunes=self.options.prune)
+            self._own_risks = (risk,) if risk else ()
         return self._own_risks
 
     async def _refusal(self) -> str:

@@ -59,8 +59,22 @@ class Difference:
     def _name_choice(self, selection: Selection) -> str:
         return escaped(shlex.join(self._list_options(selection)))
 
-    @property
-    def risk(self) -> Reason:
+    def find_risk(self, *, prunes: bool) -> Reason | None:
+        """Return the risk of the parts with which the stack would get another configuration, if there are any."""
+        parts = tuple(part for part in self.parts if self._is_harmful(part, prunes))
+        return replace(self, parts=parts)._describe_risk() if parts else None
+
+    def _is_harmful(self, part: Part, prunes: bool) -> bool:
+        earlier, current = set(self.earlier.get(part)), set(self.current.get(part))
+        match part:
+            case Part.PROFILES:  # the services of a profile that is left out keep running
+                return prunes
+            case Part.FILES:  # a file that was deleted is left out on purpose
+                return bool(current - earlier) or any(map(self.current.has_file, earlier - current))
+            case Part.ENV_FILES:
+                return True
+
+    def _describe_risk(self) -> Reason:
         earlier, current = self.describe(self.earlier), self.describe(self.current)
         text = (
             f"stack {self.stack} was deployed with {earlier} (revision {self.revision}). This deploy names none, and "

@@ -62,6 +62,7 @@ ROWS: Sequence[Callable[[Staged], Iterable[Reason]]] = (
     operation_risks.find_unrestored_members,
     operation_risks.find_split_groups,
     restore_risks.find_restore_risks,
+    restore_risks.find_lost_writes,
     refreshes.find_refreshed_stacks,
     password_risks.find_replaced_passwords,
     password_risks.find_outdated_data,

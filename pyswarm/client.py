@@ -12,6 +12,7 @@ from pathlib import Path
 from types import TracebackType
 from typing import Self, cast
 lazy import asyncio
+lazy import warnings
 
 from pyswarm import api
 from pyswarm.api import (
@@ -61,6 +62,7 @@ lazy from pyswarm.logs.ordering import in_batches, in_order, whole
 lazy from pyswarm.plumbing.concurrency import end
 lazy from pyswarm.rules.services.replica_counts import ServiceCounts
 lazy from pyswarm.rules.stacks.generated_values import refuse_placeholders
+lazy from pyswarm.status.risks import describe_unknown_name, is_acceptance
 lazy from pyswarm.transport.change_notifier import ChangeNotifier
 lazy from pyswarm.transport.consent import Consent, WriteResponse
 lazy from pyswarm.transport.planning import PlanningStub, fetch_plan
@@ -221,9 +223,15 @@ class Client:
     def accepting(self, *risks: str) -> Self:
         """Return a client on the same connection, whose writes go ahead despite the risks with these names.
 
-        Without this, a write that would lose data or lower a protection raises Unconfirmed, which names them."""
+        Without this, a write that would lose data or lower a protection raises Unconfirmed, which names them.
+        An unknown name accepts nothing, and causes a `UserWarning`."""
+        for name in risks:
+            if not is_acceptance(name):
+                warnings.warn(describe_unknown_name(name), stacklevel=2)
         consent = self.consent or Consent(warn=lambda _: None)
-        return self.with_consent(replace(consent, accepted=(*consent.acceptances, *risks)))
+        return self.with_consent(
+            replace(consent, accepted=(*consent.acceptances, *filter(is_acceptance, risks)))
+        )
 
     @property
     def _acceptances(self) -> tuple[str, ...]:

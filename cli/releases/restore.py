@@ -4,7 +4,7 @@ import click
 
 from cli.app import connected, current_app, show_warning, warn
 from cli.backups.selection import parse_time
-from cli.consent import risk_options
+from cli.consent import confirm_plan, risk_options
 from cli.output.outcome import show_outcome
 from cli.output.replacing import showing_steps
 from cli.project import stack_argument
@@ -71,8 +71,7 @@ async def plan_and_restore(
             show_warning(risk.text)
         return
     # This asks before the status line begins, which would overwrite the question.
-    assert client.consent is not None
-    client.consent.announce(await find_restore_risks(client, plan))
+    confirm_plan(client, await find_restore_risks(client, plan))
     async with showing_steps() as show:
         restored = await restore_stack(client, plan, show)
     if not quiet:

@@ -1,7 +1,7 @@
 """Applies a caller's permissions to the reads and writes of a request."""
 
 from collections.abc import Callable, Collection
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import partial
 
 from manager import query
@@ -15,7 +15,7 @@ from manager.core.state import View
 from pyswarm.api import DeployResponse
 from pyswarm.objects import Kind, Object, Reason
 from pyswarm.plumbing.clock import Clock
-from pyswarm.status.risks import require_accepted
+from pyswarm.status.risks import find_unknown_acceptances, require_accepted
 from pyswarm.transport.rpc import Peer
 
 
@@ -57,10 +57,12 @@ class Permissions:
             access = self.begin(tx, peer)
             result = mutation(tx)
             access.authorize(tx.view, tx.changes)
+            unknown = find_unknown_acceptances(accepted_risks or ())
             if isinstance(result, DeployResponse):  # behind `pre_deploy`, its changes are no longer staged
+                result = replace(result, other_risks=(*result.other_risks, *unknown))
                 tx.risks = result.all_risks
             else:
-                tx.risks = self.find_risks(Staged(tx, self.factory, disks=disks or Disks()))
+                tx.risks = (*self.find_risks(Staged(tx, self.factory, disks=disks or Disks())), *unknown)
             require_accepted(tx.risks, accepted_risks or ())
             if access.everything:
                 reserved_secrets.record_changed(tx, self.factory.unseal)

@@ -4,6 +4,7 @@ The leader's table finds them (`manager.risks`)."""
 
 import hashlib
 import json
+import re
 from collections.abc import Collection, Iterable, Mapping
 from enum import Enum, StrEnum, auto
 
@@ -63,7 +64,6 @@ class RiskCode(StrEnum):
     BACKUPS_END = "backups-end"
     BACKUP_SCHEDULE_ENDS = "backup-schedule-ends"
     BACKUP_HOOK_REMOVED = "backup-hook-removed"
-    PROTECTION_LOST = "protection-lost"
     RETENTION_SHORTENED = "retention-shortened"
     SIGN_INS_END = "sign-ins-end"
     PROVIDER_CALLBACK_CHANGES = "provider-callback-changes"
@@ -72,6 +72,7 @@ class RiskCode(StrEnum):
     GIT_DEPLOYS_CONTINUE = "git-deploys-continue"
     SECRETS_KNOWN = "secrets-known"
     LAST_ADMIN_LEAVES = "last-admin-leaves"
+    UNKNOWN_ACCEPTANCE = "unknown-acceptance"
 
 
 ADDED_WRITERS = frozenset({Code.SECOND_WRITER, Code.NEW_SHARED_VOLUME, Code.SECOND_DATABASE_SERVER})
@@ -83,9 +84,9 @@ LEFT_DATA = frozenset(
 
 class Verdict(Enum):
     REFUSE = auto()
-    """The change is not made until its request accepts the risk."""
+    """The change is not made until its request accepts the risk. Only for the five harms that head `VERDICTS`."""
     WARN = auto()
-    """Only for a change that loses and leaks nothing, or that asks for exactly this effect."""
+    """For any other risk, such as data that merely stays behind or becomes a restore point."""
 
 
 VERDICTS: Mapping[str, Verdict] = {
@@ -98,14 +99,13 @@ VERDICTS: Mapping[str, Verdict] = {
     RiskCode.REPLICA_PASSED_OVER: Verdict.REFUSE,
     RiskCode.LIVE_DATA_PASSED_OVER: Verdict.REFUSE,
     RiskCode.VOLUME_STARTS_EMPTY: Verdict.REFUSE,
-    RiskCode.WRITES_LOST: Verdict.REFUSE,
-    RiskCode.DATA_REPLACED: Verdict.REFUSE,
     # Data would get two writers.
     Code.SECOND_DATABASE_SERVER: Verdict.REFUSE,
     RiskCode.FOREIGN_VOLUME_WRITTEN: Verdict.REFUSE,
     RiskCode.HOME_MAY_STILL_WRITE: Verdict.REFUSE,
     RiskCode.RUN_MAY_OVERLAP: Verdict.REFUSE,
-    # Data would become unusable, or no longer match other data.
+    # A healthy service would go down, or run on data that no longer matches other data.
+    RiskCode.PORT_CLOSED: Verdict.REFUSE,
     RiskCode.DATABASE_VERSION_MISMATCH: Verdict.REFUSE,
     RiskCode.SORT_ORDER_CHANGES: Verdict.REFUSE,
     RiskCode.OLD_PASSWORD_NEEDED: Verdict.REFUSE,
@@ -113,13 +113,14 @@ VERDICTS: Mapping[str, Verdict] = {
     RiskCode.MEMBER_NOT_RESTORED: Verdict.REFUSE,
     RiskCode.GROUP_SPLIT: Verdict.REFUSE,
     RiskCode.FILES_OLDER_THAN_DATABASE: Verdict.REFUSE,
-    # The only copy would go.
+    # The loss could not be undone.
+    RiskCode.LAST_ADMIN_LEAVES: Verdict.REFUSE,
+    RiskCode.WRITES_LOST: Verdict.REFUSE,
     RiskCode.NODE_HAS_DATA: Verdict.REFUSE,
     RiskCode.STACK_DATA_DELETED: Verdict.REFUSE,
     RiskCode.NODE_HAS_IMAGES: Verdict.REFUSE,
     RiskCode.LAST_IMAGE_COPY: Verdict.REFUSE,
     RiskCode.RETENTION_SHORTENED: Verdict.REFUSE,
-    RiskCode.PROTECTION_LOST: Verdict.REFUSE,
     # Something private would open, or another configuration would go live.
     Code.DOMAIN_OPENED: Verdict.REFUSE,
     Code.GUARD_LOWERED: Verdict.REFUSE,
@@ -127,18 +128,13 @@ VERDICTS: Mapping[str, Verdict] = {
     RiskCode.TRAEFIK_GUARD_IGNORED: Verdict.REFUSE,
     RiskCode.DATABASE_PORT_PUBLISHED: Verdict.REFUSE,
     RiskCode.OTHER_FILES_READ: Verdict.REFUSE,
-    # A stack would get another's passwords.
     RiskCode.VARIABLES_INHERITED: Verdict.REFUSE,
     RiskCode.PREVIEW_GETS_VALUES: Verdict.REFUSE,
-    # A domain would fail, and its working task may be stopped.
-    RiskCode.PORT_CLOSED: Verdict.REFUSE,
-    # No user could undo the change.
-    RiskCode.LAST_ADMIN_LEAVES: Verdict.REFUSE,
     # Sharing uploads is normal, and a removed service's data stays.
     Code.SECOND_WRITER: Verdict.WARN,
     Code.NEW_SHARED_VOLUME: Verdict.WARN,
     RiskCode.DATA_UNUSED: Verdict.WARN,
-    # Only an explicit value ends a protection.
+    # A protection can be turned on again.
     Code.PROTECTION_KEPT: Verdict.WARN,
     Code.GUARD_EDITED: Verdict.WARN,
     RiskCode.BACKUPS_END: Verdict.WARN,
@@ -147,6 +143,7 @@ VERDICTS: Mapping[str, Verdict] = {
     RiskCode.REPLICAS_END: Verdict.WARN,
     RiskCode.FAILOVER_ENDS: Verdict.WARN,
     # A restore was requested, and keeps the data that it replaces.
+    RiskCode.DATA_REPLACED: Verdict.WARN,
     RiskCode.DATA_HAS_OTHER_PASSWORD: Verdict.WARN,
     RiskCode.DATA_LACKS_MIGRATION: Verdict.WARN,
     # Work pauses or fails, and the data stays.
@@ -166,6 +163,8 @@ VERDICTS: Mapping[str, Verdict] = {
     RiskCode.GIT_DEPLOYS_END: Verdict.WARN,
     RiskCode.GIT_DEPLOYS_CONTINUE: Verdict.WARN,
     RiskCode.SECRETS_KNOWN: Verdict.WARN,
+    # A script must go on when a release drops a risk that it accepts.
+    RiskCode.UNKNOWN_ACCEPTANCE: Verdict.WARN,
 }
 """By the risk's code. A risk that is missing here refuses."""
 
@@ -176,11 +175,33 @@ def risk_name(code: str) -> str:
 
 
 RISK_NAMES = frozenset(map(risk_name, (*VERDICTS, *RiskCode)))
+FORMER_NAMES = frozenset({"data-discarded", "data-left-in-trash", "protection-lost"})
+"""A leader that still runs 0.10.0 refuses for these, so clients pass them on."""
+_RISK_ID = re.compile("[0-9a-f]{16}")
+_MAX_SHOWN_NAME = 80
+
+
+def is_acceptance(value: str) -> bool:
+    """Return whether a value in a request's `accepted_risks` can accept a risk."""
+    return value in RISK_NAMES | FORMER_NAMES or value == ALL_RISKS or bool(_RISK_ID.fullmatch(value))
+
+
+def describe_unknown_name(name: str) -> str:
+    """Return the warning for an acceptance that is mistyped, or whose risk a later release has dropped."""
+    return f"no risk is called {name[:_MAX_SHOWN_NAME]!r}, so this name accepts nothing"
 
 
 def new_risk(code: RiskCode, text: str, /, **subject: str) -> Reason:
     """Create a risk. A user who accepts it accepts its code for this `subject`, and for no other."""
     return worded_reason(code.value, text, subject)
+
+
+def find_unknown_acceptances(accepted: Iterable[str]) -> list[Reason]:
+    """Return a warning for each of a request's first few `accepted_risks` that accept nothing."""
+    unknown = [value[:_MAX_SHOWN_NAME] for value in accepted if not is_acceptance(value)]
+    return [
+        new_risk(RiskCode.UNKNOWN_ACCEPTANCE, describe_unknown_name(name), name=name) for name in unknown[:10]
+    ]
 
 
 def risk_id(risk: Reason) -> str:

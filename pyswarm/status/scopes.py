@@ -38,7 +38,7 @@ OWN_ARGUMENTS: Mapping[str, str] = {
     Code.CONSTRAINT_INVALID: "constraint detail label",
     Code.CONSTRAINT_UNMET: "constraint label",
     Code.DATA_LEFT_IN_TRASH: "path service",
-    Code.DATA_LEFT_IN_VOLUME: "successor path service target target_label volume",
+    Code.DATA_LEFT_IN_VOLUME: "heir path service target target_label volume",
     Code.DATA_LEFT_ON_NODE: "path service source",
     Code.DATABASE_SHARED: "volume",
     Code.DATABASE_UNREADABLE: "directory path remedy",
@@ -154,7 +154,7 @@ _OWN = """
     variables-inherited preview-gets-values stack-data-deleted
     writes-lost data-replaced files-older-than-database
     home-may-still-write replicas-end failover-ends backups-end backup-schedule-ends backup-hook-removed
-    protection-lost retention-shortened setting-ignored syntax-outdated project-renamed static-address-shared
+    unknown-acceptance retention-shortened setting-ignored syntax-outdated project-renamed static-address-shared
     override-file-unused dotenv-overridden variables-unused variables-not-generated build-node-chosen
     build-platforms-ignored bind-content-left-out bind-separate-from-parent bind-separate-from-stacks
     bind-stays-behind bind-stops-first files-world-writable owners-postponed owners-too-many preview-renamed

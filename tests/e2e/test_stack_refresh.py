@@ -75,8 +75,8 @@ def refresh_from_now(shop: Site, staging: Site) -> None:
     swarm = shop.cluster
     tasks = {task.id for name in ("shop_db", "shop_app") for task in swarm.running(name)}
 
-    swapped = shop.fail("stack", "restore", "shop", "--from", "staging")
-    assert "stack shop loses its data in shop_data, shop_uploads" in " ".join(swapped.split())
+    swapped = shop.succeed("stack", "restore", "shop", "--from", "staging", "--dry-run")
+    assert "in place of its own in shop_data, shop_uploads" in " ".join(swapped.split())
 
     output = staging.succeed(*REFRESH, *ACCEPT)
     assert "staging_staging-only  stays as it is" in output and "is not copied" in output

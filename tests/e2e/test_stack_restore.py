@@ -110,7 +110,6 @@ def restore_and_undo(site: Site) -> None:
     site.order("c")
 
     assert "loses the writes after" in site.succeed("stack", "restore", "shop", "--at", at, "--dry-run")
-    assert "writes-lost" in site.fail("stack", "restore", "shop", "--at", at)
     assert "the data of shop is unchanged" in site.interrupt_restore("preparing", "--at", at)
     assert site.state() == ("two", "abc", "abc")
 

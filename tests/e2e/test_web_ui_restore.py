@@ -38,7 +38,6 @@ def test_a_delete_is_undone_to_the_second(tmp_path: Path) -> None:
             dialog.get_by_label("Time in").fill(at)
             press(dialog, "Show plan")
             expect(dialog).to_contain_text("from PostgreSQL's log")
-            dialog.get_by_label("Accept writes-lost").check()
             press(dialog, "Restore shop")
             expect(dialog.get_by_role("status")).to_contain_text("replaying the log")
             page.reload()
@@ -48,7 +47,6 @@ def test_a_delete_is_undone_to_the_second(tmp_path: Path) -> None:
             check(page, "restored-from-log")
 
             page.get_by_role("button", name="Restore Replaced data").click()
-            dialog.get_by_label("Accept writes-lost").check()
             press(dialog, "Restore shop")
             expect(dialog).to_contain_text("shop is restored to", timeout=300_000)
             assert sql(machine, "SELECT count(*) FROM t") == "1"

@@ -97,20 +97,17 @@ def test_a_stack_is_restored_from_the_shown_plan_and_that_is_undone(released, tm
         expect(dialog).to_contain_text(f"'{MARKUP}' is not a time")
         field.fill("now")
         field.press("Enter")
-        dialog.get_by_label("Accept writes-lost").check()
         expect(start).to_be_enabled()
         field.fill(shown_at.removesuffix(" +09:00"))
         expect(plan).to_have_count(0)
         expect(start).to_be_disabled()
         press(dialog, "Show plan")
         expect(plan).to_contain_text(f"Restoring shop to {shown_at}")
-        expect(start).to_be_disabled()
         rows = plan.locator("dd").all_text_contents()
         assert len(rows) == 3 and all(row in printed for row in rows)
         check(page, "restore-plan")
         check_on_phone(page, "restore-plan")
 
-        dialog.get_by_label("Accept writes-lost").check()
         start.dblclick()
         expect(dialog.get_by_role("status")).to_contain_text("switching to the new data")
         check(page, "restore-progress")
@@ -122,7 +119,6 @@ def test_a_stack_is_restored_from_the_shown_plan_and_that_is_undone(released, tm
 
         press(dialog, "Undo …")
         expect(plan).to_contain_text("from what stack restore replaced")
-        dialog.get_by_label("Accept writes-lost").check()
         start.click()
         with swapping(released):
             expect(dialog).to_contain_text("shop is restored to")

@@ -12,7 +12,7 @@ from tests.routines.shells import Project
 NEW_PASSWORD = "it's $new"
 _FIRST_NOTES = ("generates and stores", "anonymous volume")
 _CLUSTER_CA = "pyswarm domain ca"
-STAGING_NOTES = (*_FIRST_NOTES, _CLUSTER_CA, "stack staging.* loses its data")
+STAGING_NOTES = (*_FIRST_NOTES, _CLUSTER_CA, "stack staging.* gets a copy of the data")
 
 
 def deploy(project: Project) -> None:
@@ -128,7 +128,6 @@ def change_password(shop: Project) -> None:
 def copy_to_staging(shop: Project) -> None:
     """Staging has a password of its own, which must still work after the load."""
     shop.may_warn(*STAGING_NOTES)
-    shop.may_accept("data-replaced")
     records = shop.stored_records()
     shop.follow("Make a staging copy", {"8081": "8083"})
     browser, orders = shop.lab.browser, "https://staging.test/orders"

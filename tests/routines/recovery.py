@@ -84,7 +84,7 @@ def undo_release(shop: Project) -> None:
         assert "pyswarm stack rollback --with-data shop" in shop.deploy()
     assert shop.about()["version"] == version and order not in shop.stored_records()
 
-    shop.run("pyswarm stack rollback --with-data shop --accept writes-lost")
+    shop.run("pyswarm stack rollback --with-data shop")
     assert shop.about()["version"] == old_version
     assert call(app.attachment(order)) == order
     assert f"migration-{version}" not in shop.stored_records()
@@ -95,7 +95,6 @@ def refresh_staging(shop: Project) -> None:
     """Staging has a newer release, whose migration must run on the copy, and a password of its own."""
     app, call = _app(shop), shop.lab.browser.call
     shop.may_warn(*daily_work.STAGING_NOTES, "staging_uploads")
-    shop.may_accept("data-replaced")
     configure, deploy, refresh = shop.commands("Make a staging copy", {"8081": "8083"})
     shop.run(configure)
     with app.trying_release() as version:
@@ -145,7 +144,9 @@ def _restore_on_other_server(team: Team, shop: Project) -> None:
     until(lambda: lab.state().node(server).status.state == NodeState.DOWN, f"{server} is Down", DEADLINE)
 
     _may_go_back(shop, to=lost_at - LONGEST_LOSS, times=2)
-    shop.run(_restore_command(shop))
+    shop.may_accept("writes-lost")  # the lost server cannot keep them
+    shop.may_warn("could not bring back the later writes", "could not bring back the later writes")
+    shop.run(f"{_restore_command(shop)} --accept writes-lost")
     assert server not in lab.state().servers_of("shop_db")
     assert lab.browser.call(app.attachment(order)) == order
     assert not lab.browser.call(app.broken_attachments())
@@ -167,15 +168,13 @@ def _app(shop: Project) -> Shop:
 def _may_go_back(shop: Project, *, to: float, times: int = 1) -> None:
     shop.may_restart(*shop.app.own_services, times=times)
     shop.may_restart("db", "redis")
-    shop.may_accept("writes-lost")
-    shop.may_warn("goes back in time")
     shop.allowed.writes_lost_since = to
 
 
 def _restore_command(shop: Project, at: float | None = None) -> str:
     names = {"10 minutes ago": format_time(at)} if at else {}
     _, _, to_time, to_newest, _ = shop.commands("Restoring a stack", names, "docs/guides/restore.md")
-    return f"{to_time if at else to_newest} --accept writes-lost"
+    return to_time if at else to_newest
 
 
 def _wait_for_log(shop: Project, at: float) -> None:

@@ -77,9 +77,9 @@ def swap(tx):
             tx.put(replace(volume, move=replace(volume.move, phase="finished")))
 
 
-def restore(shop, command=ROLLBACK, accept="writes-lost") -> str:
+def restore(shop, command=ROLLBACK, accept="") -> str:
     with ThreadPoolExecutor() as pool:
-        running = pool.submit(run, shop, f"{command} --accept {accept}")
+        running = pool.submit(run, shop, f"{command} --accept {accept}" if accept else command)
         while wait([running], 0.02).not_done:
             shop._call(swap)
         return running.result()

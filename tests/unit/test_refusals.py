@@ -3,6 +3,7 @@
 The leader's table gets one more row, which finds chosen risks whenever the image of `shop_web` changes. Everything else
 is real. `test_risks.py` has the situations that the other rows find."""
 
+import asyncio
 import json
 from contextlib import asynccontextmanager
 from pathlib import Path
@@ -18,6 +19,7 @@ from manager import risks as manager_risks
 from manager.notifications.alarms.deploying import update_alarms
 from manager.releases import pre_deploy
 from manager.releases.auto_update import ImageUpdater
+from pyswarm import api
 from pyswarm.client import Client
 from pyswarm.errors import Unconfirmed
 from pyswarm.host.nodeconfig import NodeConfig
@@ -26,6 +28,7 @@ from pyswarm.plumbing.clock import SystemClock
 from pyswarm.specs import with_container
 from pyswarm.status.risks import RISK_NAMES, VERDICTS, RiskCode, Verdict, risk_name
 from pyswarm.status.wording import text_before_change
+from pyswarm.transport.rpc import Peer
 from tests.unit.cli_manager import at_terminal
 from tests.unit.leader_parts import call, part
 from tests.unit.manager.releases.git.git_stacks import compose, connect, source
@@ -138,9 +141,28 @@ def test_a_risk_without_a_verdict_refuses(shop, risks):
 
 def test_yes_accepts_everything_and_a_mistyped_name_nothing(shop, risks):
     risks += REFUSING
-    assert "no risk is called 'data'" in shop("stack", "deploy", "--accept", "data", code=2).stderr
+    refusal = shop("stack", "deploy", "--accept", "data,*", code=1).stderr
+    assert "warning: no risk is called 'data'" in refusal
+    assert_refused(shop, refusal)
     shop("stack", "deploy", "--yes")
     assert_accepted(shop)
+
+
+def test_an_unknown_name_warns_through_every_interface(shop):
+    name, warning = "x" * 200, f"no risk is called '{'x' * 80}', so"
+    assert shop("stack", "deploy", "--accept", name).stderr.count(warning) == 1
+    assert image(shop) == pinned(2)
+
+    async def accept():
+        async with connected(shop) as client:
+            client.accepting(name)
+
+    with pytest.warns(UserWarning, match=warning):
+        asyncio.run(accept())
+    rollback = api.RollbackStackRequest(stack="shop", accepted_risks=(name,))
+    assert warning in call(shop, shop.control.rollback_stack(rollback, Peer("admin"))).risks[0].text
+    removal = api.RemoveRequest(kind="service", ref="shop_web", accepted_risks=(name,))
+    assert warning in call(shop, shop.control.remove(removal, Peer("admin"))).risks[0].text
 
 
 def test_an_acceptance_holds_for_one_change(shop, risks):
@@ -153,10 +175,10 @@ def test_an_acceptance_holds_for_one_change(shop, risks):
 
 
 def test_a_dry_run_ends_as_the_deploy_would(shop, risks):
-    risks.append(RiskCode.DATA_DISCARDED)
-    assert "--accept data-discarded" in shop("stack", "plan").stderr
+    risks.append(RiskCode.PORT_CLOSED)
+    assert "--accept port-closed" in shop("stack", "plan").stderr
     shop("stack", "deploy", "--dry-run", code=1)
-    shop("stack", "deploy", "--dry-run", "--accept", "data-discarded")
+    shop("stack", "deploy", "--dry-run", "--accept", "port-closed")
     assert image(shop) == pinned(1)
 
 
@@ -288,7 +310,7 @@ def test_a_commit_is_held_back_until_a_user_accepts_its_risks(git_manager, repos
 
 def test_a_risk_that_arises_during_pre_deploy_fails_the_revision(swarm, project, risks, monkeypatch):
     def start_and_add_risk(*arguments):
-        risks.append(RiskCode.DATA_DISCARDED)
+        risks.append(RiskCode.PORT_CLOSED)
         return start(*arguments)
 
     write(project, {"web": service(1)}, name="shop")
@@ -296,5 +318,5 @@ def test_a_risk_that_arises_during_pre_deploy_fails_the_revision(swarm, project,
     start = pre_deploy.start
     monkeypatch.setattr(pre_deploy, "start", start_and_add_risk)
     write(project, {"web": service(2, **{"x-pyswarm": {"pre_deploy": ["migrate"]}})}, name="shop")
-    assert "data-discarded: <" in swarm("stack", "deploy", code=1).stderr
+    assert "port-closed: <" in swarm("stack", "deploy", code=1).stderr
     assert (image(swarm), history(swarm)[-1].state) == (pinned(1), "failed")

@@ -414,7 +414,7 @@ DAILY = BackupSpec(to="/backups", secret="restic", every=86400, keep={"daily": "
     ("change", "codes"),
     [
         ({"copies": 1, "failover": 0, "backup": None}, ["replicas-end", "backups-end"]),
-        ({"copies": 0, "backup": None, "per_node": True}, ["protection-lost"] * 2),
+        ({"copies": 0, "backup": None, "per_node": True}, ["replicas-end", "backups-end"]),
         ({"failover": 0}, ["failover-ends"]),
         ({"before": ()}, ["backup-hook-removed"]),
         ({"backup": replace(DAILY, every=0)}, ["backup-schedule-ends"]),

@@ -38,7 +38,7 @@ DATABASE_MAY_RESTART = Allowance(restarts={"db": 1})
         (Cost(Allowance(warnings=["disk"]), warnings=["warning: disk"]), []),
         (Cost(Allowance(warnings=["disk"]), warnings=["warning: disk"] * 2), ["warning"]),
         (Cost(Allowance(risks=["group-split"]), risks=["group-split"]), []),
-        (Cost(Allowance(risks=["group-split"]), risks=["data-discarded"]), ["risk"]),
+        (Cost(Allowance(risks=["group-split"]), risks=["domain-opened"]), ["risk"]),
     ],
 )
 def test_a_cost_beyond_the_allowance_is_a_fault(cost, kinds):
@@ -76,7 +76,7 @@ def test_warnings_and_notes_are_found_with_their_further_lines():
 
 
 def test_risks_are_found_in_a_command_and_in_its_refusal():
-    assert risks_in("pyswarm deploy --accept group-split,data-discarded") == ["data-discarded", "group-split"]
+    assert risks_in("pyswarm deploy --accept group-split,domain-opened") == ["domain-opened", "group-split"]
     assert risks_in("pyswarm deploy --yes") == ["--yes"]
     with pytest.raises(Unconfirmed) as refusal:
         require_accepted([new_risk(RiskCode.GROUP_SPLIT, "the group splits")], ())

@@ -100,5 +100,5 @@ def find_refreshed_stacks(staged: Staged) -> Iterator[Reason]:
         hosts = sorted({route.host for service in services for route in service.spec.domains})
         serving = f", which serves {', '.join(hosts[:3])}," if hosts else ""
         names = ", ".join(sorted(display_name(volume) for _, volume in pairs))
-        text = f"stack {stack}{serving} loses its data in {names}, and gets a copy of the data of {source}"
+        text = f"stack {stack}{serving} gets a copy of the data of {source} in place of its own in {names}"
         yield new_risk(RiskCode.DATA_REPLACED, text, stack=stack, source=source)

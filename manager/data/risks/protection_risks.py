@@ -1,7 +1,7 @@
 """Finds the changes that end replicas or backups, or shorten the retention of backups.
 
 A setting that a change only leaves out stays (`manager.data.volumes.kept_protection`). So protection ends here by an
-explicit value, or else by a side effect, which is `PROTECTION_LOST`."""
+explicit value, or by a side effect, whose warning says how to keep it."""
 
 from collections.abc import Iterator
 
@@ -31,17 +31,10 @@ def find_ended_replicas(staged: Staged) -> Iterator[Reason]:
                 f"volume {shown} is no longer replicated, so no other node can take over with its recent data"
             )
             source = staged.view.by_name(Volume, before.settings_from)
-            if after.spec.copies == 1 or (source and not source.spec.failover):
-                yield new_risk(RiskCode.REPLICAS_END, text, volume=name)
-            else:
-                cause = phrase("It took its settings from {}. ", mention_name(source)) if source else ""
-                advice = "Give it `copies: 2` to keep a replica, or `copies: 1` to end that"
-                yield new_risk(
-                    RiskCode.PROTECTION_LOST,
-                    phrase("{}. {}{}", text, cause, advice),
-                    volume=name,
-                    lost="replicas",
-                )
+            if after.spec.copies == 0 and source and source.spec.failover:
+                advice = "Give it `copies: 2` to keep a replica"
+                text = phrase("{}. It took its settings from {}. {}", text, mention_name(source), advice)
+            yield new_risk(RiskCode.REPLICAS_END, text, volume=name)
         elif before.spec.failover and not after.spec.failover:
             text = f"volume {shown} no longer fails over, so its services wait while its node is down"
             yield new_risk(RiskCode.FAILOVER_ENDS, text, volume=name)
@@ -63,9 +56,9 @@ def find_reduced_volume_backups(staged: Staged) -> Iterator[Reason]:
         if old and not new and exclusion(after) not in (None, "opted-out"):
             text = (
                 f"{title} is no longer backed up, because `per_node` or a `type` or `device` option rules that "
-                "out. Remove that, or also write `backup: false`"
+                "out. Remove that to keep its backups"
             )
-            yield new_risk(RiskCode.PROTECTION_LOST, text, volume=name, lost="backups")
+            yield new_risk(RiskCode.BACKUPS_END, text, volume=name)
             continue
         yield from _compare_backups(old, new, title, volume=name)
         if old and new and before.spec.before and not after.spec.before:

@@ -7,7 +7,7 @@ from manager.data.volumes.copies import list_writers
 from pyswarm.identity.mentions import mention
 from pyswarm.identity.stack_names import stack_of
 from pyswarm.objects import Reason, StackDefinition, StackRevision, Volume
-from pyswarm.rules.volumes.left_data import format_moment
+from pyswarm.rules.volumes.generations import has_data
 from pyswarm.rules.volumes.volume_owners import display_name
 from pyswarm.status.phrases import join, phrase
 from pyswarm.status.risks import RiskCode, new_risk
@@ -20,19 +20,25 @@ def find_restore_risks(staged: Staged) -> Iterator[Reason]:
             for _, v in staged.changed(Volume)
             if v and v.replacement and v.replacement.stack == revision.stack
         ]
-        yield from _find_lost_writes(revision, volumes)
         yield from _find_older_files(revision, volumes)
         yield from _find_other_writers(staged, revision, volumes)
         yield from _find_earlier_stack(staged, revision)
 
 
-def _find_lost_writes(revision: StackRevision, volumes: list[Volume]) -> Iterator[Reason]:
-    existing = (v for v in volumes if v.replacement and v.spec.name not in v.replacement.created)
-    if names := ", ".join(sorted(map(display_name, existing))):
-        text = f"stack {revision.stack} goes back in time, and loses the later writes to {names}"
-        yield new_risk(
-            RiskCode.WRITES_LOST, text, stack=revision.stack, at=format_moment(revision.restored_to)
-        )
+def find_lost_writes(staged: Staged) -> Iterator[Reason]:
+    """Find the data that a stack's restore replaces, but cannot keep as a restore point, because its node is down."""
+    for before, after in staged.updated(Volume):
+        replacement, home = after.replacement, staged.view.node(before.node_id)
+        if replacement is None or not replacement.stack or replacement.state != "committed":
+            continue
+        if before.replacement and before.replacement.state == "committed":
+            continue  # an earlier change has committed it
+        if home and has_data(before) and not staged.view.is_ready(home.id):
+            text = (
+                f"`--undo` could not bring back the later writes to {display_name(before)}, because "
+                f"{home.hostname_or_id} is down. To keep them, bring that node back first"
+            )
+            yield new_risk(RiskCode.WRITES_LOST, text, volume=before.spec.name)
 
 
 def _find_older_files(revision: StackRevision, volumes: list[Volume]) -> Iterator[Reason]:

@@ -27,8 +27,8 @@ from pyswarm.errors import Unconfirmed
 )
 def test_a_docker_client_is_sent_to_a_command_that_accepts(route):
     method, path = route.split()
-    message = refusal_message(Unconfirmed("", ["data-discarded"]), method, f"/v1.47{path}")
-    commands = re.findall("`pyswarm ([^`]*) --accept data-discarded`", message)
+    message = refusal_message(Unconfirmed("", ["port-closed"]), method, f"/v1.47{path}")
+    commands = re.findall("`pyswarm ([^`]*) --accept port-closed`", message)
     assert commands
     for command in commands:
         assert "--accept RISK" in CliRunner().invoke(cli, [*command.split(), "--help"]).output

@@ -52,9 +52,9 @@ def test_each_way_to_choose_is_remembered(swarm, project, monkeypatch, arguments
         assert WARNING not in swarm("deploy", *arguments.split()).stderr
     before = specs(swarm)
 
-    assert "--accept other-files-read" in swarm("deploy", "--dry-run", code=1).stderr
+    assert "--accept other-files-read" in swarm("deploy", "--prune", "--dry-run", code=1).stderr
     for plan in (["stack", "plan"], ["deploy", "--dry-run", *ACCEPT], ["stack", "plan", "."]):
-        shown = swarm(*plan).stderr
+        shown = swarm(*plan, "--prune").stderr
         assert shown.count(f"stack shop was deployed with {earlier} (revision 1)") == 1
     options = shlex.split(shown.partition("name it: `")[2].partition("`")[0])
     assert WARNING not in swarm("stack", "plan", "--prune", "--detailed-exitcode", *options).stderr

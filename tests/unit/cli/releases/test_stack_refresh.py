@@ -7,6 +7,7 @@ import pytest
 from manager.releases.restores.refresh_plans import plan_refresh
 from pyswarm.errors import Invalid
 from pyswarm.objects import DatabaseFiles, Volume
+from tests.unit.cli_manager import at_terminal
 from tests.unit.previews import running_with_domains
 from tests.unit.restore_points import mark_stored, run
 from tests.unit.service_data import DATA, POSTGRES_16, image, report_content
@@ -50,12 +51,14 @@ def test_the_plan_names_the_partners_and_what_has_none(swarm, project):
         assert text in output
 
 
-def test_swapped_arguments_are_refused_with_the_stack_that_would_lose_its_data(swarm, project):
+def test_swapped_arguments_ask_with_the_stack_whose_data_is_replaced(swarm, project, monkeypatch):
     for stack in "shop", "staging":
         deploy(swarm, project, stack, "uploads:/uploads")
-    output = run(swarm, "stack restore shop --from staging", 1)
-    assert "stack shop, which serves shop.test, loses its data in shop_uploads" in output
-    assert "--accept data-replaced" in output
+    at_terminal(monkeypatch)
+    output = run(swarm, "stack restore shop --from staging", 130)
+    assert (
+        "stack shop, which serves shop.test, gets a copy of the data of staging in place of its own" in output
+    )
     assert not swarm.objects(lambda view: [volume for volume in view.all(Volume) if volume.move])
     assert "from itself" in run(swarm, "stack restore shop --from shop", 1)
     assert "no such stack" in run(swarm, "stack restore shop --from shoe", 1).lower()

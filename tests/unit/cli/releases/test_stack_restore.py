@@ -1,8 +1,13 @@
 """What a restore does to a stack's code, settings and volumes. Its data comes from a checkpoint."""
 
+from dataclasses import replace
+
 import pytest
 
-from pyswarm.objects import GitSettings, GitSource, Volume
+from pyswarm.objects import GitSettings, GitSource, Replacement, Volume, VolumeMove
+from tests.golden.stage import Stage
+from tests.unit.cli_manager import at_terminal
+from tests.unit.manager.data.staged_volumes import DATABASE
 from tests.unit.restore_points import (
     ROLLBACK,
     list_restored,
@@ -12,6 +17,7 @@ from tests.unit.restore_points import (
     run,
 )
 from tests.unit.stack_releases import history, pinned, specs
+from tests.unit.staged_risks import risks_of
 
 
 @pytest.fixture
@@ -19,10 +25,12 @@ def shop(restorable_shop):
     return restorable_shop
 
 
-def test_code_and_data_go_back_and_forth_together(shop, project):
+def test_code_and_data_go_back_and_forth_together(shop, project, monkeypatch):
     release(shop, project)
     assert "shop_data loses the writes after" in run(shop, f"{ROLLBACK} --dry-run")
-    assert "--accept writes-lost" in run(shop, ROLLBACK, 1)
+    with monkeypatch.context() as terminal:
+        at_terminal(terminal)
+        assert "Are you sure" in run(shop, ROLLBACK, 130)
     assert (read_image(shop), list_restored(shop), len(history(shop))) == (pinned(2), [], 2)
 
     assert "`pyswarm stack restore shop --undo`" in restore(shop)
@@ -31,6 +39,17 @@ def test_code_and_data_go_back_and_forth_together(shop, project):
     restore(shop, "stack restore shop --undo")
     assert read_image(shop) == pinned(2)
     assert [revision.restores for revision in history(shop)] == [0, 0, 1, 2]
+
+
+@pytest.mark.parametrize(("home", "is_refused"), [("up", False), ("down", True)])
+def test_a_restore_needs_an_acceptance_only_if_it_cannot_keep_what_it_replaces(home, is_refused):
+    view = Stage(*DATABASE, f"{home} n1").view
+    data = replace(view.by_name(Volume, "data"), stored_on="n1")
+    replacement = Replacement(id="r", service_id="", stack="shop", state="committed")
+    committed = replace(data, move=VolumeMove(to="n2", group=data.id).with_scratch("new", replacement))
+    objects = [data if obj.id == data.id else obj for obj in view.objects()]
+    codes = [risk.code for risk in risks_of(objects, lambda tx: tx.put(committed))]
+    assert ("writes-lost" in codes) == is_refused
 
 
 def test_a_later_guard_stays_and_git_pauses(shop, project):
@@ -67,6 +86,6 @@ def test_a_renamed_volume_returns_and_its_successor_stays(shop, project):
 def test_another_writer_of_a_volume_is_a_risk_and_runs_again(shop, project):
     release(shop, project)
     run(shop, f"service create --yes --name resizer --mount src=shop_uploads,dst=/u {pinned(1)}")
-    assert "also takes back what resizer wrote" in run(shop, f"{ROLLBACK} --accept writes-lost", 1)
-    restore(shop, accept="writes-lost,other-data-restored")
+    assert "also takes back what resizer wrote" in run(shop, ROLLBACK, 1)
+    restore(shop, accept="other-data-restored")
     shop.wait_for(lambda _: sum(task.service_name == "resizer" for task in shop.started) == 2 or None)

@@ -78,7 +78,7 @@ def test_a_follower_that_loses_its_source_is_announced():
     stage = Stage(*DATABASE)
     db = stage.view.service_named("db")
     only_wal = with_container(db.spec, mounts=db.spec.task.container.mounts[1:])
-    assert RiskCode.PROTECTION_LOST in risk_codes(stage, lambda tx: update_service(tx, db, only_wal))
+    assert RiskCode.REPLICAS_END in risk_codes(stage, lambda tx: update_service(tx, db, only_wal))
 
 
 def test_becoming_a_follower_is_no_risk():

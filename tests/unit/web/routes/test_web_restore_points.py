@@ -38,7 +38,7 @@ async def signed_in(swarm):
 
 async def open_plan(ui):
     socket = await ui.http.ws_connect("/api/stacks/shop/restore?at=now", origin=ui.origin)
-    assert list((await socket.receive_json())["plan"]["risks"]) == ["writes-lost"]
+    assert not (await socket.receive_json())["plan"]["risks"]
     return socket
 
 
@@ -49,13 +49,9 @@ async def read_error(socket) -> str:
 async def test_only_the_shown_risks_can_be_accepted(released):
     async with signed_in(released) as ui:
         socket = await open_plan(ui)
-        await socket.send_json({"accepted": []})
-        assert "writes-lost: " in await read_error(socket)
-
-        socket = await open_plan(ui)
         writer = f"service create --yes --name resizer --mount src=shop_uploads,dst=/u {pinned(1)}"
         await asyncio.to_thread(run, released, writer)
-        await socket.send_json({"accepted": ["writes-lost", "other-data-restored"]})
+        await socket.send_json({"accepted": ["other-data-restored"]})
         assert "other-data-restored: " in await read_error(socket)
     assert (read_image(released), list_restored(released)) == (pinned(2), [])
 
@@ -71,7 +67,7 @@ async def test_a_restore_runs_once_and_outlasts_its_connection(released, monkeyp
     async with signed_in(released) as ui, asyncio.timeout(60):
         socket = await open_plan(ui)
         for _ in range(2):
-            await socket.send_json({"accepted": ["writes-lost"]})
+            await socket.send_json({"accepted": []})
         assert "progress" in await socket.receive_json()
         await socket.close()
         has_left.set()
