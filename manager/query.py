@@ -36,6 +36,7 @@ from pyswarm.objects import (
 from pyswarm.objects.anonymous_volumes import mounts_of
 from pyswarm.rules.services.replica_counts import count_tasks
 from pyswarm.rules.tasks.states import last_runs
+from pyswarm.rules.volumes.kept_data import is_kept
 from pyswarm.rules.volumes.volume_state import move_outcome
 
 Matcher = Callable[[Object, str, View], bool]
@@ -230,7 +231,7 @@ def in_use(obj: Object, view: View) -> bool:
     if isinstance(obj, Network):
         return bool(view.services_on_network(obj.id) or view.tasks_of_network(obj.id))
     if isinstance(obj, Volume):
-        # A prune must not make the user's choice between a kept volume and the data that replaced it.
+        # The user has yet to choose between this kept volume and the data that replaced it.
         original = view.by_name(Volume, obj.spec.labels.get(KEPT_OF, ""))
         is_offered = original and original.other_data and original.other_data.kept_in == obj.spec.name
         return bool(services_with_volume(view, obj) or operation_on(view, obj) or is_offered)
@@ -293,7 +294,8 @@ def _task_mounts(task: Task, name: str) -> bool:
 
 def _dangling(obj: Object, value: str, view: View) -> bool:
     _one_of("dangling", value.lower(), ("true", "1", "false", "0"))
-    return in_use(obj, view) != (value.lower() in ("true", "1"))
+    is_restore_point = isinstance(obj, Volume) and is_kept(obj)
+    return not is_restore_point and in_use(obj, view) != (value.lower() in ("true", "1"))
 
 
 _COMMON: Mapping[str, Matcher] = {"id": _id, "label": _label, "name": _name_contains}

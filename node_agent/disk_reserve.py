@@ -33,7 +33,7 @@ KEPT_FROM_MANAGER = 8 * MIB
 """The part that only the agent's own deletions borrow, because etcd keeps what it allocates."""
 INODES = 128
 PERIOD = 5.0
-DELETIONS = (ask.RemoveImages, ask.PruneImages, ask.RemoveVolume, ask.PruneVolumes, ask.DeleteTrash)
+DELETIONS = (ask.RemoveImages, ask.PruneImages, ask.RemoveVolume, ask.PruneVolumes, ask.GiveUpVolume)
 """The node commands that free space, but may need some first."""
 BORROWERS = (*DELETIONS, ask.SettleVolume)
 """A replicated volume that has left a full disk also needs space, to mark its old data as a replica."""

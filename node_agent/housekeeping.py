@@ -1,9 +1,9 @@
-"""The agent's periodic work that keeps logs, images, project files and the volume trash within their bounds."""
+"""The agent's periodic work that keeps logs, images, project files and restore points within their bounds."""
 
 import asyncio
 import contextlib
 import logging
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 
 from node_agent.docker_socket import engine_socket
@@ -28,7 +28,7 @@ ROTATE_PERIOD = 1.0
 IDLE_PERIOD = 5.0
 """Seconds between log rotation checks on a node without tasks, instead of ROTATE_PERIOD."""
 COLLECT_PERIOD = 300.0
-TRASH_PERIOD = 5.0
+SWEEP_PERIOD = 5.0
 SYNC_DELAY = 30.0
 """Seconds until new build cache is synced. The kernel has then written most of it, and a short deploy is over."""
 
@@ -46,32 +46,30 @@ class Housekeeping:
     forwarder: Forwarder
     build_cache: LayerCache
 
-    async def sweep_trash(self) -> None:
-        """Periodically delete old data from the trash (where removed volumes are kept for a while), to keep the trash
-        within its limits.
-
-        This runs more often than image garbage collection, so that on a filling disk the trash is cleared before
-        images are deleted.
-        """
+    async def sweep_restore_points(self, report: Callable[[], None]) -> None:
+        """Let restore points give way on a filling disk, and `report` when the node has gained or lost one."""
+        kept, reported = self.storage.uses.kept, set[str]()
         while True:
-            await asyncio.sleep(in_step(TRASH_PERIOD))
-            if not await asyncio.to_thread(lambda: self.storage.trash.empty):
-                try:
-                    await asyncio.to_thread(self.storage.trash.sweep)
-                except OSError as error:
-                    log.warning("cannot clean up the volume trash: %s", error)
+            await asyncio.sleep(in_step(SWEEP_PERIOD))
+            try:
+                await asyncio.to_thread(kept.sweep)
+                if (names := await asyncio.to_thread(kept.names)) != reported:
+                    reported = names
+                    report()
+            except (OSError, PyswarmError) as error:
+                log.warning("cannot clean up the restore points: %s", error)
 
     async def sweep_kept_logs(self) -> None:
         """Apply the limits of the kept logs periodically, and give up their space before the disk is full."""
         while True:
             try:
                 await asyncio.to_thread(self.storage.kept_logs.sweep)
-                for _ in range(int(COLLECT_PERIOD / TRASH_PERIOD)):
-                    await asyncio.sleep(in_step(TRASH_PERIOD))
+                for _ in range(int(COLLECT_PERIOD / SWEEP_PERIOD)):
+                    await asyncio.sleep(in_step(SWEEP_PERIOD))
                     await self.disk_budget.reclaim_logs(DOWNLOAD.floor)
             except OSError as error:
                 log.warning("cannot clean up the kept logs: %s", error)
-                await asyncio.sleep(TRASH_PERIOD)
+                await asyncio.sleep(SWEEP_PERIOD)
 
     async def record_log_owner(self, task: Task, spawn: Spawn) -> None:
         """Have a removed task's log kept even if its directory names no owner, as after a full disk or a power cut.

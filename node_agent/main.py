@@ -320,7 +320,7 @@ class Agent:
             freezer=freezer,
             peers=self._peers,
             memory=self._paths.run / "volume-moves",
-            trash=self._storage.trash,
+            kept=self._storage.uses.kept,
         )
         await freezer.recover()
         await moves.recover()
@@ -408,7 +408,7 @@ class Agent:
             self._housekeeping.collect_images,
             self._housekeeping.keep_build_cache_synced,
             self._housekeeping.collect_bundles,
-            self._housekeeping.sweep_trash,
+            lambda: self._housekeeping.sweep_restore_points(self._description.reports.update),
             self._description.renew_wireguard_key,
             self._description.follow_machine,
             self._description.follow_subnets,

@@ -574,8 +574,9 @@ class Client:
         )
         return cast("Volume", unbox(await self._send_write(methods.UPDATE, request)))
 
-    async def remove(self, kind: Kind, ref: str, *, force: bool = False) -> None:
-        await self._send_write(methods.REMOVE, api.RemoveRequest(kind=kind, ref=ref, force=force))
+    async def remove(self, kind: Kind, ref: str, *, force: bool = False, for_good: bool = False) -> None:
+        request = api.RemoveRequest(kind=kind, ref=ref, force=force, for_good=for_good)
+        await self._send_write(methods.REMOVE, request)
 
     # ------------------------------------------------------------------------------ stacks, cluster
 

@@ -83,11 +83,10 @@ async def df(client: Client, format: str, verbose: bool, node: str) -> None:
         return
     shown = [_row(title, [response.get(kind) or {} for response in responses]) for kind, title in KINDS]
     click.echo(formatted(shown, LAYOUT, format), nl=False)
-    if trashed := sum(response["trash"]["size"] for response in responses if "trash" in response):
-        warn(
-            f"Removed volumes in the trash use another {human.decimal_size(trashed)}: see `pyswarm volume "
-            "trash`."
-        )
+    if kept := sum(response.get("restore_points", {}).get("size", 0) for response in responses):
+        warn(f"Restore points use another {human.decimal_size(kept)}: `pyswarm volume purge --all` frees it.")
+    if unfinished := sum(response.get("unfinished", {}).get("size", 0) for response in responses):
+        warn(f"Unfinished copies of volumes use another {human.decimal_size(unfinished)}, until they end.")
     if logs := sum(response["logs"]["size"] for response in responses if "logs" in response):
         warn(
             f"The logs of replaced tasks use another {human.decimal_size(logs)}, which nodes free when they need it."
@@ -178,10 +177,11 @@ async def prune(
         ("Images", await node_client.ask(client, request, node=each.id))
         for each in await node_client.ready(client)
     ]
-    if plan is not None:
-        responses.append(("Volumes", await carry_out(client, plan, failures.collect)))
     for kind, response in responses:
         pruning.print_deleted(kind, response["deleted"])
+    volume_names = await carry_out(client, plan, failures.collect) if plan else []
+    pruning.print_deleted("Volumes", volume_names)
+    await pruning.show_undo(client, volume_names)
     reclaimed = sum(response["reclaimed"] for _, response in responses)
     click.echo(f"Total reclaimed space: {human.decimal_size(reclaimed)}")
     failures.finish()

@@ -49,6 +49,7 @@ from pyswarm.plumbing.concurrency import run_concurrently
 from pyswarm.remote import node_client
 from pyswarm.rules.backups.reference import LATEST
 from pyswarm.rules.volumes import left_data
+from pyswarm.rules.volumes.kept_data import without_kept
 from pyswarm.rules.volumes.volume_owners import answers_to, display_name
 from pyswarm.specs import Driver, VolumeSpec
 from pyswarm.status.wording import COPY_STEPS, MOVE_STEPS
@@ -87,9 +88,7 @@ REPLICA_LAYOUT = LAYOUT.with_columns(*LAYOUT.columns, *REPLICA_COLUMNS)
             "cli.commands.volume_extract:extract",
             "Copy a file or directory from a volume's backup to this machine",
         ),
-        "trash": Entry(
-            "cli.commands.volume_trash:trash", "List the trash of all nodes, or restore a volume from it"
-        ),
+        "purge": Entry("cli.commands.volume_purge:purge", "Delete restore points for good"),
     },
 )
 def volume() -> None:
@@ -161,7 +160,8 @@ async def mountpoint(client: Client) -> str:
 async def list_volumes(client: Client, filters: tuple[str, ...], format: str, quiet: bool) -> None:
     """List volumes. Each copy is shown with its node, its size and the service that last wrote to it."""
     found = sorted(
-        await client.volumes(values.filters(filters)), key=lambda each: human.natural(each.spec.name)
+        without_kept(await client.volumes(values.filters(filters))),
+        key=lambda each: human.natural(each.spec.name),
     )
     base = "" if quiet else await mountpoint(client)
     wanted = not quiet and (
@@ -530,9 +530,9 @@ async def restore(
 @frees_space
 @connected
 async def remove(client: Client, volumes: tuple[str, ...], force: bool) -> None:
-    """Remove one or more volumes, and their data on every node."""
+    """Remove one or more volumes. Each stays as a restore point for seven days."""
 
-    app = current_app()
+    removed: list[str] = []
 
     async def remove_one(ref: str) -> None:
         try:
@@ -541,13 +541,11 @@ async def remove(client: Client, volumes: tuple[str, ...], force: bool) -> None:
             if force:
                 return
             raise
-        for copy in await remove_volume(client, found, force=force):
-            if copy.size is not None:
-                described = _copy_fields(app, found, copy)
-                last = f", {described['LastWriter']}" if copy.copied_at else _last_written(app, copy)
-                warn(f"{found.spec.name}: {described['Size']} on {described['Node']}{last}")
+        await remove_volume(client, found, force=force)
+        removed.append(found.spec.name)
 
     await inspection.remove_each(volumes, remove_one)
+    await pruning.show_undo(client, removed)
 
 
 @volume.command()
@@ -560,7 +558,7 @@ async def remove(client: Client, volumes: tuple[str, ...], force: bool) -> None:
 @frees_space
 @connected
 async def prune(client: Client, everything: bool, filters: tuple[str, ...], force: bool) -> None:
-    """Remove unused volumes on every node."""
+    """Remove unused volumes on every node. Each stays as a restore point for seven days."""
     everything = everything or any(each in ("all=1", "all=true") for each in filters)
     chosen = pruning.chosen(
         [each for each in filters if not each.startswith("all=")], current_app().now(), until=False
@@ -571,7 +569,8 @@ async def prune(client: Client, everything: bool, filters: tuple[str, ...], forc
     if not pruning.confirmed(f"{kind} local volumes not used by at least one container.{listed}", force):
         return
     failures = inspection.Failures()
-    done = await carry_out(client, plan, failures.collect)
-    pruning.print_deleted("Volumes", done["deleted"])
-    click.echo(f"Total reclaimed space: {human.decimal_size(done['reclaimed'])}")
+    deleted = await carry_out(client, plan, failures.collect)
+    pruning.print_deleted("Volumes", deleted)
+    click.echo("Total reclaimed space: 0B")
+    await pruning.show_undo(client, deleted)
     failures.finish()

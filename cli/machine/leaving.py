@@ -33,6 +33,7 @@ from pyswarm.objects import Node
 from pyswarm.operations.dns_withdrawal import wait_until_withdrawn
 from pyswarm.plumbing.clock import SystemClock
 from pyswarm.rules.nodes.held_images import name_images
+from pyswarm.rules.volumes.kept_data import INFIX
 from pyswarm.transport.leader_search import LeaderSearch
 from pyswarm.transport.rpc import TLS, Stub, channel
 lazy from node_admin.state_backups import set_aside
@@ -169,18 +170,15 @@ def _has_images(state: Path) -> bool:
 
 
 def _volume_warnings(state: Path) -> list[str]:
-    """Return warnings about the data that `pyswarm leave --purge` would delete from this node.
-
-    There is one warning for each non-empty volume, and one more if the trash directory holds discarded volume data.
-    """
+    """Return warnings about the data that `pyswarm leave --purge` would delete from this node."""
     root, warnings = state / "agent" / "volumes", list[str]()
+    if points := len(list(root.glob(f"[!.]*{INFIX}*"))):
+        warnings.append(f"--purge deletes this node's restore points ({points})")
     for data in sorted(root.glob("[!.]*/_data")):
         with contextlib.suppress(OSError):
-            if not is_empty(data):
+            if INFIX not in data.parent.name and not is_empty(data):
                 kind = "a replica" if data.with_name(COPIED).exists() else "possibly the only copy"
                 warnings.append(f"--purge deletes volume {data.parent.name} ({kind})")
-    if trashed := sum(1 for _ in root.glob(".trash/*")):
-        warnings.append(f"--purge empties this node's volume trash (entries: {trashed})")
     return warnings
 
 

@@ -112,7 +112,6 @@ def stack_screen(stack: StackSummary, now: float, logs: Mapping[str, Sequence[st
         _table(("SERVICE", "STATE", "NODES", "IMAGE"), services),
         _job_table({service.short_name: service for service in stack.services}, now),
         _table(("VOLUME", "NODE", "BACKED UP", "COPIED"), volumes),
-        [paragraph(f"Kept data: {stack.kept_data}", rest="  ")] if stack.kept_data else [],
         *(_problem(problem, logs.get(problem.log_of, ())) for problem in stack.problems),
         deploy_warnings(stack.name, stack.warnings),
         preview_table(stack.previews, now),

@@ -16,7 +16,7 @@ from deployer.binds.colocation import best_node, connected
 from deployer.binds.nodes import Presence, probe
 from deployer.binds.placement import is_within, node_binds
 from deployer.events import Listener, Notice
-from pyswarm.api.node_commands import CopyPaths, DigestPath, FillVolume, RemoveVolume
+from pyswarm.api.node_commands import CopyPaths, DigestPath, FillVolume
 from pyswarm.errors import Conflict, Invalid, PyswarmError, Unavailable
 from pyswarm.identity.stack_names import stack_filter, stack_labels
 from pyswarm.objects import Node, Service, Volume
@@ -229,10 +229,7 @@ class _Copier:
         for volume in await self._client.volumes():
             name = volume.spec.name
             if name in self._sources and UNFINISHED_LABEL in volume.spec.labels:
-                filled = any(copy.node.id == volume.node_id for copy in await copies_of(self._client, [name]))
-                await self._client.remove("volume", volume.id)
-                if filled:
-                    await node_client.ask(self._client, RemoveVolume(name=name), node=volume.node_id)
+                await self._client.remove("volume", volume.id, for_good=True)
 
 
 def _binds(service: Service, path: str) -> bool:

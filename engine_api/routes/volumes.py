@@ -21,6 +21,7 @@ from pyswarm.objects import Volume
 from pyswarm.operations.volumes import deletion as volume_deletion
 from pyswarm.plumbing.clock import RandomIds
 from pyswarm.remote import node_client
+from pyswarm.rules.volumes.kept_data import without_kept
 
 Row = Mapping[str, Any]
 
@@ -40,7 +41,7 @@ async def _records(client: Client, pairs: tuple[tuple[str, str], ...] = ()) -> d
     base = f"{(await client.info()).state_dir}/agent/volumes"
     return {
         volume.spec.name: structs.volume(volume, f"{base}/{volume.spec.name}/_data")
-        for volume in await client.volumes(pairs)
+        for volume in without_kept(await client.volumes(pairs))
     }
 
 
@@ -111,7 +112,7 @@ async def update(call: Call) -> web.Response:
 
 
 async def remove(call: Call) -> web.Response:
-    """Remove the volume's record, and its data on every node."""
+    """Remove the volume from every node."""
     name = call.part("name")
     try:
         await _find_volume(call.client, name)
@@ -132,9 +133,9 @@ async def remove(call: Call) -> web.Response:
             if container.service is not None
         ]:
             raise _in_use_error(name, waiting) from None
+        await volume_deletion.remove_copies(call.client, name)
     except Conflict as error:
         raise _in_use_error(name, await _containers_using(call.client, name), str(error)) from None
-    await volume_deletion.remove_copies(call.client, name)
     return done(204)
 
 
@@ -153,14 +154,10 @@ async def prune(call: Call) -> web.Response:
     pairs = call.filters()
     all_volumes = any(key == "all" and value in ("true", "1") for key, value in pairs)
     selection = chosen([pair for pair in pairs if pair[0] != "all"], call.backend.clock.now(), until=False)
-    pruned = await volume_deletion.prune(
-        call.client,
-        selection,
-        named=all_volumes,
-        trying=lambda: suppress(Conflict, NotFound),
-        on=call.backend.config.node_id,
-    )
-    return json_response({"VolumesDeleted": pruned["deleted"], "SpaceReclaimed": pruned["reclaimed"]})
+    node_id = call.backend.config.node_id
+    plan = await volume_deletion.plan_prune(call.client, selection, named=all_volumes, on=node_id)
+    deleted = await volume_deletion.carry_out(call.client, plan, lambda: suppress(Conflict, NotFound))
+    return json_response({"VolumesDeleted": deleted, "SpaceReclaimed": 0})  # their restore points hold it
 
 
 ROUTES = (

@@ -167,8 +167,6 @@ RULES: Mapping[str, Rule] = {
     "volume.swap-obstacle": _volume,
     "log.fetch": _fetch_log,
     "volume.prune": _role_in_cluster("operator"),
-    "trash.ls": _role_in_cluster("viewer"),
-    **dict.fromkeys(("trash.restore", "trash.rm"), _role_in_cluster("operator")),
     **dict.fromkeys(("task.health", "task.replaced-binds"), _role_for_task("viewer")),
     "task.stats-of": _role_in_any_stack("viewer"),
     "task.top": _top,

@@ -43,7 +43,7 @@ _WITHOUT_VALUES = frozenset(
     for request in (
         ask.Health,  # its output is masked like a log
         *(ask.StatsOfTasks, ask.Sizes, ask.DiskUse, ask.ReplacedBinds),
-        *(ask.ListImages, ask.IdentifyImages, ask.VolumeCopies, ask.ListTrash, ask.ReadAccessLog),
+        *(ask.ListImages, ask.IdentifyImages, ask.VolumeCopies, ask.ReadAccessLog),
     )
 )
 

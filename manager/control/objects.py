@@ -21,6 +21,7 @@ from manager.core.writes import dry_run, when_free
 from manager.data.replacements.refreshes import authorize_refresh
 from manager.data.replacements.requests import Subject, stage_replacement
 from manager.data.requests import handlers as volume_handlers
+from manager.data.restore_points.remover import VolumeRemover
 from manager.data.volumes.copies import list_writers
 from manager.images.inventory import Inventory
 from manager.mounts import one_offs
@@ -91,6 +92,7 @@ class ObjectService:
     inventory: Inventory
     disk_survey: DiskSurvey
     withholding: Withholding
+    volume_remover: VolumeRemover
 
     async def list(self, request: ListRequest, peer: Peer) -> ListResponse:
         kind = query.kind_named(request.kind)
@@ -283,11 +285,14 @@ class ObjectService:
             disks = await self.disk_survey.take((), [node])
         mutation = _Recorded(self.permissions.authorized(peer, stage, accepted, disks), self.factory)
         await self.controller.submit(mutation)
+        if request.kind == "volume":
+            await self.volume_remover.finish()
         return RisksResponse(risks=mutation.risks)
 
     def stage_remove(self, tx: Transaction, request: RemoveRequest) -> None:
         kind = query.kind_named(request.kind)
-        removal.remove(tx, kind, query.find(tx.view, kind, request.ref, tx.sees).id, force=request.force)
+        id = query.find(tx.view, kind, request.ref, tx.sees).id
+        removal.remove(tx, kind, id, force=request.force, for_good=request.for_good)
 
 
 def _authorize_new_data(view: View, access: Access, service: Service) -> None:

@@ -59,6 +59,7 @@ def control_handlers(parts: LeaderParts) -> Handlers:
         parts.inventory,
         disk_survey,
         parts.withholding,
+        parts.volume_remover,
     )
     deploys = DeployService(
         controller,

@@ -13,6 +13,7 @@ from manager.core.factory import ObjectFactory
 from manager.core.manager_info import ManagerInfo
 from manager.core.state import Reconciler
 from manager.data.restore_points.checkpoints import Checkpoints
+from manager.data.restore_points.remover import VolumeRemover
 from manager.data.transfers.locks import Locks
 from manager.dispatcher.assignments import Tracker
 from manager.dispatcher.reports import LatestReports
@@ -86,6 +87,7 @@ class LeaderParts:
         )
         self.reports = reports
         self.locks = Locks()
+        self.volume_remover = VolumeRemover(controller, dispatcher.broker, clock)
         self.permissions = Permissions(controller, clock, factory, risks.find, report_openings)
         self.history = HistoryService(controller, dispatcher.broker, factory, clock, dispatcher.usage_history)
         maskers = StackMaskers(factory)

@@ -10,11 +10,10 @@ from manager.data.backups.log_worker import LogWorker
 from manager.data.backups.scheduler import BackupScheduler
 from manager.data.backups.verifier import BackupVerifier
 from manager.data.moves.mover import VolumeMover
-from manager.data.replacements.scratch_remover import ScratchRemover
 from manager.data.replicas.replicator import VolumeReplicator
 from manager.data.requests.disk_check import DiskCheck
 from manager.data.restore_points.expiry import KeptDataExpiry
-from manager.data.restore_points.remover import VolumeRemover
+from manager.data.restore_points.inventory import KeptDataInventory
 from manager.data.state_backups.cluster_verifier import ClusterVerifier
 from manager.data.transfers.work import wait_for_reconnects
 from manager.dispatcher.machines import MachineProber
@@ -73,9 +72,9 @@ def workers(
         "reboots": RebootSender(controller, parts.images.ask_node, dispatcher.confirm_routes).run,
         "encryption switch": parts.data_path.run,
         "volume moves": VolumeMover(controller, broker, clock, parts.ids, locks, factory.unseal, waiting).run,
-        "volume removals": VolumeRemover(controller, broker, clock).run,
+        "volume removals": parts.volume_remover.run,
         "kept data": after_reconnects(KeptDataExpiry(controller, clock).run),
-        "scratch volumes": ScratchRemover(controller, broker).run,
+        "kept data on the nodes": KeptDataInventory(controller, broker).run,
         "logs of removed services": LogRemover(controller, broker).run,
         "disk check": DiskCheck(controller, broker, clock, parts.ids, locks, factory.unseal).run,
         "volume replicas": after_reconnects(

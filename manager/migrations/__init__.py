@@ -67,6 +67,7 @@ MIGRATIONS: Sequence[Migration] = (
     reasons.withhold_refusals,  # 21
     variables.mark_left,  # 22
     kept_volumes.add_expiries,  # 23
+    kept_volumes.make_restore_points,  # 24
 )
 """A migration's number is its position. Never reorder or remove a released entry."""
 

@@ -1,23 +1,7 @@
-"""Records on each node the removed volumes whose data it may still have. `manager.data.restore_points.remover` works
-them off."""
+"""Tells which nodes may still have the data of a removed volume. See `manager.data.restore_points.remover`."""
 
-from dataclasses import replace
-
-from manager.core.planner import Transaction
 from manager.core.state import View
 from pyswarm.objects import Node, Volume
-from pyswarm.objects.nodes import RemovedVolume
-from pyswarm.rules.volumes.generations import generation_of
-
-
-def record_removal(tx: Transaction, volume: Volume, *, skips_trash: bool = False) -> None:
-    """Oblige the nodes to give up the volume's data. Call it in the transaction that deletes the volume."""
-    removal = RemovedVolume(
-        name=volume.spec.name, volume_id=generation_of(volume).volume_id, at=tx.now, skips_trash=skips_trash
-    )
-    for node in list(tx.view.nodes()):
-        if may_have_data(node, volume):
-            tx.put(replace(node, removed_volumes=(*node.removed_volumes, removal)))
 
 
 def may_have_data(node: Node, volume: Volume) -> bool:

@@ -7,11 +7,12 @@ from collections.abc import Iterable
 from dataclasses import replace
 
 from manager.mounts.backup_series import after_failover, after_restore, with_new_series
-from pyswarm.docker.labels import KEPT_OF
-from pyswarm.identity.stack_names import stack_labels, stack_of
+from pyswarm.identity.stack_names import stack_of
 from pyswarm.objects import Generation, GenerationOrigin, Volume, VolumeCopy, VolumeMove
 from pyswarm.objects.volume_operations import Copy, Load, Move, Restore
 from pyswarm.rules.volumes.generations import continues, generation_of, has_data
+from pyswarm.rules.volumes.kept_data import KeptCause, kept_labels
+from pyswarm.rules.volumes.volume_owners import display_name
 from pyswarm.specs import VolumeSpec
 
 _KEPT_TIMES = 20
@@ -222,8 +223,7 @@ def is_superseded(volume: Volume, node_id: str) -> bool:
     return was_replaced_at_home and is_of_replaced_data
 
 
-def kept_volume(id: str, volume: Volume, name: str, node_id: str) -> Volume:
+def kept_volume(id: str, volume: Volume, name: str, node_id: str, cause: KeptCause) -> Volume:
     """Return the record of the volume `name`, in which a node has kept data of `volume` instead of overwriting it."""
-    stack = stack_labels(stack_of(volume)) if stack_of(volume) else {}
-    spec = VolumeSpec(name=name, labels={**stack, KEPT_OF: volume.spec.name})
-    return Volume(id=id, spec=spec, node_id=node_id, stored_on=node_id)
+    labels = kept_labels(volume.spec.name, cause, stack=stack_of(volume), title=display_name(volume))
+    return Volume(id=id, spec=VolumeSpec(name=name, labels=labels), node_id=node_id, stored_on=node_id)

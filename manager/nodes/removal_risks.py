@@ -8,14 +8,14 @@ from pyswarm.rules.nodes.held_images import name_images
 from pyswarm.rules.services.jobs import overlap_warnings
 from pyswarm.rules.tasks.states import lost
 from pyswarm.rules.volumes.data_loss import removal_warnings
-from pyswarm.rules.volumes.kept_data import without_spare_checkpoints
+from pyswarm.rules.volumes.kept_data import without_kept
 from pyswarm.status.risks import RiskCode, new_risk
 
 
 def find_removed_data(staged: Staged) -> Iterator[Reason]:
     for node in list_removed(staged):
         nodes, services = list(staged.view.nodes()), list(staged.view.services())
-        for volume in without_spare_checkpoints(staged.view.volumes()):
+        for volume in without_kept(staged.view.volumes()):
             for text in removal_warnings(node, nodes, [volume], services):
                 yield new_risk(RiskCode.NODE_HAS_DATA, text, node=node.id, volume=volume.spec.name)
 

@@ -36,7 +36,7 @@ def purge(tx: Transaction, stack: str) -> list[DeployAction]:
             continue
         if operation := query.operation_on(tx.view, volume):
             raise InUse(f"volume {display_name(volume)} is in use: {operation}. Wait for that to finish")
-        delete_volume(tx, volume, skips_trash=True)
+        delete_volume(tx, volume)
         if not is_kept(volume):
             actions.append(DeployAction(kind="volume", name=display_name(volume), action="remove"))
     for record in _list_variables(tx.view, stack):

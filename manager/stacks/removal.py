@@ -26,11 +26,12 @@ from pyswarm.objects import (
     Volume,
 )
 from pyswarm.rules.volumes.data_loss import node_to_remove
+from pyswarm.rules.volumes.kept_data import is_kept
 from pyswarm.specs import NetworkSpec
 from pyswarm.status.phrases import Phrase, join, phrase
 
 
-def remove(tx: Transaction, kind: Kind, ref: str, *, force: bool) -> None:
+def remove(tx: Transaction, kind: Kind, ref: str, *, force: bool, for_good: bool = False) -> None:
     """Remove one object. Raises Conflict, naming what still uses it."""
     obj = query.find(tx.view, kind, node_to_remove(tx.view.nodes(), ref) if kind == "node" else ref)
     match obj:
@@ -51,7 +52,7 @@ def remove(tx: Transaction, kind: Kind, ref: str, *, force: bool) -> None:
         case Secret() | Config():
             secret_changes.remove(tx, obj)
         case Volume():
-            _remove_volume(tx, obj)
+            _remove_volume(tx, obj, for_good=for_good)
         case _:
             raise Invalid(f"a {kind} cannot be removed directly")
 
@@ -81,11 +82,15 @@ def _refuse_in_use(view: View, obj: Volume | Network) -> None:
         )
 
 
-def _remove_volume(tx: Transaction, volume: Volume) -> None:
+def _remove_volume(tx: Transaction, volume: Volume, *, for_good: bool) -> None:
     _refuse_in_use(tx.view, volume)
+    if is_kept(volume) and not for_good:
+        raise Invalid(
+            f"{volume.spec.name} is a restore point: `pyswarm volume purge {volume.id[:8]}` deletes it for good"
+        )
     if operation := query.operation_on(tx.view, volume):
         raise InUse(f"volume {volume.spec.name} is in use: {operation}. Wait for that to finish")
-    delete_volume(tx, volume)
+    delete_volume(tx, volume, for_good=for_good)
 
 
 def _remove_network(tx: Transaction, network: Network) -> None:

@@ -16,6 +16,7 @@ _DELAYED = (
     ask.LoadVolume,
     ask.ExportDockerVolume,
     ask.RemoveVolume,
+    ask.GiveUpVolume,
     ask.PruneVolumes,
     ask.ForgetPreview,
     ask.RemoveImages,

@@ -78,7 +78,7 @@ def node_commands(
         PreviewCommands(
             worker, storage, library, images.collection.directories, paths.state / "sandboxes"
         ).handlers(),
-        PathCommands(moves, storage.disks).handlers(),
+        PathCommands(moves, storage.disks, storage.uses.kept).handlers(),
         DockerCommands(paths.state, library, archives, docker_volumes).handlers(),
         MachineCommands(
             library,

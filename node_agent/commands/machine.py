@@ -3,6 +3,7 @@
 import asyncio
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
+from pathlib import Path
 from typing import Any
 
 from node_agent.command_exchange import Exchange, Handlers, on
@@ -10,6 +11,7 @@ from node_agent.images.collection.clean import Cleaner
 from node_agent.images.store.library import Library
 from node_agent.images.store.listing import Listing
 from node_agent.task_storage.storage import Storage
+from node_agent.volumes import disk
 from pyswarm.api import node_commands as ask
 
 
@@ -40,12 +42,17 @@ class MachineCommands:
         images = await self._listing.list()
         image_usage = self._cleaner.images_size()
         cache_entries, cache_size = await self._cleaner.cache_size()
-        volumes = await asyncio.to_thread(self._storage.uses.list)
+        uses = await asyncio.to_thread(self._storage.uses.list)
+        volumes = [use for use in uses if not use.volume.is_kept]
+        kept = [await disk.usage(Path(use.mountpoint)) for use in uses if use.volume.is_kept]
+        unfinished = [
+            await disk.usage(path) for path in await asyncio.to_thread(self._storage.uses.list_arriving)
+        ]
         sizes = await asyncio.to_thread(lambda: [self._storage.uses.size(v.volume.name) for v in volumes])
         layers = (await asyncio.to_thread(self._storage.layers)).values()
-        trash = await asyncio.to_thread(self._storage.trash.entries)
         return {
-            "trash": {"total": len(trash), "size": sum(entry.size or 0 for entry in trash)},
+            "restore_points": {"total": len(kept), "active": 0, "size": sum(kept), "reclaimable": sum(kept)},
+            "unfinished": {"size": sum(unfinished)},
             "logs": {"size": await asyncio.to_thread(self._storage.kept_logs.size)},
             "images": {
                 "total": len(images),

@@ -2,7 +2,8 @@
 
 import asyncio
 import os
-from collections.abc import Mapping, Sequence
+from collections.abc import Awaitable, Callable, Mapping, Sequence
+from functools import partial
 from pathlib import Path
 
 from node_agent.command_exchange import Exchange, Handlers, on
@@ -14,6 +15,7 @@ from node_agent.task_storage.project import record
 from node_agent.threads import in_thread
 from node_agent.volumes import disk
 from node_agent.volumes.copy import TAR, clone_links, digest
+from node_agent.volumes.kept import KeptVolumes
 from node_agent.volumes.moves import VolumeMoves
 from node_agent.volumes.programs import output
 from pyswarm.api import node_commands as ask
@@ -25,17 +27,17 @@ from pyswarm.rules.bundles.names import CONTENT
 
 
 class PathCommands:
-    def __init__(self, moves: VolumeMoves, disks: DiskGuard) -> None:
-        self._moves, self._disks = moves, disks
+    def __init__(self, moves: VolumeMoves, disks: DiskGuard, kept: KeptVolumes) -> None:
+        self._moves, self._disks, self._kept = moves, disks, kept
 
     def handlers(self) -> Handlers:
         return {
             **on(ask.ProbePaths, self._probe),
             **on(ask.DigestPath, lambda request, _: digest(Path(request.path).resolve())),
             **on(ask.CopyPaths, self._copy),
-            **on(ask.CloneVolume, self._clone),
+            **on(ask.CloneVolume, partial(self._sparing_source, self._clone)),
             **on(ask.FindSwapObstacle, lambda request, _: in_thread(self._find_swap_obstacle, request.name)),
-            **on(ask.SeedVolume, self._seed),
+            **on(ask.SeedVolume, partial(self._sparing_source, self._seed)),
             **on(ask.FillVolume, self._fill),
             **on(ask.WaiveDisk, self._waive_disk),
         }
@@ -73,6 +75,12 @@ class PathCommands:
                     raise Conflict(f"{source} changed during the copy: stop the program that writes to it")
         await self._moves.settle(request.name, request.labels)
         return {}
+
+    async def _sparing_source[R: (ask.CloneVolume, ask.SeedVolume)](
+        self, copy: Callable[[R, Exchange], Awaitable[ask.Nothing]], request: R, exchange: Exchange
+    ) -> ask.Nothing:
+        with self._kept.reading(request.source):
+            return await copy(request, exchange)
 
     async def _clone(self, request: ask.CloneVolume, exchange: Exchange) -> ask.Nothing:
         data = await in_thread(lambda: self._moves.data(request.source).resolve())

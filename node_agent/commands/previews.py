@@ -11,8 +11,9 @@ from node_agent.task_storage.storage import Storage
 from node_agent.volumes.store import remove_tree
 from node_agent.worker import Worker
 from pyswarm.api import node_commands as ask
+from pyswarm.docker.labels import KEPT_OF
 from pyswarm.errors import Conflict, Invalid
-from pyswarm.identity.stack_names import is_member_name, stack_of
+from pyswarm.identity.stack_names import stack_of
 from pyswarm.images.references import HUB_DOMAIN
 from pyswarm.objects import PREVIEW_SEPARATOR
 from pyswarm.plumbing.concurrency import unbroken
@@ -47,12 +48,10 @@ class PreviewCommands:
 
     def _delete_volumes(self, request: ask.ForgetPreview) -> None:
         for use in self.storage.uses.list():
-            name, stack = use.volume.name, stack_of(use.volume)
-            if (stack == request.stack or name in request.volumes) and name not in request.keep:
-                self.storage.uses.remove(name)
-        for entry in self.storage.trash.entries():
-            if entry.name in request.volumes or is_member_name(request.stack, entry.origin):
-                self.storage.trash.delete(entry.id)
+            names = {use.volume.name, use.volume.labels.get(KEPT_OF)}
+            is_own = stack_of(use.volume) == request.stack or not names.isdisjoint(request.volumes)
+            if is_own and names.isdisjoint(request.keep):
+                self.storage.uses.delete(use.volume.name)
 
     async def _release_images(self, stack: str) -> None:
         """Take the preview's names from the images. One that production runs too, having the same layers, stays."""

@@ -3,7 +3,7 @@
 import asyncio
 from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
 from contextlib import aclosing, suppress
-from dataclasses import asdict, dataclass
+from dataclasses import dataclass
 from functools import partial
 from typing import Any
 
@@ -20,7 +20,6 @@ from node_agent.volumes.peer_transfer import Target
 from node_agent.volumes.store import LocalVolume
 from node_agent.volumes.uses import VolumeUse
 from pyswarm.api import node_commands as ask
-from pyswarm.docker.labels import ANONYMOUS
 from pyswarm.errors import Invalid, NotFound
 from pyswarm.objects import Task
 from pyswarm.plumbing.clock import SystemClock, rfc3339
@@ -47,11 +46,9 @@ class VolumeCommands:
             **on(ask.VolumeCopies, self._copies),
             **on(ask.MakeVolume, self._make),
             **on(ask.RemoveVolume, self._remove),
-            **on(ask.TrashRemovedVolume, self._trash_removed),
+            **on(ask.GiveUpVolume, self._give_up),
             **on(ask.PruneVolumes, self._prune),
-            **on(ask.ListTrash, self._list_trash),
-            **on(ask.RestoreTrash, self._restore_trash),
-            **on(ask.DeleteTrash, self._delete_trash),
+            **on(ask.ListKeptVolumes, self._list_kept),
             **on(ask.MeasureVolume, self._measure),
             **on(ask.MakeSpace, self._make_space),
             **on(ask.SnapshotVolumes, self._snapshot),
@@ -76,14 +73,15 @@ class VolumeCommands:
         }
 
     async def _list(self, request: ask.ListVolumes, exchange: Exchange) -> list[ask.Struct]:
-        return [_volume(use) for use in await asyncio.to_thread(self._storage.uses.list)]
+        uses = await asyncio.to_thread(self._storage.uses.list)
+        return [_volume(use) for use in uses if use.tasks or not use.volume.is_kept]
 
     async def _copies(self, request: ask.VolumeCopies, exchange: Exchange) -> list[ask.Struct]:
         found = [use.volume for use in await asyncio.to_thread(self._storage.uses.list)]
         if request.names:
             selected = [each.name for each in found if each.name in request.names]
         else:
-            selected = [each.name for each in found if not (each.anonymous or ANONYMOUS in each.labels)]
+            selected = [each.name for each in found if not each.is_anonymous]
         rows = await self._storage.copies.rows(selected, sizes=request.sizes)
         writing = {id for id, task in self._tasks().items() if running(task)}
         return [{**row, "Open": row["WriterId"] in writing} for row in rows]
@@ -93,8 +91,6 @@ class VolumeCommands:
         return (await asyncio.to_thread(self._storage.uses.create, wanted)).volume is wanted
 
     async def _remove(self, request: ask.RemoveVolume, exchange: Exchange) -> ask.Struct:
-        if not request.moved:
-            await asyncio.to_thread(self._storage.trash.delete_moved, request.name)
         use = await asyncio.to_thread(self._storage.uses.inspect, request.name)
         (row,) = await self._storage.copies.rows([request.name])
         leaving = (
@@ -111,33 +107,25 @@ class VolumeCommands:
             await asyncio.to_thread(self._storage.uses.remove, request.name)
         return dict(row)
 
-    async def _trash_removed(self, request: ask.TrashRemovedVolume, exchange: Exchange) -> ask.Nothing:
+    async def _give_up(self, request: ask.GiveUpVolume, exchange: Exchange) -> ask.KeptVolume | None:
         # With a clock that is behind the leader's, a new volume would look older than the removal.
         clock_lag = max(0.0, request.sent_at - SystemClock().now())
-        removed_at = request.removed_at - clock_lag
-        discard = partial(self._storage.uses.discard_removed, skips_trash=request.skips_trash)
+        uses = self._storage.uses
         async with self._moves.receive_lock(request.name):
-            await unbroken(asyncio.to_thread(discard, request.name, request.volume_id, removed_at))
-        return {}
+            await unbroken(asyncio.to_thread(uses.give_up, request, request.removed_at - clock_lag))
+        kept = await in_thread(uses.kept.find, request.kept_as) if request.kept_as else None
+        return kept and _kept_volume(kept)
 
     async def _prune(self, request: ask.PruneVolumes, exchange: Exchange) -> ask.Pruned:
-        deleted, freed = await asyncio.to_thread(
+        deleted = await asyncio.to_thread(
             lambda: self._storage.uses.prune(
                 all_volumes=request.all, keep=frozenset(request.keep), only=frozenset(request.only)
             )
         )
-        return {"deleted": list(deleted), "reclaimed": freed}
+        return {"deleted": list(deleted), "reclaimed": 0}
 
-    async def _list_trash(self, request: ask.ListTrash, exchange: Exchange) -> list[ask.Struct]:
-        return [asdict(entry) for entry in await asyncio.to_thread(self._storage.trash.entries)]
-
-    async def _restore_trash(self, request: ask.RestoreTrash, exchange: Exchange) -> ask.Nothing:
-        await asyncio.to_thread(self._storage.trash.restore, request.id, request.name)
-        return {}
-
-    async def _delete_trash(self, request: ask.DeleteTrash, exchange: Exchange) -> ask.Nothing:
-        await asyncio.to_thread(self._storage.trash.delete, request.id)
-        return {}
+    async def _list_kept(self, request: ask.ListKeptVolumes, exchange: Exchange) -> list[ask.KeptVolume]:
+        return [_kept_volume(kept) for kept in await asyncio.to_thread(self._storage.uses.kept.list)]
 
     # ------------------------------------------------------------------------------ moving
 
@@ -178,8 +166,9 @@ class VolumeCommands:
             staged=request.staged,
             moving=request.moving,
         )
-        async with aclosing(sent) as pieces:
-            await exchange.send_pieces(pieces)
+        with self._storage.uses.kept.reading(request.name):
+            async with aclosing(sent) as pieces:
+                await exchange.send_pieces(pieces)
         return {}
 
     async def _receive(self, request: ask.ReceiveVolume, exchange: Exchange) -> ask.Nothing:
@@ -322,6 +311,10 @@ def _repository_of(
 
 def _freeze_hooks(freeze: ask.Still) -> FreezeHooks:
     return FreezeHooks(before=freeze.get("before", ()), after=freeze.get("after", ()))
+
+
+def _kept_volume(kept: LocalVolume) -> ask.KeptVolume:
+    return {"name": kept.name, "labels": dict(kept.labels), "at": kept.kept_at}
 
 
 def _volume(use: VolumeUse) -> dict[str, Any]:

@@ -42,7 +42,7 @@ _NODE_COMMANDS = frozenset(
     for request in (
         *(ask.DiskUse, ask.Sizes, ask.Top, ask.Kill, ask.Pause),
         *(ask.ListImages, ask.InspectImage, ask.RemoveImages, ask.PruneImages),
-        *(ask.ListVolumes, ask.VolumeCopies, ask.RemoveVolume, ask.ListTrash, ask.DeleteTrash),
+        *(ask.ListVolumes, ask.VolumeCopies),
     )
 )
 """The node commands that are safe without the managers."""
@@ -132,16 +132,19 @@ class LocalControl:
         return api.ObjectBox(**fields)
 
     async def remove(self, request: api.RemoveRequest, peer: Peer) -> api.RisksResponse:
-        """Approve a volume's removal. The client then deletes this node's copy; the managers keep their record."""
+        """Remove this node's copy of a volume. The managers keep their record."""
         if request.kind != "volume":
             raise _needs_manager()
         await self._check_emergency()
         if not (request.force or await self.reserve.disk_is_full()):
             raise Conflict(
-                f"only the managers know whether a service needs volume {request.ref}: use --force to delete its data"
+                f"only the managers know whether a service needs volume {request.ref}: use --force to remove it"
             )
         if users := await asyncio.to_thread(self.storage.uses.users_of, request.ref):
             raise Conflict(f"volume {request.ref} is in use: first run `pyswarm rm -f {' '.join(users)}`")
+        remove = self.storage.uses.delete if request.for_good else self.storage.uses.remove
+        async with self.reserve.lent():
+            await asyncio.to_thread(remove, request.ref)
         return api.RisksResponse()
 
     async def _check_emergency(self) -> None:

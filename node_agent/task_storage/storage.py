@@ -27,7 +27,6 @@ from node_agent.task_storage.task_mounts import TaskMounts, refuse_duplicates
 from node_agent.threads import in_thread
 from node_agent.volumes.copies import VolumeCopies
 from node_agent.volumes.store import VolumeStore
-from node_agent.volumes.trash import Trash
 from node_agent.volumes.uses import VolumeUses
 from pyswarm.errors import Conflict, Invalid, NotFound
 from pyswarm.objects import Config, Node, Secret, Task, Volume
@@ -48,8 +47,7 @@ class Storage:
         self._paths = paths
         self._clock = clock or SystemClock()
         self._volumes = VolumeStore(paths.state / "volumes")
-        self.trash = Trash(paths.state / "volumes", self._clock)
-        self.uses = VolumeUses(paths, self._volumes, self.trash)
+        self.uses = VolumeUses(paths, self._volumes, self._clock)
         self.copies = VolumeCopies(paths.state / "volumes", self._clock)
         self.disks = DiskGuard(PathRecords(paths.state, FSTAB), self._volumes, node.description.hostname)
         self._mounts = TaskMounts(paths, self._volumes, self.uses, self.copies, self._clock)
@@ -266,7 +264,7 @@ class Storage:
 
     def _discard(self, name: str, task_id: str) -> None:
         with suppress(Conflict):  # Another container has mounted it by name, so it stays until it is pruned.
-            self.uses.discard(name, "its container was removed", stopped=[task_id])
+            self.uses.discard(name, "discarded", stopped=[task_id])
 
     def _forget(self, task_id: str) -> None:
         self._release(task_id, False)

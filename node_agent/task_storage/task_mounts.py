@@ -17,6 +17,7 @@ from node_agent.volumes.store import LocalVolume, VolumeStore, check_name, from_
 from node_agent.volumes.uses import VolumeUses
 from pyswarm.errors import Invalid, PyswarmError, reworded
 from pyswarm.host import presence
+from pyswarm.identity.stack_names import stack_of
 from pyswarm.objects import Task, Volume
 from pyswarm.objects.anonymous_volumes import clean_path, generated_name
 from pyswarm.plumbing.clock import Clock
@@ -274,6 +275,7 @@ class TaskMounts:
             created=self._clock.now(),
             anonymous=True,
             task_id=work.owner,
+            stack=stack_of(work.task),
         )
 
     async def _fill_once(self, fill: _Fill, lower: Path) -> None:

@@ -19,9 +19,9 @@ from node_agent.command_exchange import Exchange
 from node_agent.threads import in_thread
 from node_agent.volumes import disk
 from node_agent.volumes.copy import MIRROR, Freeze, VolumeSender, mirror
+from node_agent.volumes.kept import KeptVolumes
 from node_agent.volumes.programs import shell
 from node_agent.volumes.store import remove_tree
-from node_agent.volumes.trash import Trash
 from pyswarm.api.node_commands import Backup, BackupsPruned, Extracted, Transfer, Verified
 from pyswarm.docker.time_parsing import parse_rfc3339
 from pyswarm.errors import Invalid, NotFound
@@ -152,10 +152,10 @@ class Pace:
 class VolumeBackups:
     """Creates, verifies and restores volume backups from this node."""
 
-    def __init__(self, root: Path, trash: Trash | None = None) -> None:
+    def __init__(self, root: Path, kept: KeptVolumes | None = None) -> None:
         """Create the backup service. `root` is the directory of the node's volumes."""
         self._root = root
-        self._trash = trash
+        self._kept = kept
         self._meters: dict[str, Meter] = {}
         self._opened: dict[_Access, _Opened] = {}
 
@@ -244,7 +244,7 @@ class VolumeBackups:
         if not await asyncio.to_thread(disk.has_reflinks, self._root):
             need = sum([await disk.usage(data) for data, _ in volumes])
             await disk.make_space(
-                self._root, need, "the backup's temporary copy on the home node", self._trash
+                self._root, need, "the backup's temporary copy on the home node", self._kept
             )
         await mirror(volumes, freeze)
 
@@ -440,7 +440,7 @@ class VolumeBackups:
     ) -> AsyncGenerator[tuple[Backup, Path, int]]:
         backup, size = await self._choose_and_measure(repository, snapshot)
         async with self._scratch(1) as (directory,):
-            await disk.make_space(directory, size, f"the restore of backup {backup['id'][:8]}", self._trash)
+            await disk.make_space(directory, size, f"the restore of backup {backup['id'][:8]}", self._kept)
             if meter:
                 meter.phase, meter.total = "downloading", size
             await self._run(

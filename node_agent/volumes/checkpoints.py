@@ -13,16 +13,14 @@ from node_agent.volumes.copy import MIRROR, Freeze, mirror
 from node_agent.volumes.programs import shell
 from node_agent.volumes.store import LocalVolume, VolumeStore, remove_tree
 from pyswarm.docker.human import decimal_size
-from pyswarm.docker.labels import KEPT_OF
 from pyswarm.errors import Invalid, NoSpace
-from pyswarm.host import durable
+from pyswarm.host import durable, full_disk
 from pyswarm.plumbing.clock import RandomIds, SystemClock
 from pyswarm.plumbing.concurrency import unbroken
+from pyswarm.rules.volumes.kept_data import kept_labels
 
 MAX_PAUSE = 10.0
 """Seconds for which a checkpoint may freeze containers."""
-FREE_SHARE, MAX_FREE = 0.15, 10 << 30
-"""A checkpoint leaves this share of the disk free, or this many bytes if that is less."""
 _MEASURE = r"""
 limit=$1; shift
 { find "$@" -ignore_readdir_race -xdev -printf '%b\n' || true; } |
@@ -47,7 +45,7 @@ async def require_room(root: Path, names: list[str], *, max_files: int, max_byte
         )
     # A clone takes its full size once a migration has rewritten the original, which needs as much room again for that.
     usage = await in_thread(shutil.disk_usage, root)
-    need = 2 * size + min(int(usage.total * FREE_SHARE), MAX_FREE)
+    need = 2 * size + full_disk.wanted_free(usage.total)
     if need > usage.free:
         raise NoSpace(
             f"a copy of {decimal_size(size)} needs {decimal_size(need)} of free disk space, and the node has "
@@ -82,4 +80,6 @@ def _keep(store: VolumeStore, scratch: Path, copies: Mapping[str, str]) -> None:
     for name, kept in copies.items():
         store.data(kept).parent.mkdir()
         durable.rename(scratch / name / MIRROR, store.data(kept))
-        store.create(LocalVolume(name=kept, labels={KEPT_OF: name}, created=SystemClock().now()))
+        store.create(
+            LocalVolume(name=kept, labels=kept_labels(name, "checkpoint"), created=SystemClock().now())
+        )

@@ -9,8 +9,8 @@ from pathlib import Path
 
 from node_agent.threads import in_thread
 from node_agent.volumes.blocks import FICLONE
+from node_agent.volumes.kept import KeptVolumes
 from node_agent.volumes.programs import shell
-from node_agent.volumes.trash import Trash
 from pyswarm.docker.human import decimal_size
 from pyswarm.errors import NoSpace
 from pyswarm.host import full_disk
@@ -40,17 +40,17 @@ def require_space(directory: Path, need: int, purpose: str) -> None:
         )
 
 
-async def make_space(directory: Path, need: int, purpose: str, trash: Trash | None) -> None:
-    """Make sure that `need` bytes can be written, deleting volumes from the trash if that frees enough space.
+async def make_space(directory: Path, need: int, purpose: str, kept: KeptVolumes | None) -> None:
+    """Make sure that `need` bytes can be written, letting restore points give way if that frees enough.
 
     Raises NoSpace otherwise.
     """
     disk = await in_thread(os.statvfs, directory)
     short = need + await in_thread(reserve, directory) - disk.f_bavail * disk.f_frsize
-    if short > 0 and trash is not None:
-        entries = await asyncio.to_thread(trash.entries)
-        if sum(entry.size or 0 for entry in entries) >= short:
-            await asyncio.to_thread(trash.make_room, need)
+    if short > 0 and kept is not None:
+        sizes = [await usage(data) for data in await asyncio.to_thread(kept.list_dispensable_data)]
+        if sum(sizes) >= short:
+            await asyncio.to_thread(kept.make_room, need)
     await in_thread(require_space, directory, need, purpose)
 
 

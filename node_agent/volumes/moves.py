@@ -19,7 +19,6 @@ import logging
 from collections import defaultdict
 from collections.abc import AsyncGenerator, AsyncIterator, Callable, Iterable, Mapping
 from contextlib import AsyncExitStack, aclosing, asynccontextmanager, nullcontext, suppress
-from datetime import UTC, datetime
 from functools import partial
 from itertools import chain
 from pathlib import Path
@@ -43,11 +42,10 @@ from node_agent.volumes.copy import (
     snapshot,
 )
 from node_agent.volumes.freeze import FreezeHooks, VolumeFreezer
+from node_agent.volumes.kept import KeptVolumes
 from node_agent.volumes.peer_transfer import ExpectedTransfer, PeerTransfers, Target
 from node_agent.volumes.readers import VolumeReaders
 from node_agent.volumes.store import LocalVolume, VolumeStore, check_name, is_empty, remove_tree
-from node_agent.volumes.trash import Trash
-from pyswarm.docker.labels import KEPT_OF
 from pyswarm.errors import Conflict, PyswarmError, Unavailable
 from pyswarm.host import durable, full_disk, presence
 from pyswarm.objects import Generation
@@ -55,6 +53,7 @@ from pyswarm.plumbing.clock import Clock, RandomIds
 from pyswarm.plumbing.concurrency import run_concurrently, unbroken, until_first
 from pyswarm.restic.repository import Repository
 from pyswarm.rules.volumes.generations import from_json, may_overwrite, to_json
+from pyswarm.rules.volumes.kept_data import kept_labels, kept_name
 
 log = logging.getLogger(__name__)
 
@@ -73,7 +72,7 @@ class VolumeMoves:
         freezer: VolumeFreezer,
         peers: PeerTransfers,
         memory: Path,
-        trash: Trash | None = None,
+        kept: KeptVolumes | None = None,
     ) -> None:
         """Set up transfers for the volumes in the directory `root`.
 
@@ -82,8 +81,8 @@ class VolumeMoves:
         self._root = root
         self._memory = memory
         self._store = VolumeStore(root)
-        self.backups = VolumeBackups(root, trash)
-        self._trash = trash
+        self.backups = VolumeBackups(root, kept)
+        self._kept = kept
         self.readers = readers
         self._clock = clock
         self._freezer = freezer
@@ -237,7 +236,7 @@ class VolumeMoves:
         await in_thread(self._root.mkdir, parents=True, exist_ok=True)
         async with self._receive_locks[name]:
             await asyncio.to_thread(self._remove_incoming, name)  # the copy replaces it anyway
-        await disk.make_space(self._root, need, "the copy on the receiving node", self._trash)
+        await disk.make_space(self._root, need, "the copy on the receiving node", self._kept)
 
     async def receive(
         self, name: str, number: str, since: str, pieces: AsyncIterator[Piece], *, blocks: bool
@@ -494,9 +493,7 @@ class VolumeMoves:
 
     def _keep_as_volume(self, name: str, data: Path) -> None:
         """Move a volume's old `data` to the directory of a new volume, `NAME.kept-TIMESTAMP`."""
-        now = datetime.fromtimestamp(self._clock.now(), UTC)
-        # The name must be unique in the cluster, and several nodes may keep data in the same second.
-        kept = f"{name[:200]}.kept-{now:%Y%m%d-%H%M%S}-{RandomIds().new_id()[:4]}"
+        kept = kept_name(name, self._clock.now(), RandomIds().new_id())
         durable.write(self._root / name / _KEPT, kept.encode())
         (self._root / kept).mkdir()
         durable.rename(data, self._root / kept / "_data")
@@ -508,7 +505,9 @@ class VolumeMoves:
         kept = _read_mark(self._root / name / _KEPT)
         if not kept or not presence.exists(self._store.data(kept)):
             return ""
-        self._store.create(LocalVolume(name=kept, labels={KEPT_OF: name}, created=self._clock.now()))
+        self._store.create(
+            LocalVolume(name=kept, labels=kept_labels(name, "replaced"), created=self._clock.now())
+        )
         return kept
 
     def receive_lock(self, name: str) -> asyncio.Lock:

@@ -20,6 +20,7 @@ from pathlib import Path
 
 from node_agent.storage import confined, mounts
 from node_agent.storage.tree_copy import copy_tree
+from pyswarm.docker.labels import KEPT_OF
 from pyswarm.errors import Conflict, Fatal, Invalid, NoSuchObject, NotFound
 from pyswarm.host import durable, json_records, presence
 from pyswarm.objects.anonymous_volumes import ANONYMOUS, OWNER_SERVICE_LABEL
@@ -53,6 +54,21 @@ class LocalVolume:
     """Whether the volume was created for one task and is removed with it."""
     task_id: str = ""
     """The task that an anonymous volume belongs to."""
+    stack: str = ""
+    """That task's stack."""
+    kept_at: float = 0.0
+    """When it became a restore point, if that was after its creation."""
+    was_anonymous: bool = False
+
+    @property
+    def is_anonymous(self) -> bool:
+        """Return whether pyswarm has named it, even if it outlives its task."""
+        return self.anonymous or ANONYMOUS in self.labels
+
+    @property
+    def is_kept(self) -> bool:
+        """Return whether it is a restore point. One that has yet to get its new name is not."""
+        return self.labels.get(KEPT_OF, self.name) != self.name
 
 
 def check_name(name: str) -> str:
@@ -229,8 +245,8 @@ class VolumeStore:
                 _copy_durably(source, directory)
 
     def note_origin(self, name: str, origin: str) -> None:
-        """Record which task mounts a new anonymous volume, and where, for example `web.1:/data`. If the volume is later
-        moved to the node's trash of removed volumes, this text identifies it to the user."""
+        """Record which task mounts a new anonymous volume, and where, for example `web.1:/data`. Users know its restore
+        point by this text."""
         path = self._root / name / _ORIGIN
         if not path.exists():
             durable.write(path, origin.encode())
@@ -279,12 +295,25 @@ class VolumeStore:
             self._write(replace(volume, anonymous=False, task_id=""))
         return written
 
-    def remove(self, name: str, users: Iterable[str] = ()) -> None:
-        """Delete a volume and its content. Raises Conflict if `users` lists any tasks."""
-        self.describe(name)
-        using = sorted(users)
-        if using:
-            raise Conflict(f"volume {name} is in use by {', '.join(using)}: remove the service first")
+    def is_newer_than_record(self, name: str, mark: str) -> bool:
+        """Return whether a file beside the volume's data was written after the volume got its record."""
+        with suppress(FileNotFoundError):
+            return (self._root / name / mark).stat().st_mtime > (self._root / name / _RECORD).stat().st_mtime
+        return False
+
+    def rename(self, name: str, renamed: LocalVolume, *, keeping: Iterable[str]) -> None:
+        """Give a volume's data another name and record. Of the files beside the data, only those in `keeping` stay."""
+        home, new_home = self._root / check_name(name), self._root / check_name(renamed.name)
+        self._write(replace(renamed, name=name))
+        durable.rename(home, new_home)
+        for part in new_home.iterdir():
+            if part.name not in ("_data", _RECORD, *keeping):
+                remove_tree(part)
+
+    def remove(self, name: str) -> None:
+        """Delete a volume for good, even an unfinished one without a record. Raises NotFound."""
+        if not presence.exists(self._root / check_name(name)):
+            raise NoSuchObject("volume", name)
         self.detach(name)
         home = self._root / name
         if _is_mounted(home / "_data"):

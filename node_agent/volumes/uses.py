@@ -6,14 +6,17 @@ from collections.abc import Collection, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from itertools import islice
+from pathlib import Path
 
 from node_agent.interfaces import Paths
 from node_agent.volumes.copies import RECEIVED, stored_data
+from node_agent.volumes.kept import KeptVolumes
 from node_agent.volumes.store import LocalVolume, VolumeStore
-from node_agent.volumes.trash import Trash
-from pyswarm.docker.labels import ANONYMOUS, KEPT_OF
-from pyswarm.errors import Conflict, NotFound, PyswarmError
+from pyswarm.api.node_commands import GiveUpVolume
+from pyswarm.errors import Conflict, Invalid, NotFound, PyswarmError
 from pyswarm.host import durable, json_records, presence
+from pyswarm.plumbing.clock import Clock
+from pyswarm.rules.volumes.kept_data import KeptCause
 
 MAX_REPORTED = 2_000
 """Maximum number of volumes that the agent reports to the managers when it connects."""
@@ -34,10 +37,10 @@ class VolumeUse:
 class VolumeUses:
     """Lists, creates and removes the node's volumes, protecting those that tasks use."""
 
-    def __init__(self, paths: Paths, volumes: VolumeStore, trash: Trash) -> None:
+    def __init__(self, paths: Paths, volumes: VolumeStore, clock: Clock) -> None:
         self._paths = paths
         self._volumes = volumes
-        self._trash = trash
+        self.kept = KeptVolumes(paths.state / "volumes", clock, self.users_of)
 
     def list(self) -> Sequence[VolumeUse]:
         """Return all volumes of this node, sorted by name, with the tasks that use them."""
@@ -50,9 +53,7 @@ class VolumeUses:
         Volumes mounted from an external source are left out.
         """
         with suppress(OSError, PyswarmError):  # a damaged volume must not prevent connecting
-            found = (
-                v for v in self._volumes.list() if not (v.anonymous or v.options or ANONYMOUS in v.labels)
-            )
+            found = (v for v in self._volumes.list() if not (v.is_anonymous or v.options))
             return tuple(
                 islice((v.name for v in found if not self._volumes.needs_filling(v.name)), MAX_REPORTED)
             )
@@ -64,7 +65,7 @@ class VolumeUses:
         """
         with suppress(OSError, PyswarmError):  # a full or damaged disk must not keep the node from leaving
             for volume in self._volumes.list():
-                if not (volume.anonymous or ANONYMOUS in volume.labels):
+                if not volume.is_anonymous:
                     durable.write(self._volumes.data(volume.name).with_name(_LEFT_BY), node_id.encode())
 
     def inherited(self, node_id: str) -> dict[str, str]:
@@ -78,6 +79,10 @@ class VolumeUses:
                     found[mark.parent.name] = previous
         return found
 
+    def list_arriving(self) -> Sequence[Path]:
+        """Return the directories of the data that a move, a replica or a restore has yet to put into place."""
+        return sorted((self._paths.state / "volumes").glob("[!.]*/arriving"))
+
     def inspect(self, name: str) -> VolumeUse:
         """Return one volume. Raises NotFound if it is not on this node."""
         return self._use(self._volumes.describe(name), self.by_volume())
@@ -90,85 +95,85 @@ class VolumeUses:
         """Create a volume before any task uses it."""
         return self._use(self._volumes.create(volume), self.by_volume())
 
+    def delete(self, name: str) -> None:
+        """Delete a volume for good. Raises Conflict while a task on this node uses it."""
+        self._refuse_users(name)
+        self._volumes.remove(name)
+
     def remove(self, name: str) -> None:
-        """Permanently delete a volume on a user's request.
+        """Remove a volume at a user's request. Raises NotFound, Conflict, or Invalid for a restore point."""
+        if self.kept.find(name):
+            raise Invalid(f"{name} is a restore point: `pyswarm volume purge` deletes it for good")
+        self.discard(name, "removed")
 
-        Raises Conflict while a task on this node uses it.
-        """
-        self._volumes.remove(name, self.users_of(name))
-
-    def discard(
-        self, name: str, reason: str, *, stopped: Collection[str] = (), redundant: bool = False
-    ) -> None:
-        """Remove a volume as part of automatic cleanup. If the volume holds data, it goes to the trash.
-
-        Set `redundant` if another node has the same data; the trash then deletes this volume before others. Raises
-        Conflict if the volume has a user other than the `stopped` ones.
-        """
-        if users := sorted(set(self.users_of(name)) - set(stopped)):
-            raise Conflict(f"volume {name} is in use by {', '.join(users)}")
-        if self._volumes.holds_data(name):
-            self._trash.put(name, reason, redundant=redundant)
+    def discard(self, name: str, cause: KeptCause, *, stopped: Collection[str] = ()) -> None:
+        """Remove a volume, which leaves a restore point if it holds data. Raises NotFound, or Conflict if the volume
+        has a user other than the `stopped` ones."""
+        if self._is_worth_keeping(name, stopped):
+            self.kept.keep(name, cause)
         else:
             self._volumes.remove(name)
+
+    def _is_worth_keeping(self, name: str, stopped: Collection[str] = ()) -> bool:
+        self._refuse_users(name, stopped)
+        volume = self._volumes.create(self._volumes.describe(name))  # rebuilds a damaged record
+        return not volume.is_kept and self._volumes.holds_data(name)
+
+    def _refuse_users(self, name: str, stopped: Collection[str] = ()) -> None:
+        if users := sorted(set(self.users_of(name)) - set(stopped)):
+            raise Conflict(f"volume {name} is in use by {', '.join(users)}: remove the service first")
 
     def discard_moved(self, name: str, readers: Collection[str]) -> None:
         """Discard the data that a move has left. The stopped `readers` get an empty volume, as on any other node."""
         volume = self._volumes.describe(name)
-        self.discard(name, "moved to another node", stopped=readers, redundant=True)
+        self.discard(name, "moved", stopped=readers)
         if readers:
             self._volumes.create(volume)
 
-    def discard_removed(
-        self, name: str, volume_id: str, removed_at: float, *, skips_trash: bool = False
-    ) -> None:
-        """Discard the data of a volume that the cluster has removed, unless the name has another volume's data by now.
+    def give_up(self, request: GiveUpVolume, removed_at: float) -> None:
+        """Give up a volume that the cluster has removed, unless the name has another volume's data by now.
 
         Raises Conflict while a task uses the removed volume."""
+        name = request.name
         with suppress(NotFound):
-            volume = self._volumes.describe(name)
-            directory = self._volumes.data(name).parent
-            stored = stored_data(directory)
-            if stored is not None and stored.generation is not None:
-                is_removed = stored.generation.volume_id == volume_id
-            else:  # per-node data, and data that a client has just loaded, have no generation
-                received = directory / RECEIVED
-                loaded_at = received.stat().st_mtime if presence.exists(received) else 0.0
-                is_removed = max(volume.created, loaded_at) <= removed_at
-            if is_removed and skips_trash:
-                self.remove(name)
-                self._trash.delete_moved(name)
-            elif is_removed:
-                self._volumes.create(volume)  # rebuilds a damaged record, which the trash needs
-                self.discard(name, "the volume was removed")
+            if not self._is_removed_data(name, request.volume_id, removed_at):
+                return
+            if request.skips_trash or not presence.exists(self._volumes.data(name)):
+                self.delete(name)
+            elif request.kept_as and self._is_worth_keeping(name):
+                self.kept.keep_as(name, request.kept_as, request.labels, request.removed_at)
+            else:
+                self.discard(name, "removed")
+
+    def _is_removed_data(self, name: str, volume_id: str, removed_at: float) -> bool:
+        directory = self._volumes.data(name).parent
+        stored = stored_data(directory)
+        if stored is None or self.kept.find(name):  # unfinished data, or a name that is never used again
+            return True
+        if stored.generation is not None:
+            return stored.generation.volume_id == volume_id
+        # Per-node data, and data that a client has just loaded, have no generation.
+        received = directory / RECEIVED
+        loaded_at = received.stat().st_mtime if presence.exists(received) else 0.0
+        return max(self._volumes.describe(name).created, loaded_at) <= removed_at
 
     def prune(
         self, *, all_volumes: bool = False, keep: Collection[str] = (), only: Collection[str] = ()
-    ) -> tuple[Sequence[str], int]:
-        """Delete the anonymous volumes that no task on this node uses, and with `all_volumes` the unused
-        named ones too. Volumes in `keep` are skipped; if `only` is given, only those are considered. Returns
-        the names and the bytes freed.
-
-        A `.kept-DATE` volume, which holds data that a move replaced, goes to the trash instead, because the
-        user may not know that it exists.
-        """
-        freed, gone = 0, list[str]()
-        users_of = self.by_volume()
-        for volume in self._volumes.list():
-            if volume.name in users_of or volume.name in keep or (only and volume.name not in only):
+    ) -> Sequence[str]:
+        """Remove the anonymous volumes that no task on this node uses, and with `all_volumes` the unused named ones
+        too. Volumes in `keep` are skipped; if `only` is given, only those are considered. Returns their names."""
+        gone: list[str] = []
+        for use in self.list():
+            volume = use.volume
+            if use.tasks or volume.name in keep or (only and volume.name not in only):
                 continue
-            if not (volume.anonymous or ANONYMOUS in volume.labels or all_volumes):
-                continue
-            if self._volumes.is_damaged(volume.name):  # its lost labels might have protected it
+            if volume.is_kept or not (volume.is_anonymous or all_volumes):
                 continue
             with suppress(NotFound):  # during a long prune, the leader may complete a removal first
-                if KEPT_OF in volume.labels:
-                    self.discard(volume.name, "pruned")
-                else:
-                    freed += self._volumes.size(volume.name)
-                    self._volumes.remove(volume.name)
-            gone.append(volume.name)
-        return gone, freed
+                if not self._volumes.is_damaged(volume.name):  # its lost labels might have protected it
+                    self.discard(volume.name, "removed")
+                    gone.append(volume.name)
+        return gone
 
     def _use(self, volume: LocalVolume, users_of: Mapping[str, Sequence[str]]) -> VolumeUse:
         return VolumeUse(

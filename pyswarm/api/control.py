@@ -227,6 +227,8 @@ class RemoveRequest(Message):
     force: bool = False
     accepted_risks: tuple[str, ...] | None = None
     """As in CreateRequest."""
+    for_good: bool = False
+    """Whether a volume leaves no restore point. A restore point itself can only be removed this way."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -24,7 +24,7 @@ from pyswarm.rules.volumes.backup_rules import (
 )
 from pyswarm.rules.volumes.changed_files import holds_unchanged_file
 from pyswarm.rules.volumes.generations import has_current_backup
-from pyswarm.rules.volumes.kept_data import without_expiring
+from pyswarm.rules.volumes.kept_data import without_kept
 from pyswarm.rules.volumes.volume_groups import users_by_volume
 from pyswarm.rules.volumes.volume_owners import display_name
 from pyswarm.rules.volumes.volume_state import failures, late, with_settings
@@ -102,7 +102,7 @@ def protection(
     specs = [service.spec for service in services]
     return (
         _of_state(cluster, state, now),
-        *_of_volumes(cluster, without_expiring(volumes), specs, now),
+        *_of_volumes(cluster, without_kept(volumes), specs, now),
         *_of_binds(specs),
         *_of_images(cluster, services),
     )

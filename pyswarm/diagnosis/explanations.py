@@ -69,7 +69,7 @@ from pyswarm.rules.volumes import group_messages, left_data
 from pyswarm.rules.volumes.backup_rules import find_logged_stack
 from pyswarm.rules.volumes.data_loss import removal_warnings, unused_inherited_volume
 from pyswarm.rules.volumes.generations import has_current_backup, outdated_replicas
-from pyswarm.rules.volumes.kept_data import find_expiries, is_kept, is_unfinished, without_spare_checkpoints
+from pyswarm.rules.volumes.kept_data import is_kept, without_kept
 from pyswarm.rules.volumes.volume_owners import display_name
 from pyswarm.rules.volumes.volume_state import (
     SLOW_FREEZE,
@@ -697,7 +697,7 @@ def node(found: Node, cluster: Snapshot) -> Answer:
         volume_warnings = removal_warnings(
             found,
             list(known.nodes.values()),
-            without_spare_checkpoints(cluster.volumes),
+            without_kept(cluster.volumes),
             list(known.services.values()),
         )
         sentences += [f"{each}." for each in volume_warnings]
@@ -911,7 +911,12 @@ def volume(found: Volume, cluster: Snapshot) -> Answer:
         sentences.append(f"A backup was last verified {cluster.ago(found.verification.at)}.")
     data = tuple(_failover(found, cluster))
     left = (*_data_notices(found, cluster), *left_data.in_volumes([found]))
-    sentences += [*_freeze_cost(found, cluster), *data, *map(_sentence, left), *_kept_data(found, cluster)]
+    sentences += [
+        *_freeze_cost(found, cluster),
+        *data,
+        *map(_sentence, left),
+        *_restore_points(found, cluster),
+    ]
     sentences += _describe_successors(found, cluster)
     retry = {
         "backup": f"To try again, run `pyswarm volume backup {name}`.",
@@ -950,23 +955,10 @@ def listed_volume(found: Volume, cluster: Snapshot) -> Answer:
     return replace(answer, about=f"volume {answer.about}") if has_namesake else answer
 
 
-def _kept_data(volume: Volume, cluster: Snapshot) -> Iterable[str]:
-    """Yield a sentence for each kept volume that has replaced data of this volume, or that is this volume."""
-    has_kept_data = any(kept.spec.labels.get(KEPT_OF) == volume.spec.name for kept in cluster.volumes)
-    if not (has_kept_data or is_kept(volume)):
-        return
-    expiries = find_expiries(cluster.volumes, cluster.known.services.values(), cluster.known.nodes.values())
-    for kept in cluster.volumes:
-        name, original = kept.spec.name, kept.spec.labels.get(KEPT_OF)
-        is_noticed = volume.other_data is not None and volume.other_data.kept_in == name
-        if original and volume.spec.name in (name, original) and not (is_noticed or is_unfinished(kept)):
-            what = "A checkpoint" if kept.is_checkpoint else "Replaced data"
-            moment = f", as of {left_data.format_moment(kept.kept_at)}" if kept.kept_at else ""
-            expiry = f" It expires at {left_data.format_moment(expiries[name])}." if name in expiries else ""
-            yield (
-                f"{what} is kept in volume {name} on {cluster.host(kept.node_id)}{moment}: `pyswarm volume copy "
-                f"{name} {original}` brings it back, and `pyswarm volume rm {name}` deletes it.{expiry}"
-            )
+def _restore_points(volume: Volume, cluster: Snapshot) -> Iterable[str]:
+    name = volume.spec.name
+    if any(is_kept(kept) and kept.spec.labels[KEPT_OF] == name for kept in cluster.volumes):
+        yield f"Its nodes have restore points of it: `pyswarm volume backups {name}` lists them."
 
 
 def _describe_successors(volume: Volume, cluster: Snapshot) -> Iterable[str]:

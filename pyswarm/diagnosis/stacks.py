@@ -30,7 +30,7 @@ from pyswarm.rules.stacks.checkpoints import is_at_checkpoint
 from pyswarm.rules.stacks.failed_releases import advice_for, failure_text
 from pyswarm.rules.tasks.pending_reasons import end_reason
 from pyswarm.rules.tasks.states import is_job, lost, running, updating, wanted
-from pyswarm.rules.volumes import kept_data
+from pyswarm.rules.volumes.kept_data import without_kept
 from pyswarm.rules.volumes.volume_owners import display_name
 from pyswarm.rules.volumes.volume_state import copied_at
 from pyswarm.status.codes import Code
@@ -230,8 +230,6 @@ class StackSummary:
     preview_obstacle: str = ""
     warnings: tuple[str, ...] = ()
     """See `list_deploy_warnings`. They do not count towards its `level`."""
-    kept_data: str = ""
-    """One line on its checkpoints and replaced data, which `volumes` leaves out."""
     maintenance: str = ""
     """One line on the maintenance that a user has turned on. It does not count towards its `level`."""
 
@@ -314,8 +312,7 @@ def _summarize(name: str, cluster: Snapshot, entrance: Entrance) -> StackSummary
     ]
     services = [summarize_service(service, cluster, entrance) for service in members]
     revision = _find_newest_revision(name, cluster)
-    volumes = _volumes(name, members, cluster)
-    kept = kept_data.select_unmounted(volumes, members)
+    volumes = without_kept(_volumes(name, members, cluster))
     problems = [service.problem for service in services if service.problem]
     release_problem = None if problems or revision is None else _release_problem(revision)
     problems += filter(None, (release_problem, *_other_problems(name, volumes, cluster)))
@@ -345,8 +342,7 @@ def _summarize(name: str, cluster: Snapshot, entrance: Entrance) -> StackSummary
             sorted(problems, key=lambda problem: (problem.level != "unhealthy", problem.indirect))
         ),
         services=tuple(services),
-        volumes=tuple(_volume_summary(volume, cluster) for volume in volumes if volume not in kept),
-        kept_data=_summarize_kept_data(kept, cluster),
+        volumes=tuple(_volume_summary(volume, cluster) for volume in volumes),
         warnings=tuple(list_deploy_warnings(name, cluster)),
     )
 
@@ -666,13 +662,6 @@ def _volumes(stack: str, services: Sequence[Service], cluster: Snapshot) -> list
     mounted = {mount.source for service in services for mount in service.spec.task.container.mounts}
     volumes = (v for v in cluster.volumes if stack_of(v) == stack or v.spec.name in mounted)
     return sorted(volumes, key=lambda volume: human.natural(volume.spec.name))
-
-
-def _summarize_kept_data(kept: Sequence[Volume], cluster: Snapshot) -> str:
-    if not kept:
-        return ""
-    services, nodes = cluster.known.services.values(), cluster.known.nodes.values()
-    return kept_data.summarize(kept, kept_data.find_expiries(cluster.volumes, services, nodes))
 
 
 def _volume_summary(volume: Volume, cluster: Snapshot) -> VolumeSummary:

@@ -15,7 +15,7 @@ BACKUP_LABEL = "pyswarm.backup"
 """With the value `false`, keeps a volume out of the cluster's backups."""
 KEPT_SOURCE, KEPT_PATH = "pyswarm.kept-source", "pyswarm.kept-path"
 """Labels on a volume with a database's earlier files from a bind mount: the mount's source, and their path in it."""
-KEPT_OF = "pyswarm.kept-of"
+KEPT_OF, KEPT_CAUSE = "pyswarm.kept-of", "pyswarm.kept-cause"
 """Label for a volume that was created to preserve a node's old data when a copy from another node replaced that data.
 Its value is the name of the original volume.
 """

@@ -9,15 +9,22 @@ MIN_BYTES = 4 << 20
 MIN_INODES = 16
 RESERVE_SHARE = 0.05
 MAX_RESERVE = 1 << 30
+WANTED_SHARE = 0.15
+MAX_WANTED = 10 << 30
 REMEDY = (
     "free some space as root on that node: `pyswarm system df -v` shows what uses it, and `pyswarm system prune`, "
-    "`service rm`, `rm -f`, `image rm` and `volume rm` work on a full disk"
+    "`service rm`, `rm -f`, `image rm`, `volume rm` and `volume purge` work on a full disk"
 )
 
 
 def reserved_for_services(disk_size: int) -> int:
     """Return the bytes that copies of volumes must leave free on a disk of this size."""
     return min(int(disk_size * RESERVE_SHARE), MAX_RESERVE)
+
+
+def wanted_free(disk_size: int) -> int:
+    """Return the bytes that restore points must leave free on a disk of this size."""
+    return min(int(disk_size * WANTED_SHARE), MAX_WANTED)
 
 
 def is_full(directory: Path) -> bool:

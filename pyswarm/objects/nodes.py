@@ -6,7 +6,7 @@ from typing import Literal
 
 from pyswarm.objects.meta import Meta, Reason
 from pyswarm.plumbing.message import Message, dataclass
-from pyswarm.specs import NodeSpec, Platform, Resources, StrMap
+from pyswarm.specs import NodeSpec, Platform, Resources, StrMap, VolumeSpec
 
 RECORDS_CHECK = "records"
 """The check of the finding that names the damaged records of the cluster's state."""
@@ -260,7 +260,9 @@ class RemovedVolume(Message):
     volume_id: str
     """The `Generation.volume_id` of its data."""
     at: float
-    skips_trash: bool = False
+    is_for_good: bool = False
+    kept_as: VolumeSpec | None = None
+    """The name and the labels of the kept volume that its data becomes."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -409,9 +409,13 @@ class Volume(Message):
     """Whether a node already had the volume when a task's mount made this record. It then joins no stack by itself."""
     log: LogState = field(default_factory=LogState)
     expires_at: float = 0.0
-    """In a kept volume: when it may be deleted, or 0 for never. See `pyswarm.rules.volumes.kept_data`."""
+    """In a kept volume: when it may be deleted. See `pyswarm.rules.volumes.kept_data`."""
     is_checkpoint: bool = False
     """Whether this kept volume is a copy of data that stayed in use."""
+    original: VolumeSpec | None = None
+    original_owner: VolumeOwner | None = None
+    original_series: str = ""
+    """In the kept volume of a removed one: what it takes to create that again, and to continue its backups."""
 
     @property
     def operation(self) -> Operation | None:

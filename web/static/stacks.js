@@ -168,7 +168,6 @@ function lead(summary) {
     preview && previewText(preview),
     revision && h("p", { class: "muted break", key: "revision" }, revisionText(summary), revision.author && ` by ${revision.author}`, revision.commit && [" · ", h("code", {}, revision.commit)], revision.description && ` · ${revision.description}`),
     volumes.length > 0 && h("p", { class: "muted break", key: "volumes" }, volumes.length === 1 ? "Volume " : "Volumes ", volumes.map((volume, i) => [i > 0 && " · ", volumeText(volume)])),
-    summary.kept_data && h("p", { class: "muted break", key: "kept" }, `Kept data: ${summary.kept_data}`),
   );
 }
 

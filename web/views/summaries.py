@@ -25,7 +25,6 @@ def of_stack(stack: StackSummary) -> dict[str, Any]:
         "preview_obstacle": stack.preview_obstacle,
         "addresses": [asdict(address) for address in stack.addresses],
         "volumes": [asdict(volume) for volume in stack.volumes],
-        "kept_data": stack.kept_data,
         "maintenance": stack.maintenance,
         "problems": [
             asdict(problem)

@@ -8,10 +8,10 @@ from deployer.projects.observed import Observed, Resources
 from deployer.projects.options import DownOptions
 from deployer.projects.plan.stops import plan_removal, shut_down_providers
 from deployer.projects.steps import RemoveImage, RemoveUnused, RemoveVolume, Step, Warn
-from pyswarm.docker.labels import KEPT_OF
 from pyswarm.identity.stack_names import read_stack_label, stack_of
 from pyswarm.images.references import tagged
 from pyswarm.objects import SLOT_OF_LABEL, Service, Volume
+from pyswarm.rules.volumes.kept_data import without_kept
 lazy from compose.builds import image_name
 lazy from compose.project import Project
 
@@ -55,7 +55,7 @@ def plan_clean_up(before: Observed, resources: Resources, options: DownOptions) 
 
 def _remove_volumes(observed: Observed, resources: Resources) -> Iterator[Step]:
     """Delete the project's volumes, and report each one that must stay."""
-    for volume in resources.volumes:
+    for volume in without_kept(resources.volumes):
         if stack_of(volume) != observed.name:
             continue
         if (reason := _find_reason_to_keep(observed, volume)) is None:
@@ -68,8 +68,6 @@ def _find_reason_to_keep(observed: Observed, volume: Volume) -> str | None:
     name, labels = volume.spec.name, volume.spec.labels
     if name in _volumes_of_disabled_services(observed):
         return "it is in use"
-    if KEPT_OF in labels:
-        return f"it holds earlier data of {labels[KEPT_OF]}"
     # The file knows a replica's own volume by the name that all replicas share.
     names = {name, labels.get(SLOT_OF_LABEL, name)}
     if names & _external_volumes(observed):

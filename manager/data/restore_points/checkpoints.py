@@ -3,7 +3,6 @@
 import asyncio
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
-from datetime import UTC, datetime
 from functools import partial
 
 from manager.core.controller import Controller
@@ -17,7 +16,7 @@ from pyswarm.api.node_commands import CheckpointVolumes, Nothing
 from pyswarm.errors import NoSpace, PyswarmError
 from pyswarm.objects import Checkpoint, Omission, Volume
 from pyswarm.plumbing.clock import Clock
-from pyswarm.rules.volumes.kept_data import CHECKPOINT_LIFETIME
+from pyswarm.rules.volumes.kept_data import kept_name, lifetime
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -118,8 +117,8 @@ def _begin(stack: str, tx: Transaction) -> _Attempt:
     plan, kept = plan_checkpoint(tx.view, stack), dict[str, str]()
     for volume in plan.volumes:
         id, name = tx.view.new_id(), volume.spec.name
-        kept[name] = f"{name[:200]}.kept-{datetime.fromtimestamp(tx.now, UTC):%Y%m%d-%H%M%S}-{id[:4]}"
-        record = kept_volume(id, volume, kept[name], volume.node_id)
+        kept[name] = kept_name(name, tx.now, id)
+        record = kept_volume(id, volume, kept[name], volume.node_id, "checkpoint")
         tx.put(replace(record, is_checkpoint=True, expires_at=tx.now + UNFINISHED_LIFETIME))
     return _Attempt(stack, plan, kept)
 
@@ -135,7 +134,7 @@ def _finish(
             failures.setdefault(volume.spec.name, "it was moved, replaced or removed meanwhile")
     plan = plan.without(failures)
     for name in sorted(copies.keys() - set(_names(plan.volumes))):
-        delete_volume(tx, copies.pop(name), skips_trash=True)
+        delete_volume(tx, copies.pop(name))
     if plan.obstacle:
         return plan.summarize()
     point = record_restore_point(
@@ -149,7 +148,7 @@ def _finish(
         omitted=(Omission(name=name, cause="not-copied") for name in sorted(plan.left_out)),
     )
     for record in copies.values():
-        tx.put(replace(record, kept_at=point.at, expires_at=tx.now + CHECKPOINT_LIFETIME))
+        tx.put(replace(record, kept_at=point.at, expires_at=tx.now + lifetime("checkpoint")))
     _expire_displaced(tx, attempt.stack)
     return replace(plan.summarize(), at=point.at)
 

@@ -1,9 +1,12 @@
-"""Deletes kept data when it expires. `pyswarm.rules.volumes.kept_data` says what has to stay."""
+"""Hands expired restore points, and the scratch volumes of replacements that have ended, to the queue that deletes
+them.
+
+`pyswarm.rules.volumes.kept_data` says what has to stay."""
 
 import asyncio
 import logging
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import partial
 
 from manager import query
@@ -12,17 +15,17 @@ from manager.core.planner import Transaction
 from manager.core.state import Changed, View
 from manager.data.restore_points.removal import delete_volume
 from manager.data.volumes.users import is_data_missing
-from pyswarm.docker.labels import KEPT_OF
+from pyswarm.docker.labels import KEPT_CAUSE, KEPT_OF, KEPT_SOURCE
 from pyswarm.errors import Conflict, Unavailable
-from pyswarm.identity.stack_names import stack_of
 from pyswarm.objects import Volume
 from pyswarm.plumbing.clock import Clock
 from pyswarm.plumbing.concurrency import within
-from pyswarm.rules.volumes.kept_data import find_expiries, is_unfinished
+from pyswarm.rules.volumes.kept_data import find_expiries, is_kept
 
 log = logging.getLogger(__name__)
 
 PERIOD = 60.0
+SCRATCH_PERIOD = 1.0
 
 
 @dataclass(frozen=True, slots=True)
@@ -34,51 +37,67 @@ class KeptDataExpiry:
 
     async def run(self) -> None:
         due = asyncio.Event()
-        with self.controller.on_change(_changes_expiry, due.set):
+        with self.controller.on_change(_may_end_data, due.set):
             while True:
                 due.clear()
-                if await self.controller.read(partial(list_expired, now=self.clock.now())):
+                if await self.controller.read(partial(_has_work, now=self.clock.now())):
                     with suppress(Conflict, Unavailable):  # the next pass retries
                         await self.controller.submit(delete_expired)
-                await within(PERIOD, due.wait())
+                has_scratch = await self.controller.read(View.scratch_volumes)
+                await within(SCRATCH_PERIOD if has_scratch else PERIOD, due.wait())
+
+
+def _has_work(view: View, now: float) -> bool:
+    return bool(_list_unused_scratch(view) or _list_adopted(view) or list_expired(view, now))
 
 
 def delete_expired(tx: Transaction) -> None:
+    for scratch in _list_unused_scratch(tx.view):
+        delete_volume(tx, scratch, for_good=True)  # it is unfinished, or shares its files with a live volume
+    for volume in _list_adopted(tx.view):
+        labels = {k: v for k, v in volume.spec.labels.items() if k not in (KEPT_OF, KEPT_CAUSE, KEPT_SOURCE)}
+        tx.put(replace(volume, spec=replace(volume.spec, labels=labels), expires_at=0.0, is_checkpoint=False))
     for kept in list_expired(tx.view, tx.now):
-        log.info("the kept volume %s has expired", kept.spec.name)
-        delete_volume(tx, kept, skips_trash=kept.is_checkpoint)
+        log.info("the restore point %s has expired", kept.spec.name)
+        delete_volume(tx, kept)
+
+
+def _list_unused_scratch(view: View) -> list[Volume]:
+    return [
+        scratch
+        for scratch in view.scratch_volumes()
+        if not view.is_copy_source(scratch.spec.name) and not view.services_with_volume(scratch.spec.name)
+    ]
+
+
+def _list_adopted(view: View) -> list[Volume]:
+    """Return the kept volumes that a service has written to. They become ordinary ones, with backups."""
+    return [volume for volume in view.volumes() if KEPT_OF in volume.spec.labels and not is_kept(volume)]
 
 
 def list_expired(view: View, now: float) -> list[Volume]:
-    expiries = find_expiries(view.volumes(), view.services(), view.nodes())
-    expiring = [volume for volume in view.volumes() if volume.spec.name in expiries]
-    newest = {stack_of(kept): kept.kept_at for kept in _sort_checkpoints(expiring)}
-    busy = {kept.kept_at for kept in expiring if kept.kept_at and _is_needed(view, kept)}
-
-    def is_in_the_way(kept: Volume) -> bool:
-        """The newest checkpoint stays, because its deploy may be what has filled the disk."""
-        home = view.node(kept.node_id)
-        is_older = kept.is_checkpoint and not is_unfinished(kept) and kept.kept_at < newest[stack_of(kept)]
-        return is_older and home is not None and home.is_short_of_space
-
     def is_due(kept: Volume) -> bool:
-        has_lost_its_node = kept.is_checkpoint and view.node(kept.node_id) is None
-        return kept.expires_at <= now or has_lost_its_node or is_in_the_way(kept)
+        """The machine of a removed node reports its restore points anew if it joins again."""
+        return kept.expires_at <= now or view.node(kept.node_id) is None
 
-    return [kept for kept in expiring if is_due(kept) and kept.kept_at not in busy]
-
-
-def _sort_checkpoints(volumes: list[Volume]) -> list[Volume]:
-    return sorted((kept for kept in volumes if kept.is_checkpoint), key=lambda kept: kept.kept_at)
+    if not (due := [volume for volume in view.volumes() if is_kept(volume) and is_due(volume)]):
+        return []
+    expiries = find_expiries(view.volumes(), view.services(), view.nodes())
+    busy = {kept.kept_at for kept in due if kept.kept_at and _is_needed(view, kept)}
+    return [kept for kept in due if kept.spec.name in expiries and kept.kept_at not in busy]
 
 
 def _is_needed(view: View, kept: Volume) -> bool:
     """Return whether an operation may be reading the kept data, or its volume's node has lost that volume."""
     original = view.by_name(Volume, kept.spec.labels[KEPT_OF])
-    assert original is not None, "the data of a removed volume does not expire"
-    return query.in_use(kept, view) or original.replacement is not None or is_data_missing(view, original)
+    is_awaited = original is not None and (
+        original.replacement is not None or is_data_missing(view, original)
+    )
+    return is_awaited or query.in_use(kept, view)
 
 
-def _changes_expiry(change: Changed) -> bool:
+def _may_end_data(change: Changed) -> bool:
     before, after = change.of(Volume)
-    return before is not None and after is not None and before.expires_at != after.expires_at
+    if after is None:
+        return False
+    return after.is_scratch or (before is not None and before.expires_at != after.expires_at)

@@ -15,12 +15,11 @@ from manager.core.state import Changed, View
 from manager.data.transfers.locks import Holder, Locks, Waiting
 from manager.data.volumes.users import about_work
 from manager.mounts.volume_generations import is_superseded, kept_volume, time_of_data, with_kept_data
-from pyswarm.docker.labels import KEPT_OF
 from pyswarm.errors import Conflict, PyswarmError, Unavailable
 from pyswarm.objects import Cluster, Node, NodeState, Reason, Volume
 from pyswarm.plumbing.clock import Clock, IdSource
 from pyswarm.plumbing.concurrency import within
-from pyswarm.rules.volumes.kept_data import REPLACED_LIFETIME
+from pyswarm.rules.volumes.kept_data import lifetime
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
 
@@ -180,13 +179,14 @@ async def wait_for_reconnects(controller: Controller, broker: LogBroker) -> None
 
 def record_kept(tx: Transaction, volume: Volume, name: str, node_id: str) -> None:
     """Record that the node has kept replaced data of `volume` as the volume `name`."""
-    # The node's description may have reported it first.
-    kept = tx.view.by_name(Volume, name) or kept_volume(tx.view.new_id(), volume, name, node_id)
-    # A user's volume may have that name.
-    is_kept_of_volume = kept.spec.labels.get(KEPT_OF) == volume.spec.name
-    if is_kept_of_volume and not kept.kept_at:
-        expires_at = tx.now + REPLACED_LIFETIME if is_superseded(volume, node_id) else 0.0
-        tx.put(replace(kept, kept_at=time_of_data(volume, node_id), expires_at=expires_at))
+    if tx.view.by_name(Volume, name) is None:  # the node may have reported it first
+        cause = "replaced" if is_superseded(volume, node_id) else "failover"
+        kept = kept_volume(tx.view.new_id(), volume, name, node_id, cause)
+        tx.put(
+            replace(
+                kept, kept_at=time_of_data(volume, node_id) or tx.now, expires_at=tx.now + lifetime(cause)
+            )
+        )
     if (current := tx.view.get(Volume, volume.id)) and current.other_data:
         tx.put(with_kept_data(current, name, node_id))
 

@@ -5,23 +5,18 @@ last ran. If they are on several nodes, each node keeps its own separate volume,
 `per_node` to false. If there are no such tasks, the home is a node that reports having a volume of that name. A volume
 that was never used gets its home from the scheduler instead.
 
-It also records the data that a node is known to have: see `_stored_volumes` and `_kept_volumes`.
+It also records the data that a node is known to have: see `_stored_volumes`.
 """
 
-import re
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import replace
 
 from manager.core.state import Changed, Key, Plan, View
-from manager.mounts.removed_volumes import has_removed_data
 from manager.mounts.volume_affinity import Homes, is_unbound, writers
-from manager.mounts.volume_generations import kept_volume, with_kept_data
 from manager.scheduler.usage import volumes_of
 from pyswarm.objects import Node, Service, Task, TaskState, Volume, volume_name
 from pyswarm.objects.volumes import writes_to
 from pyswarm.rules.tasks.states import age_order, ended_at, live, slot_key
-
-_KEPT_NAME = re.compile(r"(?P<original>.+)\.kept-[0-9a-z-]{1,20}")
 
 
 class HomeFinder:
@@ -55,8 +50,7 @@ class HomeFinder:
         for volume in _lost_slot_volumes(view, homes, [id for kind, id in keys if kind == "service"]):
             plan.put(volume)
         nodes = [node for kind, id in keys if kind == "node" and (node := view.node(id))]
-        records = (*_stored_volumes(view, nodes), *_kept_volumes(view, nodes))
-        for volume in {record.spec.name: record for record in records}.values():
+        for volume in _stored_volumes(view, nodes):
             plan.put(volume)
         for name in (name for kind, name in keys if kind == "volume"):
             known = view.by_name(Volume, name)
@@ -83,21 +77,6 @@ def _stored_volumes(view: View, nodes: Iterable[Node]) -> Iterable[Volume]:
             # The node's list alone is no proof: it may name an earlier volume that has been removed since.
             if name in mounted or volume.uses:
                 yield replace(volume, stored_on=node.id)
-
-
-def _kept_volumes(view: View, nodes: Iterable[Node]) -> Iterable[Volume]:
-    """Yield records for the kept volumes that a leader could not record, or that restored state does not know."""
-    for node in nodes:
-        for kept in filter(None, map(_KEPT_NAME.fullmatch, node.description.volumes)):
-            name, original = kept[0], view.by_name(Volume, kept["original"])
-            if (
-                original is not None
-                and view.by_name(Volume, name) is None
-                and not has_removed_data(node, name)
-            ):
-                yield kept_volume(view.new_id(), original, name, node.id)
-                if original.other_data:
-                    yield with_kept_data(original, name, node.id)
 
 
 def _lost_slot_volumes(view: View, homes: Homes, service_ids: Sequence[str]) -> Iterable[Volume]:

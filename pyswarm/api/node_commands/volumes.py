@@ -1,4 +1,4 @@
-"""Node commands for volumes, their transfer between nodes, and the trash."""
+"""Node commands for volumes, their restore points, and their transfer between nodes."""
 
 from collections.abc import Mapping, Sequence
 from dataclasses import field
@@ -10,7 +10,7 @@ from pyswarm.plumbing.message import dataclass
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ListVolumes(NodeRequest[Sequence[Struct]]):
-    """List the node's volumes in the Engine API's format."""
+    """List the node's volumes in the Engine API's format, without its restore points."""
 
     verb = "volume.ls"
 
@@ -37,21 +37,33 @@ class MakeVolume(NodeRequest[bool]):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RemoveVolume(NodeRequest[Struct]):
-    """Remove a volume. Returns a description of the volume as it was before the removal, in the format of
-    `VolumeCopies`."""
+    """Turn a volume into a restore point. Returns a description of the volume as it was before the removal, in the
+    format of `VolumeCopies`."""
 
     verb = "volume.rm"
     name: str
     force: bool = False
     moved: bool = False
-    """Whether the volume is being removed because it has moved to another node, and not because a user asked. Its data
-    then goes to the trash."""
+    """Whether the volume is being removed because it has moved to another node, and not because a user asked."""
+
+
+class KeptVolume(TypedDict):
+    """The data of a restore point. See `pyswarm.rules.volumes.kept_data`."""
+
+    name: str
+    labels: Mapping[str, str]
+    at: float
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class TrashRemovedVolume(NodeRequest[Nothing]):
-    """Move a removed volume's data to the trash, if the node still has it. A newer volume of that name is left alone.
-    Both times are by the leader's clock."""
+class ListKeptVolumes(NodeRequest[list[KeptVolume]]):
+    verb = "volume.kept"
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class GiveUpVolume(NodeRequest[KeptVolume | None]):
+    """Turn a removed volume's data into a restore point, and return that if there is one. A newer volume of that name
+    is left alone. Both times are by the leader's clock."""
 
     verb = "volume.trash-removed"
     name: str
@@ -60,6 +72,9 @@ class TrashRemovedVolume(NodeRequest[Nothing]):
     sent_at: float
     skips_trash: bool = False
     """Whether to delete the data for good instead."""
+    kept_as: str = ""
+    labels: Mapping[str, str] = field(default_factory=dict[str, str])
+    """With `kept_as`: the restore point's name and labels. A leader of 0.10.0 leaves them to the node."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -69,29 +84,6 @@ class PruneVolumes(NodeRequest[Pruned]):
     keep: tuple[str, ...] = ()
     only: tuple[str, ...] = ()
     """If not empty, prune only the volumes with these names."""
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class ListTrash(NodeRequest[list[Struct]]):
-    """List the removed volumes in the node's trash. Each entry has `id`, `name`, `origin`, `reason`, `size` and
-    `trashed`."""
-
-    verb = "trash.ls"
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class RestoreTrash(NodeRequest[Nothing]):
-    """Restore a removed volume from the node's trash, as the named volume `name`."""
-
-    verb = "trash.restore"
-    id: str
-    name: str
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class DeleteTrash(NodeRequest[Nothing]):
-    verb = "trash.rm"
-    id: str
 
 
 Still = Mapping[str, Sequence[str]]
@@ -276,7 +268,7 @@ class DiscardVolume(NodeRequest[Nothing]):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ForgetPreview(NodeRequest[Nothing]):
-    """Delete a removed preview's volumes, also from the trash, and give up its images for collection."""
+    """Delete a removed preview's volumes with their restore points, and give up its images for collection."""
 
     verb = "preview.forget"
     stack: str

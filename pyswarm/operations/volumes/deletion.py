@@ -1,40 +1,42 @@
-"""Deletes volumes for every client: the command line, the web UI and the Engine API.
+"""Removes volumes for every client: the command line, the web UI and the Engine API. Each leaves a restore point.
 
-The manager refuses to remove a volume that a service uses, and a node refuses to delete one that a container has
-mounted. This module adds the safeguards that need information from both the manager and the nodes: which node holds a
-volume's only copy, which volumes a service will mount again, and which data a command is about to delete. The rules for
-these safeguards are in `pyswarm.rules.volumes.data_loss`.
+The manager refuses to remove a volume that a service uses, and a node refuses one that a container has mounted. This
+module adds what needs both: the volumes that only a node knows, and those that a service will mount again."""
 
-Removals that no user asked for do not use this module. They move the data to the node's trash
-(`node_agent.volumes.uses.VolumeUses.discard`)."""
-
-from collections.abc import Callable, Collection, Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from contextlib import AbstractContextManager, suppress
 from dataclasses import dataclass
 
-from pyswarm.api.node_commands import ListVolumes, Pruned, PruneVolumes, RemoveVolume
-from pyswarm.docker.labels import ANONYMOUS
+from pyswarm.api.node_commands import ListVolumes, RemoveVolume
+from pyswarm.docker.labels import ANONYMOUS, KEPT_OF
 from pyswarm.docker.pruning import Chosen
-from pyswarm.errors import Conflict, NotFound, PermissionDenied, PyswarmError
+from pyswarm.errors import Conflict, NotFound, PyswarmError
 from pyswarm.objects import Node, NodeState, Volume
-from pyswarm.operations.volumes.copies import Copy, copy_from_row
 from pyswarm.remote import node_client
 from pyswarm.rules.volumes.data_loss import mounted_names
+from pyswarm.rules.volumes.kept_data import is_kept, is_unfinished, title_of
 lazy from pyswarm.client import Client
 
 
-async def remove_volume(client: Client, volume: Volume, *, force: bool = False) -> Sequence[Copy]:
-    """Delete a volume from the cluster's state and its data from every reachable node, and return the deleted copies.
-
-    The leader sees to the data that this call does not reach: see `manager.data.restore_points.remover`.
-
-    Raises Conflict if a service uses the volume. Unless `force` is set, it also raises Conflict if the volume's home
-    node is unreachable.
-    """
+async def remove_volume(client: Client, volume: Volume, *, force: bool = False) -> None:
+    """Remove a volume. Raises Conflict if a service uses it or, unless `force` is set, if its home is unreachable."""
     if volume.node_id and not force:
         await refuse_away(client, volume)
     await client.remove("volume", volume.id, force=force)
-    return await remove_copies(client, volume.spec.name)
+
+
+def select_restore_points(volumes: Iterable[Volume], refs: Sequence[str]) -> list[Volume]:
+    """Return the restore points that these names of volumes or ids select; all without any. Raises NotFound."""
+    points = sorted(
+        (v for v in volumes if is_kept(v) and not is_unfinished(v)), key=lambda point: point.kept_at
+    )
+    chosen: set[str] = set()
+    for ref in refs:
+        named = [p for p in points if ref in (p.spec.labels[KEPT_OF], title_of(p), p.spec.name)]
+        if not (found := named or [point for point in points if ref in (point.id, point.id[:8])]):
+            raise NotFound(f"the nodes have no restore point of {ref}: `pyswarm volume backups` lists them")
+        chosen.update(point.id for point in found)
+    return [point for point in points if point.id in chosen or not refs]
 
 
 async def refuse_away(client: Client, volume: Volume) -> None:
@@ -47,20 +49,15 @@ async def refuse_away(client: Client, volume: Volume) -> None:
         )
 
 
-async def remove_copies(client: Client, name: str) -> Sequence[Copy]:
-    """Delete the data of the volume `name` from every reachable node, and return the deleted copies."""
-    removed: list[Copy] = []
+async def remove_copies(client: Client, name: str) -> None:
+    """Remove a volume that has no record from every reachable node."""
     for node in await node_client.ready(client):
-        try:
-            row = await node_client.ask(client, RemoveVolume(name=name, force=True), node=node.id)
-        except NotFound:
-            continue
-        removed.append(copy_from_row(node, {**(row or {}), "Name": name}))
-    return removed
+        with suppress(NotFound):
+            await node_client.ask(client, RemoveVolume(name=name, force=True), node=node.id)
 
 
 async def remove_anonymous(client: Client, names: Iterable[str], node: str) -> None:
-    """Delete the anonymous volumes of removed containers, as `-v` requests. Volumes that are still in use are kept."""
+    """Remove the anonymous volumes of removed containers, as `-v` requests. Volumes that are still in use are kept."""
     in_use = mounted_names(await client.services())
     for name in sorted(names):
         if not in_use(name):
@@ -137,8 +134,8 @@ async def plan_prune(client: Client, chosen: Chosen, *, named: bool, on: str = "
 
 async def carry_out(
     client: Client, plan: PrunePlan, trying: Callable[[], AbstractContextManager[object]]
-) -> Pruned:
-    """Delete the volumes in a prune plan, except those that have come into use since the plan was made.
+) -> list[str]:
+    """Remove the volumes in a prune plan, except those that have come into use since, and return their names.
 
     Each request to remove a volume from the cluster's state runs inside `with trying():`, so that the caller can handle
     a failure and let the prune continue."""
@@ -147,41 +144,11 @@ async def carry_out(
         with trying():
             await client.remove("volume", volume.id)
             deleted.append(volume.spec.name)
-    needed: Collection[str] = {each.spec.name for each in await client.volumes()} | await mounted(client)
-    reclaimed = 0
+    recorded = {each.spec.name for each in (*plan.records, *await client.volumes())}
+    needed = recorded | await mounted(client)
     for each in plan.nodes:
-        if only := sorted(each.delete.difference(needed)):
-            request = PruneVolumes(all=True, only=tuple(only))
-            try:
-                done = await node_client.ask(client, request, node=each.node.id)
-            except PermissionDenied:
-                done = await _remove_one_by_one(client, only, each.node)
-            deleted += done["deleted"]
-            reclaimed += done["reclaimed"]
-    return {"deleted": list(dict.fromkeys(deleted)), "reclaimed": reclaimed}
-
-
-async def _remove_one_by_one(client: Client, names: Sequence[str], node: Node) -> Pruned:
-    """Delete the data of pruned volumes for an operator of one stack, who may remove its volumes but not prune a
-    node."""
-    removed: list[Copy] = []
-    for name in names:
-        with suppress(Conflict, NotFound):  # in use, or gone
-            row = await node_client.ask(client, RemoveVolume(name=name), node=node.id)
-            removed.append(copy_from_row(node, {**(row or {}), "Name": name}))
-    return {
-        "deleted": [copy.volume for copy in removed],
-        "reclaimed": sum(copy.size or 0 for copy in removed),
-    }
-
-
-async def prune(
-    client: Client,
-    chosen: Chosen,
-    *,
-    named: bool,
-    trying: Callable[[], AbstractContextManager[object]],
-    on: str = "",
-) -> Pruned:
-    """Plan a prune and carry it out, for callers that do not ask for confirmation."""
-    return await carry_out(client, await plan_prune(client, chosen, named=named, on=on), trying)
+        for name in sorted(each.delete - needed):
+            with suppress(Conflict, NotFound):  # in use, or gone
+                await node_client.ask(client, RemoveVolume(name=name), node=each.node.id)
+                deleted.append(name)
+    return list(dict.fromkeys(deleted))

@@ -145,7 +145,8 @@ LABELS: Mapping[str, Label] = {
         {
             "com.docker.volume.anonymous": "Marks it as anonymous",
             "pyswarm.backup": "With `false`, keeps it out of the cluster's backups",
-            "pyswarm.kept-source": "Names the bind whose earlier files it holds",
+            "pyswarm.kept-cause": "Says why that earlier data is kept",
+            "pyswarm.kept-source": "Names the bind or the anonymous volume whose earlier files it holds",
             "pyswarm.kept-path": "Names the directory of those files in the bind",
             "pyswarm.bind.path": "Names the project path that it holds",
             "pyswarm.bind.file": "Marks it as holding a single file",

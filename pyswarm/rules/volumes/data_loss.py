@@ -214,9 +214,7 @@ def drain_notices(
     host, hosts = node.description.hostname, {each.id: each.description.hostname for each in nodes}
     notices: list[str] = []
     mounted = _mounted_volumes(tasks)
-    stored = [volume for volume in volumes if volume.node_id == node.id]
-    kept_volumes = kept_data.select_unmounted(stored, services)
-    for volume in (each for each in stored if each not in kept_volumes):
+    for volume in kept_data.without_kept(each for each in volumes if each.node_id == node.id):
         name, users = volume.spec.name, _users(volume, services)
         if volume.owner and name not in mounted and volume.move is None:
             users = ""  # an anonymous volume that was renewed, or whose replica is gone
@@ -235,8 +233,6 @@ def drain_notices(
             notices.append(
                 f"{title(volume)} stays on {host}: no service uses it. To move it, run `pyswarm volume move`"
             )
-    if summary := kept_data.summarize(kept_volumes, kept_data.find_expiries(volumes, services, nodes)):
-        notices.append(f"kept data stays on {host}: {summary}")
     return notices + [effect.text for effect in describe_left_paths(node, volumes, services, tasks)]
 
 

@@ -1,21 +1,48 @@
-"""Decides when kept data expires, and sums it up in one line. Does no I/O.
+"""Names the restore points on the nodes, and decides when they expire. Does no I/O.
 
-Kept data is a checkpoint, or data that other data has replaced. Only what a user's request has superseded gets an
-`expires_at`, and even that stays while it may be the only copy of anything."""
+The data of each is a *kept volume*: a volume whose labels say what it was, and why it is kept. Users never see it as a
+volume, unless a service has written to it, which makes it an ordinary one."""
 
-import time
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Iterable, Mapping
+from datetime import UTC, datetime
+from typing import Literal, get_args
 
-from pyswarm.docker.labels import KEPT_OF
+from pyswarm.docker.labels import KEPT_CAUSE, KEPT_OF, KEPT_SOURCE
+from pyswarm.identity.stack_names import stack_labels
 from pyswarm.objects import Node, NodeState, Service, Volume
 from pyswarm.rules.volumes.generations import generation_of, has_data
 
-CHECKPOINT_LIFETIME = 7 * 86400.0
-REPLACED_LIFETIME = 14 * 86400.0
+KeptCause = Literal["replaced", "checkpoint", "failover", "removed", "discarded", "moved", "replica"]
+"""`discarded` is an anonymous volume whose task has ended. `moved` is what a move has left on the former home node, and
+`replica` is a replica of a removed volume."""
+DUPLICATES: tuple[KeptCause, ...] = ("moved", "replica")
+"""The causes of data that another node had too when it was kept."""
+_OF_LIVE_VOLUMES: tuple[KeptCause, ...] = ("replaced", "checkpoint", "failover")
+INFIX = ".kept-"
+DAY = 86400.0
+
+
+def lifetime(cause: KeptCause) -> float:
+    return 14 * DAY if cause in ("replaced", "failover") else 7 * DAY
+
+
+def kept_name(name: str, at: float, id: str) -> str:
+    """Name kept data of the volume `name`. `id` is random, because several nodes may keep it in the same second."""
+    return f"{name[:200]}{INFIX}{datetime.fromtimestamp(at, UTC):%Y%m%d-%H%M%S}-{id[:4]}"
+
+
+def kept_labels(name: str, cause: KeptCause, *, stack: str = "", title: str = "") -> dict[str, str]:
+    """Return the labels for kept data of the volume `name`, which users may know by another `title`."""
+    labels = {KEPT_OF: name, KEPT_CAUSE: cause, **(stack_labels(stack) if stack else {})}
+    return labels if title in ("", name) else {**labels, KEPT_SOURCE: title}
 
 
 def is_kept(volume: Volume) -> bool:
-    return KEPT_OF in volume.spec.labels
+    return KEPT_OF in volume.spec.labels and not volume.uses
+
+
+def without_kept(volumes: Iterable[Volume]) -> list[Volume]:
+    return [volume for volume in volumes if not is_kept(volume)]
 
 
 def is_unfinished(kept: Volume) -> bool:
@@ -23,51 +50,34 @@ def is_unfinished(kept: Volume) -> bool:
     return kept.is_checkpoint and not kept.kept_at
 
 
-def select_unmounted(volumes: Iterable[Volume], services: Iterable[Service]) -> list[Volume]:
-    """Return the kept volumes, except those that a service has put to use."""
-    mounted = _list_mounted(services)
-    return [volume for volume in volumes if is_kept(volume) and volume.spec.name not in mounted]
+def cause_in(labels: Mapping[str, str]) -> KeptCause:
+    return next((cause for cause in get_args(KeptCause) if cause == labels.get(KEPT_CAUSE)), "replaced")
 
 
-def without_spare_checkpoints(volumes: Iterable[Volume]) -> list[Volume]:
-    """Leave out the checkpoints of volumes that still exist. They hold up no node's removal."""
-    return _without_spare(volumes, lambda kept: kept.is_checkpoint)
+def cause_of(kept: Volume) -> KeptCause:
+    return "checkpoint" if kept.is_checkpoint else cause_in(kept.spec.labels)
 
 
-def without_expiring(volumes: Iterable[Volume]) -> list[Volume]:
-    """Leave out the checkpoints and the replaced data of volumes that still exist. Neither needs a backup."""
-    return _without_spare(volumes, lambda kept: bool(kept.expires_at))
-
-
-def _without_spare(volumes: Iterable[Volume], is_spare: Callable[[Volume], bool]) -> list[Volume]:
-    by_name = {volume.spec.name: volume for volume in volumes}
-    return [
-        volume
-        for volume in by_name.values()
-        if not is_spare(volume) or volume.uses or volume.spec.labels.get(KEPT_OF) not in by_name
-    ]
-
-
-def _list_mounted(services: Iterable[Service]) -> set[str]:
-    return {mount.source for service in services for mount in service.spec.task.container.mounts}
+def title_of(kept: Volume) -> str:
+    """Return the name by which users know the volume whose data this is."""
+    return kept.spec.labels.get(KEPT_SOURCE) or kept.spec.labels[KEPT_OF]
 
 
 def find_expiries(
     volumes: Iterable[Volume], services: Iterable[Service], nodes: Iterable[Node]
 ) -> dict[str, float]:
     """Return the time at which each kept volume expires, by name. One that has to stay for now is left out, and so are
-    the others of its restore point, without which it is of little use."""
+    the others of its time, without which it is of little use."""
     by_name = {volume.spec.name: volume for volume in volumes}
     expiring = [volume for volume in by_name.values() if volume.expires_at and is_kept(volume)]
-    mounted = _list_mounted(services)
+    mounted = {mount.source for service in services for mount in service.spec.task.container.mounts}
     reachable = {node.id for node in nodes if node.status.state == NodeState.READY}
 
     def has_to_stay(kept: Volume) -> bool:
-        # A service that has mounted it may have written what no other volume has.
-        if kept.spec.name in mounted or kept.uses:
+        if kept.spec.name in mounted:
             return True
-        original = by_name.get(kept.spec.labels[KEPT_OF])
-        return original is None or not (_supersedes(original, kept) and original.node_id in reachable)
+        original = find_original(by_name, kept)
+        return original is not None and not (_supersedes(original, kept) and original.node_id in reachable)
 
     staying = {kept.kept_at for kept in expiring if not is_unfinished(kept) and has_to_stay(kept)}
     return {
@@ -77,31 +87,17 @@ def find_expiries(
     }
 
 
+def find_original(volumes: Mapping[str, Volume], kept: Volume) -> Volume | None:
+    """Return the volume that went on after this earlier state of it. A later volume of its name does not count."""
+    original = volumes.get(kept.spec.labels[KEPT_OF])
+    is_same = original is not None and original.meta.created_at <= kept.meta.created_at
+    return original if is_same and cause_of(kept) in _OF_LIVE_VOLUMES else None
+
+
 def _supersedes(original: Volume, kept: Volume) -> bool:
     """Return whether the volume still has the data that followed the kept data."""
-    is_namesake = original.meta.created_at > kept.meta.created_at
     has_lost_data = (
         generation_of(original).origin == "empty" and max(original.replaced_at, default=0.0) >= kept.kept_at
     )
     # Until the user has chosen between two lines of its data, any earlier state may be needed.
-    return has_data(original) and not (is_namesake or has_lost_data or original.other_data)
-
-
-def summarize(kept: Sequence[Volume], expiries: dict[str, float]) -> str:
-    """Return a line such as `2 checkpoints and 1 replaced volume, expiring by 2027-01-20`; "" for no volumes."""
-    kept = [volume for volume in kept if not is_unfinished(volume)]
-    expiring = [volume for volume in kept if volume.spec.name in expiries]
-    checkpoints = {volume.kept_at for volume in expiring if volume.is_checkpoint}
-    replaced = [volume for volume in expiring if not volume.is_checkpoint]
-    counts = (_count(len(checkpoints), "checkpoint"), _count(len(replaced), "replaced volume"))
-    parts: list[str] = []
-    if expiring:
-        last = time.gmtime(max(volume.expires_at for volume in expiring))
-        parts.append(f"{' and '.join(filter(None, counts))}, expiring by {time.strftime('%Y-%m-%d', last)}")
-    if staying := _count(len(kept) - len(expiring), "volume"):
-        parts.append(f"{staying} that may be the only copy, and will not expire")
-    return "; ".join(parts)
-
-
-def _count(number: int, noun: str) -> str:
-    return f"{number} {noun}{'s' * (number != 1)}" if number else ""
+    return has_data(original) and not (has_lost_data or original.other_data)

@@ -417,7 +417,7 @@ class Node(StackAgent):
             self.kill_container(arguments["task"])
             yield NodeReply(kind="result", text="{}")
             return
-        if subject not in ("volume", "preview", "trash"):
+        if subject not in ("volume", "preview"):
             async for reply in self._outside.images.answer(command):
                 yield reply
             return
@@ -427,7 +427,7 @@ class Node(StackAgent):
             await steps.acquire()
         if verb == "receive":
             await input_ended.wait()
-        result = getattr(self.volumes, "trash_" * (subject == "trash") + verb.replace("-", "_"))(**arguments)
+        result = getattr(self.volumes, verb.replace("-", "_"))(**arguments)
         if verb == "snapshot":
             yield NodeReply(kind="data", data=b"0.1")
             await input_ended.wait()

@@ -6,10 +6,12 @@ from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, field
 
+from pyswarm.docker.labels import KEPT_OF
 from pyswarm.errors import Conflict, NotFound, Unavailable
 from pyswarm.objects import Generation, Volume
 from pyswarm.plumbing.clock import rfc3339
 from pyswarm.rules.volumes import generations
+from pyswarm.rules.volumes.kept_data import kept_labels, kept_name
 from tests.sim.clock import VirtualClock
 from tests.sim.invariants import require
 from tests.sim.stacks.ledger import Ledger, Rows
@@ -45,8 +47,6 @@ class Storage:
     """The rows that nodes have deleted for good since the last check, by volume."""
     replacements: int = 0
     """How often a move, a copy or a restore has put data in place."""
-    trash: dict[str, dict[str, tuple[str, Rows]]] = field(default_factory=lambda: defaultdict(dict))
-    """The names and rows of discarded volumes, by node and id."""
     disks: dict[str, dict[str, Rows]] = field(default_factory=lambda: defaultdict(dict))
     """The volumes by node and name."""
     snapshots: list[Snapshot] = field(default_factory=list)
@@ -83,10 +83,10 @@ class Storage:
         require(not gone, f"overwritten: the last reachable copy of {self.ledger.describe(gone)}")
 
     def rows_on(self, nodes: Iterable[str]) -> set[int | str]:
-        """Return the rows in these nodes' volumes and trash."""
+        """Return the rows in these nodes' volumes."""
         rows = set()
         for node in nodes:
-            rows.update(*self.disks[node].values(), *(content for _, content in self.trash[node].values()))
+            rows.update(*self.disks[node].values())
         return rows
 
 
@@ -96,7 +96,7 @@ class VolumeCommands:
     def __init__(self, node: str, storage: Storage, is_mounted: Callable[[str], bool]) -> None:
         self._node, self._storage, self._is_mounted = node, storage, is_mounted
         self.disk = storage.disks[node]
-        self._trash = storage.trash[node]
+        self._kept: dict[str, dict] = {}
         self.replicas: dict[str, float] = {}
         """The time of each volume that is a replica, and that no task has written to."""
         self._generations: dict[str, Generation | None] = {}
@@ -155,49 +155,51 @@ class VolumeCommands:
                 "Tasks": ["a task"] * self._is_mounted(name),
             }
             for name in self.disk
+            if name not in self._kept
         ]
 
     def rm(self, name, moved=False, **_):
+        if name not in self.disk:
+            raise NotFound(f"volume {name} is not on this node")
+        if rows := self._take(name):
+            now = VirtualClock().now()
+            if moved and name not in self._kept:
+                self._keep(kept_name(name, now, self._node[-4:]), kept_labels(name, "moved"), rows)
+            elif not moved:
+                self._storage.removed[name].update(rows)
+                self._keep(kept_name(name, now, self._node[-4:]), kept_labels(name, "removed"), rows)
+        return {"Name": name}
+
+    def _take(self, name: str) -> Rows:
         self._check_unused(name)
         self.replicas.pop(name, None)
         self._generations.pop(name, None)
-        if (rows := self.disk.pop(name, None)) and moved:
-            self._trash[hashlib.sha256(f"{name} {VirtualClock().now()}".encode()).hexdigest()[:12]] = (
-                name,
-                rows,
-            )
-        elif rows:
-            self._storage.removed[name].update(rows)
-        return {"Name": name}
+        return self.disk.pop(name, ())
 
-    def trash_removed(self, name, volume_id, **_):
+    def _keep(self, name, labels, rows):
+        self.disk[name], self._kept[name] = rows, {"name": name, "labels": labels, "at": VirtualClock().now()}
+
+    def kept(self):
+        return [kept for name, kept in self._kept.items() if name in self.disk]
+
+    def trash_removed(self, name, volume_id, kept_as="", labels=None, **_):
         generation = self._generations.get(name)
-        if name in self.disk and (generation is None or generation.volume_id == volume_id):
-            self._storage.removed[name].update(self.disk[name])
-            self.rm(name, moved=True)
-        return {}
-
-    def prune(self, only, **_):
-        unused = [name for name in only if name in self.disk and not self._is_mounted(name)]
-        return {"deleted": [self.rm(name)["Name"] for name in unused], "reclaimed": 0}
-
-    def trash_ls(self, **_):
-        details = {"origin": "", "reason": "moved", "size": 8192, "trashed": VirtualClock().now()}
-        return [{"id": id, "name": name, **details} for id, (name, _) in self._trash.items()]
-
-    def trash_restore(self, id, name, **_):
-        self.disk[name] = self._trash.pop(id)[1]
-
-    def trash_rm(self, id, **_):
-        del self._trash[id]
+        if name in self.disk and (
+            generation is None or generation.volume_id == volume_id or name in self._kept
+        ):
+            rows = self._take(name)
+            self._storage.removed[name].update(rows)
+            if rows and kept_as:
+                self._keep(kept_as, labels, rows)
+        return self._kept.get(kept_as)
 
     def forget(self, stack, volumes=(), keep=(), **_):
         """Answer `preview.forget`."""
         labelled = (name for name, labelled_as in self.stacks.items() if labelled_as == stack)
         for name in sorted({*volumes, *labelled} - set(keep)):
-            self.rm(name)
-        for id in [id for id, (_, rows) in self._trash.items() if stack in rows]:
-            self.trash_rm(id)
+            self._storage.removed[name].update(self._take(name))
+        for name in [name for name in self._kept if stack in self.disk.get(name, ())]:
+            self._take(name)
 
     def snapshot(self, number, since, **_):
         for name in since:
@@ -223,7 +225,8 @@ class VolumeCommands:
 
     def checkpoint(self, copies, dry_run=False, **_):
         if not dry_run:
-            self.disk |= {kept: self._read(name) for name, kept in copies.items()}
+            for name, kept in copies.items():
+                self._keep(kept, kept_labels(name, "checkpoint"), self._read(name))
             self._storage.checkpoints.update(copies.values())
 
     def seed(self, name, source, **_):
@@ -244,15 +247,17 @@ class VolumeCommands:
         if not (unless_marked and self._generations.get(name)):
             self.replicas.pop(name, None)
 
-    def settle(self, name, copied=0.0, generation=None, **_):
+    def settle(self, name, copied=0.0, generation=None, labels=(), **_):
         self._check_unused(name)
+        if KEPT_OF in labels:
+            self._kept[name] = {"name": name, "labels": labels, "at": VirtualClock().now()}
         kept, incoming = "", generations.from_json(generation)
         if name not in self.arriving and name not in self.disk:
             raise Conflict(f"volume {name}: its data has not arrived on this node")
         if name in self.arriving:
             if self.disk.get(name) and not generations.may_overwrite(self._stored(name), incoming):
                 kept = f"{name}.kept-{VirtualClock().now():.0f}-{self._node}"
-                self.disk[kept] = self.disk[name]
+                self._keep(kept, kept_labels(name, "replaced"), self.disk[name])
             replaced = self.disk.get(name, ())
             source, rows = self.arriving.pop(name)
             self._storage.store(self._node, name, rows)

@@ -155,7 +155,7 @@ TOUR = (
         ),
     ),
     *(
-        History((), (*repeat(volume_actions.move_volume, 0, 1, 5), Step(volume_actions.clear_trash, seed)))
+        History((), (*repeat(volume_actions.move_volume, 0, 1, 5), Step(volume_actions.purge, seed)))
         for seed in (0, 1, 5)
     ),
     History(

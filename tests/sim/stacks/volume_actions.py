@@ -222,13 +222,8 @@ def prune_volumes(team: Team, rng: Random):
     run_removal(team, f"volume prune --force {flags}", ADMIN)
 
 
-def clear_trash(team: Team, rng: Random):
-    """Delete the trash or its newest entry, or make a volume of that."""
-    flags = rng.choice(("--empty --force", "--delete {0}", "--restore {0} --name rescued-{0}"))
-    if not (entries := team.terminal.run("volume trash --quiet").stdout.split()):
-        return False
-    team.run(f"volume trash {flags.format(entries[0])}", ADMIN)
-    return True
+def purge(team: Team, rng: Random):
+    team.run("volume purge --all --force", ADMIN)
 
 
 # -------------------------------------------------------------------------------------------- the service
@@ -277,7 +272,7 @@ COMMANDS = {
     reassign_volumes: 2,
     remove_volume: 1,
     prune_volumes: 1,
-    clear_trash: 0.5,
+    purge: 0.5,
     pin_database: 1,
     unmount_log: 0.5,
     scale_database: 1,
