@@ -35,7 +35,6 @@ class RiskCode(StrEnum):
     PREVIEW_GETS_VALUES = "preview-gets-values"
     OLD_PASSWORD_NEEDED = "old-password-needed"
     DATA_HAS_OTHER_PASSWORD = "data-has-other-password"
-    DATA_LACKS_MIGRATION = "data-lacks-migration"
     RUN_STOPPED_BY_MOVE = "run-stopped-by-move"
     REPLICA_PASSED_OVER = "replica-passed-over"
     LIVE_DATA_PASSED_OVER = "live-data-passed-over"
@@ -145,7 +144,6 @@ VERDICTS: Mapping[str, Verdict] = {
     # A restore was requested, and keeps the data that it replaces.
     RiskCode.DATA_REPLACED: Verdict.WARN,
     RiskCode.DATA_HAS_OTHER_PASSWORD: Verdict.WARN,
-    RiskCode.DATA_LACKS_MIGRATION: Verdict.WARN,
     # Work pauses or fails, and the data stays.
     RiskCode.LAST_NODE_DRAINED: Verdict.WARN,
     RiskCode.SERVICE_STRANDED: Verdict.WARN,

@@ -1,4 +1,4 @@
-"""Finds the passwords and migrations on which a volume's data depends, from its stack's history. Does no I/O.
+"""Finds the passwords on which a volume's data depends, from its stack's history. Does no I/O.
 
 The warnings contain no stored or secret value."""
 
@@ -12,7 +12,7 @@ from manager.core.sealed import unpack
 from manager.core.state import View
 from pyswarm.api import ChangeVariablesRequest, GitInputs, StackSources
 from pyswarm.docker.labels import KEPT_OF
-from pyswarm.identity.stack_names import member_key, stack_of
+from pyswarm.identity.stack_names import stack_of
 from pyswarm.objects import Config, Reason, Secret, StackRevision, Volume
 from pyswarm.rules.data.contents import server_contents
 from pyswarm.rules.data.mounts import database_sources, is_written
@@ -54,8 +54,6 @@ class Dependencies:
     stack: str
     revision: int
     passwords: Mapping[str, Password]
-    migrations: Mapping[str, ServiceSpec]
-    """The services with a `pre_deploy` command, by their key in the Compose file."""
 
 
 def find_dependencies(
@@ -107,8 +105,7 @@ def find_dependencies(
                 any(_may_have_database(view, spec) for spec in users),
                 is_login,
             )
-    migrations = {member_key(stack, spec.name): spec for spec in services if spec.pre_deploy}
-    return Dependencies(stack, files.number, passwords, migrations)
+    return Dependencies(stack, files.number, passwords)
 
 
 def _is_database(view: View, spec: ServiceSpec) -> bool:
@@ -140,7 +137,7 @@ def find_writer(view: View, factory: ObjectFactory, source: Volume, at: float | 
     release = current(
         [revision for revision in view.revisions(stack_of(source)) if revision.applied_at <= at]
     )
-    # Data that arrived while a release ran has not been through that release's migrations.
+    # Data that arrived while a release ran may have any other release's passwords.
     if release is None or any(release.applied_at < time <= at for time in source.replaced_at):
         return None
     return find_dependencies(view, factory, stack_of(source), at)
@@ -205,20 +202,3 @@ def restore_warnings(
             export = f"pyswarm stack export {then.stack} {then.revision} --secrets -o DIR"
             text += f". An administrator finds it in DIR/variables.sh after `{export}`"
         yield new_risk(RiskCode.DATA_HAS_OTHER_PASSWORD, text, variable=name, volumes=names)
-    for key, spec in now.migrations.items():
-        if then and _is_same_migration(then.migrations.get(key), spec):
-            continue
-        text = (
-            f"{subject} may lack the `pre_deploy` migration of {spec.name}. Once the data is in place, the next deploy "
-            f"runs it, even without a change. So does `pyswarm stack run {now.stack} {key} -- COMMAND`"
-        )
-        yield new_risk(RiskCode.DATA_LACKS_MIGRATION, text, service=spec.name, volumes=names)
-
-
-def _is_same_migration(old: ServiceSpec | None, new: ServiceSpec) -> bool:
-    if old is None or old.pre_deploy != new.pre_deploy:
-        return False
-    if old.name == new.name:
-        return old.task.container == new.task.container
-    # Two stacks always differ in names and labels, so only the image's digest can be compared.
-    return old.task.container.image.rpartition("@")[2] == new.task.container.image.rpartition("@")[2]

@@ -18,7 +18,7 @@ from manager.data.moves.restore_members import members_to_restore
 from manager.data.replacements import scratch_remover
 from manager.data.replicas import failover as volume_failover
 from manager.data.requests import changes as volume_changes
-from manager.data.restore_points import checkpoints, expiry
+from manager.data.restore_points import checkpoints, expiry, replaced
 from manager.data.risks import operation_risks as volume_risks
 from manager.data.risks import password_risks
 from manager.data.volumes import left_data
@@ -305,8 +305,8 @@ DATA_MUTANTS = {
         History(("named volume",), (Step(run_command, 0, move_volume),)),
     ),
     "a restore undoes a migration in silence": Mutant(
-        password_risks,
-        "restore_warnings",
+        replaced,
+        "make_commands_due",
         _always(()),
         "schema:",
         History(("cluster backups", "pre_deploy"), (Step(deploy_slow_migration), Step(restore, 3))),

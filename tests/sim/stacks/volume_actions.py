@@ -61,7 +61,7 @@ def restore(team: Team, rng: Random):
         moment = next(snapshot.time for snapshot in storage.snapshots if snapshot.id.startswith(chosen[1]))
         saved = {snapshot.volume: snapshot.rows for snapshot in storage.snapshots if snapshot.time == moment}
         _check_replaced(team, {volume: saved[volume]} if "--only" in flags else saved, began)
-        _check_schema(team, served, result)
+        _check_schema(team, served)
     return True
 
 
@@ -79,17 +79,17 @@ def _check_replaced(team: Team, expected: dict[str, tuple], began: float) -> Non
             require("restore", is_same, f"{volume} has {sorted(earlier)}, not {expected[volume]}")
 
 
-def _check_schema(team: Team, served: set, result: Result) -> None:
-    """A restore that undoes the migration of the running release says so."""
+def _check_schema(team: Team, served: set) -> None:
+    """If a restore undoes the migration of the running release, that runs again, or its service says that it is due."""
     versions, web = team.web_versions(), team.spec(actions.WEB)
     migrations = {
         row for row, write in team.outside.storage.ledger.writes.items() if write.schema in versions
     }
     if migrations and web and web.pre_deploy and team.outside.database() and not team.disturbed:
         is_undone = migrations & served and not migrations & team.data.served()
-        require(
-            "schema", not is_undone or "pre_deploy" in result.text, "a restore undoes a migration silently"
-        )
+        services = team.cluster.server.world.services.values()
+        is_due = any(service.spec.name == web.name and service.is_pre_deploy_due for service in services)
+        require("schema", not is_undone or is_due, "a restore undoes a migration silently")
 
 
 def fill_staging(team: Team, rng: Random):

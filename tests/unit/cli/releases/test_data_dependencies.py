@@ -66,14 +66,14 @@ def test_each_step_that_replaces_a_password_names_its_volume(swarm, project, use
 
 
 @pytest.mark.parametrize("use", USES)
-def test_an_older_backup_has_an_older_password_and_schema(swarm, project, use):
+def test_an_older_backup_has_an_older_password(swarm, project, use):
     deploy(swarm, project, use=use)
     old, at = read_key(swarm), history(swarm)[0].applied_at
     assert not check(swarm, "shop_data", at=at)
     swarm("stack", "env", "set", "shop", "KEY=new", *ACCEPT)
     deploy(swarm, project, version=2, use=use)
-    password, migration = check(swarm, "shop_data", at=at)
-    assert "`pyswarm stack run shop web -- COMMAND`" in migration and old not in password
+    (password,) = check(swarm, "shop_data", at=at)
+    assert old not in password
     run_last_command(swarm, password)
     assert old in (project / "DIR/variables.sh").read_text()
     assert "KEY" not in str(check(swarm, "shop_files", "shop_files", at))
@@ -103,14 +103,7 @@ def test_only_its_operators_learn_about_the_source_stack(swarm, project):
         check(swarm, "shop_data", "trial_data", peer=ann)
 
 
-def test_a_volume_that_a_release_has_left_lacks_its_migration(swarm, project):
-    for version, name in enumerate(("old", "new")):
-        write(project, {"web": hooked(version, volumes=[f"{name}:/db"])}, volumes={name: {}})
-        swarm("stack", "deploy", "-p", "shop", "--accept", "data-left-in-volume")
-    assert "`pre_deploy` migration" in check(swarm, "shop_new", "shop_old")[0]
-
-
-def test_data_that_arrived_after_a_release_lacks_its_migration(swarm, project):
+def test_data_that_arrived_after_a_release_may_have_another_password(swarm, project):
     deploy(swarm, project)
     at = history(swarm)[0].applied_at
 
@@ -119,7 +112,7 @@ def test_data_that_arrived_after_a_release_lacks_its_migration(swarm, project):
 
     swarm._call(fail_over)
     assert not check(swarm, "shop_data", at=at)
-    assert "`pre_deploy` migration" in check(swarm, "shop_data", at=at + 2)[-1]
+    assert "another value of KEY" in check(swarm, "shop_data", at=at + 2)[-1]
     assert "older than revision 1" in " ".join(swarm("why", "shop_data").stdout.split())
 
 
