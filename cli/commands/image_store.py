@@ -321,31 +321,15 @@ async def prune(
     everything = everything or "dangling=false" in filters
     if not pruning.confirmed(f"{UNUSED if everything else DANGLING}.", force):
         return
-    request = await unused(client, everything, chosen)
+    request = unused(everything, chosen)
     responses = await _send_to_each(client, await targets(client, node, all_nodes), request)
     deleted = [name for response in responses for name in response.get("deleted") or ()]
     pruning.print_deleted("Images", [f"deleted: {name}" for name in deleted])
     reclaimed = sum(int(response.get("reclaimed") or 0) for response in responses)
     click.echo(f"Total reclaimed space: {human.decimal_size(reclaimed)}")
+    pruning.print_kept(responses)
 
 
-async def unused(client: Client, all_images: bool, chosen: pruning.Chosen) -> PruneImages:
+def unused(all_images: bool, chosen: pruning.Chosen) -> PruneImages:
     """Build the request that prunes unused images. With `all_images`, tagged images are pruned too."""
-    return PruneImages(
-        all=all_images,
-        before=chosen.before,
-        labels=tuple(chosen.labels),
-        without=tuple(chosen.without),
-        keep=tuple(await needed_by_services(client)),
-    )
-
-
-async def needed_by_services(client: Client) -> list[str]:
-    """Return the images that services may need again, to scale up from zero or to roll back.
-
-    They must not be pruned.
-    """
-    specs = [
-        spec for service in await client.services() for spec in (service.spec, service.previous_spec) if spec
-    ]
-    return sorted({spec.task.container.image for spec in specs})
+    return PruneImages(all=all_images, before=chosen.before, labels=chosen.labels, without=chosen.without)

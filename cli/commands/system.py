@@ -44,11 +44,12 @@ CONTAINERS = task.CONTAINERS.with_columns(
 )
 VOLUMES = Layout(columns=("Name", "Links", "Size"), headers={"Name": "VOLUME NAME"})
 KINDS = (
-    ("images", "Images"),
-    ("containers", "Containers"),
-    ("volumes", "Local Volumes"),
-    ("build_cache", "Build Cache"),
+    ("images", "Images", "`pyswarm system prune -a`"),
+    ("containers", "Containers", "`pyswarm rm NAME`, or `pyswarm swarm update --task-history-limit 1`"),
+    ("volumes", "Local Volumes", ""),
+    ("build_cache", "Build Cache", "`pyswarm system prune -a`"),
 )
+"""Each row's key in `DiskUse`'s answer, its title, and the command that frees its reclaimable bytes."""
 
 
 @click.group(
@@ -69,7 +70,7 @@ def system() -> None:
 @works_locally
 @connected
 async def df(client: Client, format: str, verbose: bool, node: str) -> None:
-    """Show disk usage, summed over all reachable nodes."""
+    """Show disk usage, summed over all reachable nodes, and the commands that free it."""
     chosen = (
         [await node_client.chosen(client, node)]
         if node
@@ -81,8 +82,12 @@ async def df(client: Client, format: str, verbose: bool, node: str) -> None:
             raise Invalid("--format and --verbose cannot be used together")
         await _details(current_app(), client, chosen, responses)
         return
-    shown = [_row(title, [response.get(kind) or {} for response in responses]) for kind, title in KINDS]
+    shown = [_row(title, [response.get(kind) or {} for response in responses]) for kind, title, _ in KINDS]
     click.echo(formatted(shown, LAYOUT, format), nl=False)
+    for kind, title, command in KINDS:
+        if command and (size := sum(each.get(kind, {}).get("reclaimable", 0) for each in responses)):
+            warn(f"{title}: to free {human.decimal_size(size)}, run {command}.")
+    pruning.print_kept(response.get("images", {}) for response in responses)
     if kept := sum(response.get("restore_points", {}).get("size", 0) for response in responses):
         warn(f"Restore points use another {human.decimal_size(kept)}: `pyswarm volume purge --all` frees it.")
     if unfinished := sum(response.get("unfinished", {}).get("size", 0) for response in responses):
@@ -172,7 +177,7 @@ async def prune(
         return
     failures = inspection.Failures()
     await network.prune_unused(client, chosen, failures)
-    request = await image_store.unused(client, everything, chosen)
+    request = image_store.unused(everything, chosen)
     responses = [
         ("Images", await node_client.ask(client, request, node=each.id))
         for each in await node_client.ready(client)
@@ -184,4 +189,5 @@ async def prune(
     await pruning.show_undo(client, volume_names)
     reclaimed = sum(response["reclaimed"] for _, response in responses)
     click.echo(f"Total reclaimed space: {human.decimal_size(reclaimed)}")
+    pruning.print_kept(response for _, response in responses)
     failures.finish()

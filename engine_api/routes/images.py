@@ -32,7 +32,6 @@ from pyswarm.errors import Conflict, Invalid, NotFound, Unavailable, Unconfirmed
 from pyswarm.images.references import familiar
 from pyswarm.objects import Task
 from pyswarm.remote import node_client
-from pyswarm.specs import ServiceSpec
 
 Image = Mapping[str, Any]
 
@@ -196,15 +195,11 @@ async def prune(call: Call) -> web.Response:
     pairs = call.filters()
     all_images = not all(flag(value) for key, value in pairs if key == "dangling")
     selection = chosen([pair for pair in pairs if pair[0] != "dangling"], call.backend.clock.now())
-    specs: list[ServiceSpec] = []
-    for service in await call.client.services():
-        specs += [service.spec, *([service.previous_spec] if service.previous_spec is not None else [])]
     request = PruneImages(
         all=all_images,
         before=selection.before,
         labels=tuple(selection.labels),
         without=tuple(selection.without),
-        keep=tuple(sorted({spec.task.container.image for spec in specs})),
     )
     before = await node_client.ask(call.client, ListImages(users=False)) if all_images else ()
     names = {each["Id"]: each["RepoTags"] for each in before}

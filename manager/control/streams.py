@@ -23,10 +23,10 @@ from manager.history.event_stream import Events
 from manager.history.handlers import HistoryService
 from manager.images.builds import BuildTracker
 from manager.images.distribution import ImageRelay
+from manager.images.holds import ImageHolds
 from manager.images.lookup import RESOLVE_TIMEOUT, Images
 from manager.logs.masking import MaskedLog, mask_health_log
 from manager.logs.query import LogQuery
-from manager.releases import reading
 from manager.releases.git import builds as git_builds
 from manager.secrets.stack_maskers import StackMaskers
 from pyswarm.api import (
@@ -41,6 +41,7 @@ from pyswarm.api import (
 )
 from pyswarm.api.node_commands import (
     BuildImage,
+    DiskUse,
     DumpDatabase,
     FetchLog,
     Health,
@@ -88,6 +89,7 @@ class AgentStreams:
     on_images_changed: Callable[[], None]
     waiting_volumes: Waiting = field(default_factory=Waiting)
     """The volumes whose backup or restore the workers hold back, so that no node knows of it yet."""
+    image_holds: ImageHolds = field(default_factory=ImageHolds)
 
     async def logs(self, request: LogsRequest, peer: Peer) -> AsyncIterator[LogMessage]:
         access = partial(self.permissions.access, peer=peer)
@@ -156,8 +158,8 @@ class AgentStreams:
             first = await self.controller.read(
                 partial(with_log_source, command=first, unseal=self.factory.unseal)
             )
-        if first.verb == PruneImages.verb:
-            first = await self.controller.read(partial(reading.keeping_images, command=first))
+        if first.verb in (PruneImages.verb, DiskUse.verb):
+            first = await self.image_holds.add_to(first, self.controller, self.factory.unseal)
         node_id = (await self.permissions.find("node", first.node, peer)).id if first.node else self.node_id
         first = replace(first, node=node_id)
         await self._refuse_hidden_image(first, peer)

@@ -29,9 +29,7 @@ async def describe(inventory: Inventory, view: View, node_id: str, command: Node
         images = "images" if read(PruneImages, command.args).all else "untagged images"
         return (
             Effect(kind="goes", text=f"The {images} on `{host}` that nothing needs, and unused build cache"),
-            Effect(
-                kind="stays", text="Each image that a container uses, or that a service or a revision names"
-            ),
+            Effect(kind="stays", text="Each image that a container, service, revision or build needs"),
         )
     request = read(RemoveImages, command.args)
 

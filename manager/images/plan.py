@@ -1,9 +1,10 @@
 """Decides which images the cluster needs, and which nodes get copies. Does no I/O."""
 
+from collections import defaultdict
 from collections.abc import Collection, Iterable, Mapping
 
 from manager.core.state import Changed, View
-from pyswarm.api.node_commands import CollectImages
+from pyswarm.api.node_commands import CollectImages, ImageHold
 from pyswarm.errors import Invalid
 from pyswarm.identity.stack_kinds import KEEPS_IMAGE_COPIES
 from pyswarm.identity.workloads import recorded_stack
@@ -31,11 +32,34 @@ def needed_images(view: View) -> set[str]:
     return images.union(*map(_service_images, view.services()))
 
 
+def list_holds(view: View, saved: Collection[str] = ()) -> list[ImageHold]:
+    """Return the needed images by cause, strongest first. Restore points and backups hold no `saved` image."""
+    live = _live_images(view).union(*map(_service_images, view.services()))
+    history = {image for revision in view.all(StackRevision) for image in revision.images}
+    past = needed_images(view).difference(live, history, saved)
+    defined = {image for definition in view.all(StackDefinition) for image in definition.revision.images}
+    of_backups = (past & defined) - protected_images(view)
+    by_stack = defaultdict[str, set[str]](set)
+    for revision in _revisions(view):
+        by_stack[revision.stack] |= past.intersection(revision.images) - of_backups
+    holds = [
+        ImageHold(cause="service", stack="", images=sorted(live)),
+        ImageHold(cause="history", stack="", images=sorted(history - live)),
+        *(ImageHold(cause="restore_point", stack=name, images=sorted(by_stack[name])) for name in by_stack),
+        ImageHold(cause="backup", stack="", images=sorted(of_backups)),
+    ]
+    return [hold for hold in holds if hold["images"]]
+
+
 def protected_images(view: View) -> set[str]:
     """Return the images that must survive the loss of a node: those that stacks run, or would roll back to."""
     # No destination need have the images of a restore point whose data is on the nodes.
     local = (view.get(StackDefinition, m.definition) for m in view.all(RestorePoint) if m.kind != "backup")
-    images = {image for definition in local if definition for image in definition.revision.images}
+    return _live_images(view).union(*(definition.revision.images for definition in local if definition))
+
+
+def _live_images(view: View) -> set[str]:
+    images: set[str] = set()
     for stack in map(view.stack, {revision.stack for revision in view.all(StackRevision)}):
         if not KEEPS_IMAGE_COPIES.holds(stack.kind):
             continue

@@ -11,18 +11,15 @@ from manager.auth.redaction import without_auth
 from manager.core.factory import ObjectFactory
 from manager.core.sealed import unpack
 from manager.core.state import View
-from manager.images.plan import needed_images
 from manager.releases import contents, declared
 from manager.releases.history import find
 from pyswarm.api import (
     KEPT_SECRET,
     GetRevisionRequest,
     GetRevisionResponse,
-    NodeCommand,
     SourceFile,
     StackSources,
 )
-from pyswarm.api.node_commands import PruneImages, read
 from pyswarm.errors import NoSuchObject, PermissionDenied
 from pyswarm.objects import Config, ImageWatch, Secret, StackRevision
 from pyswarm.rules.stacks.generated_values import hide_values
@@ -118,13 +115,6 @@ def _with_payloads(view: View, factory: ObjectFactory, sources: StackSources, se
     return replace(
         sources, files=tuple(map(filled, sources.files)), variables={**sources.variables, **variables}
     )
-
-
-def keeping_images(view: View, command: NodeCommand) -> NodeCommand:
-    """Return the image prune command, extended so that it keeps the images of all revisions and services."""
-    request = read(PruneImages, command.args)
-    images = needed_images(view)
-    return replace(command, args=replace(request, keep=tuple(sorted({*request.keep, *images}))).arguments())
 
 
 def _for_clients(revision: StackRevision) -> StackRevision:

@@ -84,6 +84,7 @@ def node_commands(
             library,
             images.store.listing,
             images.collection.cleaner,
+            images.collection.collector,
             storage,
             lambda request: [*map(as_struct, stalls.findings), *health.examine(request)],
         ).handlers(),

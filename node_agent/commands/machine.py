@@ -8,6 +8,7 @@ from typing import Any
 
 from node_agent.command_exchange import Exchange, Handlers, on
 from node_agent.images.collection.clean import Cleaner
+from node_agent.images.collection.collector import Collector
 from node_agent.images.store.library import Library
 from node_agent.images.store.listing import Listing
 from node_agent.task_storage.storage import Storage
@@ -20,6 +21,7 @@ class MachineCommands:
     _library: Library
     _listing: Listing
     _cleaner: Cleaner
+    _collector: Collector
     _storage: Storage
     _run_checks: Callable[[ask.Examine], Sequence[Mapping[str, Any]]]
     """Checks the machine's health (see `node_agent.health`)."""
@@ -40,6 +42,8 @@ class MachineCommands:
 
     async def _disk_use(self, request: ask.DiskUse, exchange: Exchange) -> dict[str, ask.Struct]:
         images = await self._listing.list()
+        unknown = ask.ImageHold(cause="unknown", stack="", images=[f"sha256:{image.id}" for image in images])
+        held, holds = await self._collector.find_kept([unknown] if request.holds is None else request.holds)
         image_usage = self._cleaner.images_size()
         cache_entries, cache_size = await self._cleaner.cache_size()
         uses = await asyncio.to_thread(self._storage.uses.list)
@@ -58,8 +62,8 @@ class MachineCommands:
                 "total": len(images),
                 "active": sum(1 for image in images if image.containers),
                 "size": image_usage,
-                "reclaimable": image_usage
-                - self._library.disk_use({image.id for image in images if image.containers}),
+                "reclaimable": max(0, image_usage - self._library.disk_use(held)),
+                "kept": holds,
             },
             "build_cache": {
                 "total": cache_entries,

@@ -116,6 +116,7 @@ class SandboxedBuilds:
             await unbroken(asyncio.to_thread(_prepare, directory))
             copied = await self._run(request, directory, exchange)
             image_id = await unbroken(self._load_result(request, directory))
+            await self._library.cache_use.record(request, [image_id, *copied.values()])
             copied |= bases.local(self._library.store, request.tags)
             await asyncio.to_thread(bases.note_copied, directory / _COPIED, copied)
             return image_id

@@ -5,10 +5,12 @@ import json
 import os
 import shutil
 from collections.abc import AsyncGenerator
+from unittest.mock import Mock
 
 import pytest
 
 from deployer.builds.submit import build_on
+from node_agent.commands.machine import MachineCommands
 from node_agent.images.collection.collector import Loss
 from node_agent.images.collection.space import GIB, MIB, Space
 from node_agent.images.store import cache_use, held_layers
@@ -16,7 +18,9 @@ from pyswarm.api.node_commands import (
     BuildImage,
     CollectImages,
     DescribeImage,
+    DiskUse,
     IdentifyImages,
+    PruneImages,
     RemoveImages,
     ResolveImage,
     TagImage,
@@ -199,6 +203,47 @@ async def test_stages_cache_mounts_and_a_removed_stacks_build_expire(node: Node)
         0,
         (0, 0),
     )
+
+
+async def test_a_prune_frees_what_df_offers_and_names_what_it_keeps(
+    node: Node, registry: LocalRegistry
+) -> None:
+    pulled = f"{registry.address}/pulled"
+    await node.build(DATA, tag=pulled)
+    await node.images.transfer.pushes.push(pulled)
+    await node.images.stop(remove=True)
+    node.images = open_images(node.lab.paths, clock=node.clock)
+    await node.images.for_tasks.ensure(pulled, "", "")
+    for name in ("base", "unused"):
+        await node.build(DATA, tag=name, for_deploy=False)
+    old = await node.build(DATA, 2)
+    new = await node.build(f"{DATA}COPY --from=base /data /a\nCOPY --from={pulled} /data /b\n")
+    holds = (
+        {"cause": "service", "stack": "", "images": [new]},
+        {"cause": "restore_point", "stack": "shop", "images": [old, new, pulled]},
+    )
+    store, collection = node.images.store, node.images.collection
+    storage = Mock(
+        **{"uses.list.return_value": [], "layers.return_value": {}, "uses.list_arriving.return_value": []}
+    )
+    machine = MachineCommands(
+        store.library, store.listing, collection.cleaner, collection.collector, storage, Mock()
+    )
+    df = machine.handlers()[DiskUse]
+    assert (await df(DiskUse(), None))["images"]["reclaimable"] == 0, "no leader has said what is needed"
+    offered = await df(DiskUse(holds=holds), None)
+    assert offered["images"]["reclaimable"] // MIB == 2
+
+    request = PruneImages(all=True, keep=(old, new, pulled), holds=holds)
+    pruned = await ask(link_to(node.images, node.lab.paths).client, request)
+    assert pruned["reclaimed"] == offered["images"]["reclaimable"] + offered["build_cache"]["reclaimable"]
+    assert pruned["kept"] == offered["images"]["kept"]
+    assert [(kept["cause"], kept["images"], kept["size"] // MIB) for kept in pruned["kept"]] == [
+        ("service", ["app:latest"], 3),
+        ("restore_point", [old.removeprefix("sha256:")[:12]], 2),
+        ("base", ["base:latest"], 1),
+    ]
+    assert len(await store.listing.list()) == 3
 
 
 async def test_superseded_pulls_are_removed(node: Node, registry: LocalRegistry) -> None:

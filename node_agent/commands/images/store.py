@@ -60,16 +60,18 @@ class StoreCommands:
             )
         return rows
 
-    async def _prune(self, request: ask.PruneImages, exchange: Exchange) -> ask.Pruned:
+    async def _prune(self, request: ask.PruneImages, exchange: Exchange) -> ask.PrunedImages:
+        kept, holds = await self._collector.find_kept(request.holds or ())
+        others = set(request.keep).difference(*(hold["images"] for hold in request.holds or ()))
         deleted, freed = await self._cleaner.prune(
             all_images=request.all or request.steps == "all",
-            keep=[*self._users.references(), *request.keep],
+            keep=[*(f"sha256:{id}" for id in kept), *others],
             before=request.before,
             labels=request.labels,
             without=request.without,
             steps=bool(request.steps),
         )
-        return {"deleted": list(deleted), "reclaimed": freed}
+        return {"deleted": list(deleted), "reclaimed": freed, "kept": holds if request.all else []}
 
     async def _collect(self, request: ask.CollectImages, exchange: Exchange) -> ask.Collected:
         return {"remaining": await self._collector.remove_obsolete(request)}

@@ -115,7 +115,8 @@ class Cleaner:
         labels in `labels` (`key` or `key=value`) and none of those in `without`.
         """
         size = self._library.disk_use()
-        used = await self._needed(keep)
+        used = {image.id for image in map(self._library.store.find, keep) if image}
+        used.update(await self._holders.used())
         old = self._library.clock.now() - MIN_AGE
         candidates = [
             image
@@ -151,13 +152,6 @@ class Cleaner:
     def _final_images(self) -> set[str]:
         has_owner = self._library.ownership.has_owner
         return {image.id for image in self._library.store.images() if not image.cache or has_owner(image.id)}
-
-    def _ids(self, references: Sequence[str]) -> set[str]:
-        return {image.id for image in map(self._library.store.find, references) if image is not None}
-
-    async def _needed(self, keep: Sequence[str]) -> Collection[str]:
-        """Return the ids of the images that tasks on this node use or that `keep` names."""
-        return self._ids(keep).union(await self._holders.used())
 
     def _matches_labels(self, image: StoredImage, wanted: Sequence[str], unwanted: Sequence[str]) -> bool:
         if not wanted and not unwanted:

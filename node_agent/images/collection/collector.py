@@ -21,7 +21,7 @@ from node_agent.images.store.cache_use import CACHE_LIFETIME
 from node_agent.images.store.library import Library
 from node_agent.images.store.mounts import Holders
 from node_agent.images.store.naming import familiar_names
-from pyswarm.api.node_commands import CollectImages
+from pyswarm.api.node_commands import CollectImages, ImageHold
 from pyswarm.errors import Fatal, PyswarmError
 from pyswarm.host import durable, json_records
 from pyswarm.images.references import parse
@@ -103,6 +103,25 @@ class Collector:
     def list_irreplaceable(self) -> set[str]:
         """Return the ids of the images that the cluster needs, and that cannot be pulled again."""
         return self._essential() - self._pulled().keys()
+
+    async def find_kept(self, holds: Sequence[ImageHold]) -> tuple[set[str], list[ImageHold]]:
+        """Return the ids of the images that a prune keeps, and the holds on those that no task uses."""
+        await self._users.unmount_unused()
+        kept = {*await self._holders.used(), *self._ids(self._users.references())}
+        held = [(hold, self._ids(hold["images"])) for hold in holds]
+        built = {image.id for image in self._store.images() if self._ownership.was_built_by_deploy(image.id)}
+        inputs = set(self._library.cache_use.used_since(built & kept.union(*(ids for _, ids in held))))
+        bases = {image.id for image in self._store.images() if image.names and image.id in inputs} - built
+        report: list[ImageHold] = []
+        for hold, ids in (*held, (ImageHold(cause="base", stack="", images=[]), bases)):
+            if hold["cause"] in ("backup", "restore_point", "base"):  # a restore or a build pulls again
+                ids -= self._pulled().keys()
+            if images := [image for image in self._store.images() if image.id in ids - kept]:
+                size = self._library.disk_use(kept | ids) - self._library.disk_use(kept)
+                names = [min(familiar_names(image), default=image.id[:12]) for image in images]
+                report.append({**hold, "images": names, "size": size})
+                kept |= ids
+        return kept, report
 
     def _essential(self) -> set[str]:
         return self._ids([*set(self._needs.keep).difference(self._needs.expendable)])

@@ -2,7 +2,8 @@
 
 import asyncio
 import json
-from collections.abc import Awaitable, Callable, Collection, Iterable
+import math
+from collections.abc import Awaitable, Callable, Collection, Iterable, Iterator
 from pathlib import Path
 
 from pyswarm.api.node_commands import BuildImage
@@ -51,3 +52,9 @@ class CacheUse:
             since = max(sorted(set(times.values()))[-builds:][0], self._clock.now() - CACHE_LIFETIME)
             ids.update(id for id, used in times.items() if used >= since)
         return ids
+
+    def used_since(self, results: Collection[str]) -> Iterator[str]:
+        """Yield the ids that the builds of these images used, or later builds of their repositories."""
+        for times in self._series.values():
+            since = min((used for id, used in times.items() if id in results), default=math.inf)
+            yield from (id for id, used in times.items() if used >= since)

@@ -1,7 +1,7 @@
 """Node commands for images and registries."""
 
 from collections.abc import Sequence
-from typing import NotRequired, TypedDict
+from typing import Literal, NotRequired, TypedDict
 
 from pyswarm.api.node_commands.request import Identified, NodeRequest, Nothing, Pruned, Struct
 from pyswarm.plumbing.message import dataclass
@@ -76,8 +76,22 @@ class RemoveImages(NodeRequest[list[dict[str, str]]]):
     for itself while no manager can check the removal."""
 
 
+class ImageHold(TypedDict):
+    """Images that a prune keeps for one cause. A node answers with those that it has, and with the bytes that neither
+    its containers nor an earlier hold need."""
+
+    cause: Literal["service", "history", "backup", "restore_point", "base", "unknown"]
+    stack: str
+    images: list[str]
+    size: NotRequired[int]
+
+
+class PrunedImages(Pruned):
+    kept: NotRequired[list[ImageHold]]
+
+
 @dataclass(frozen=True, slots=True, kw_only=True)
-class PruneImages(NodeRequest[Pruned]):
+class PruneImages(NodeRequest[PrunedImages]):
     verb = "image.prune"
     all: bool = False
     before: float | None = None
@@ -85,7 +99,8 @@ class PruneImages(NodeRequest[Pruned]):
     labels: tuple[str, ...] = ()
     without: tuple[str, ...] = ()
     keep: tuple[str, ...] = ()
-    """References of images to keep."""
+    """References of images to keep. For 0.10.0's nodes, the leader also adds those of `holds`."""
+    holds: tuple[ImageHold, ...] | None = None
     steps: str = ""
     """If not "", prune only the build cache. The value "old" prunes cache that is older than an hour, and "all"
     prunes all of it."""

@@ -4,6 +4,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import field
 from typing import Any, NotRequired, TypedDict
 
+from pyswarm.api.node_commands.images import ImageHold
 from pyswarm.api.node_commands.request import NodeRequest, Nothing, Struct
 from pyswarm.plumbing.message import dataclass
 
@@ -13,6 +14,8 @@ class DiskUse(NodeRequest[dict[str, Struct]]):
     """Return counts (`total`, `active`) and bytes (`size`, `reclaimable`) for `images`, `volumes` and `containers`."""
 
     verb = "system.df"
+    holds: tuple[ImageHold, ...] | None = None
+    """Set by the leader. The answer to it is `kept` in `images`."""
 
 
 class Way(TypedDict):

@@ -5,7 +5,7 @@ from dataclasses import replace
 
 import pytest
 
-from manager.releases import reading
+from manager.images.holds import ImageHolds
 from pyswarm.api import (
     KEPT_SECRET,
     AbandonDeployRequest,
@@ -162,8 +162,8 @@ async def test_a_file_name_cannot_leave_an_exports_directory(shop, name):
 async def test_an_image_prune_keeps_the_images_of_revisions(shop):
     await shop.deploy(ROOT, "shop", service(image="new"))
     asked = PruneImages(all=True, keep=("other",)).command("")
-    sent = await shop.leader.controller.read(lambda view: reading.keeping_images(view, asked))
-    assert json.loads(sent.args) == {"all": True, "keep": ["new", "other", IMAGE]}
+    sent = await ImageHolds().add_to(asked, shop.leader.controller, bytes)
+    assert json.loads(sent.args)["keep"] == ["new", "other", IMAGE]
 
 
 async def test_an_image_update_keeps_the_files(shop):

@@ -93,6 +93,7 @@ VALUES: dict[str, st.SearchStrategy[Any]] = {
         tuple
     ),
     "tuple[Sequence[str], ...]": st.lists(st.lists(TEXT, max_size=2), max_size=2).map(tuple),
+    "tuple[ImageHold, ...] | None": st.sampled_from([None, ()]),
     "tuple[Way, ...]": st.just(()),
     "tuple[End, ...]": st.just(()),
     "Mapping[str, Any]": st.dictionaries(TEXT, TEXT | st.booleans(), max_size=2),
@@ -135,7 +136,7 @@ def test_each_command_has_exactly_one_handler() -> None:
         DatabaseCommands(*[nothing] * 3),
         DatabaseLogCommands(*[nothing] * 5),
         DockerCommands(Path(), *[nothing] * 3),
-        MachineCommands(*[nothing] * 5),
+        MachineCommands(*[nothing] * 6),
         ProxyCommands(Path()),
         ContainerCommands(*[nothing] * 6),
         NodeCommands(config, nothing, nothing),
