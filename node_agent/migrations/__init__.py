@@ -20,7 +20,7 @@ from pyswarm.host import durable, json_records
 
 log = logging.getLogger(__name__)
 
-NEWEST = 4
+NEWEST = 6
 """The length of `steps.MIGRATIONS`. It is repeated here so that an up-to-date agent need not import that module."""
 
 

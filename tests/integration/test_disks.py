@@ -278,7 +278,7 @@ def test_a_deploy_learns_that_the_data_on_a_missing_disk_is_on_this_node(machine
     machine.mount(machine.new_disk())
     machine.run_task(used)
     machine.unmount()
-    probe = PathCommands(None, machine.guard).handlers()[ProbePaths]
+    probe = PathCommands(None, machine.guard, None).handlers()[ProbePaths]
     statuses = asyncio.run(probe(ProbePaths(paths=(str(used), str(new))), None))
     assert {path: status["has_content"] for path, status in statuses.items()} == {str(used): True}
 
@@ -309,7 +309,7 @@ def test_a_volume_on_a_disk_of_its_own_gets_no_new_data_beside_it(machine, is_li
             raise NotFound(name)
         return data
 
-    handlers = PathCommands(SimpleNamespace(data=find), machine.guard).handlers()
+    handlers = PathCommands(SimpleNamespace(data=find), machine.guard, None).handlers()
     seed = handlers[SeedVolume]
     assert "bind mount of that" in asyncio.run(handlers[FindSwapObstacle](FindSwapObstacle(name="db"), None))
     with pytest.raises(Invalid, match="bind mount of that place"):

@@ -48,9 +48,9 @@ from node_agent.volumes.backup import BackupJob
 from node_agent.volumes.copy import VolumeReceiver, VolumeSender
 from node_agent.volumes.disk import usage
 from node_agent.volumes.docker_volumes import DockerVolumes
+from node_agent.volumes.kept import KeptVolumes
 from node_agent.volumes.programs import jailed, wait_for_success
 from node_agent.volumes.store import LocalVolume, VolumeStore, empty_directory, tree_size
-from node_agent.volumes.trash import Trash
 from pyswarm.api import node_commands as ask
 from pyswarm.api.node_commands import BuildImage
 from pyswarm.errors import Invalid, NotFound, PyswarmError
@@ -395,20 +395,20 @@ async def test_backing_up_and_restoring_a_volume(node: Node) -> None:
         await node.moves.restore(repository.volume, repository, "latest")
 
 
-async def test_trashing_measuring_and_deleting_a_volume(node: Node) -> None:
-    trash = Trash(node.directory / "volumes", SystemClock())
+async def test_keeping_measuring_and_deleting_a_volume(node: Node) -> None:
+    kept = KeptVolumes(node.directory / "volumes", SystemClock(), lambda _: ())
     populate(node.data, b"own")
     node.store.note_origin("data", "web.1:/data")
     with node.swapping():
         for _ in range(ROUNDS):
             node.store.holds_data("data")
             assert await usage(node.data) < 10**6
-            trash.put("data", "unused")
-            (entry,) = trash.entries()
-            trash.restore(entry.id, "data")
-        trash.put("data", "unused")
-        trash.delete(trash.entries()[0].id)
-    assert not trash.entries()
+            kept.keep("data", "discarded")
+            (name,) = kept.names()
+            node.store.rename(name, LocalVolume(name="data"), keeping=())
+        kept.keep("data", "discarded")
+        kept.make_room(1 << 60)
+    assert not kept.names()
 
 
 def test_removing_a_layer_that_is_nested_too_deeply_for_recursion(tmp_path: Path) -> None:
@@ -423,7 +423,7 @@ def test_removing_a_layer_that_is_nested_too_deeply_for_recursion(tmp_path: Path
 
 
 async def copy_paths(node: Node, name: str, sources: dict[str, str]) -> None:
-    await PathCommands(node.moves, None)._copy(ask.CopyPaths(name=name, sources=sources), None)
+    await PathCommands(node.moves, None, None)._copy(ask.CopyPaths(name=name, sources=sources), None)
 
 
 async def test_a_volume_is_not_cloned_through_a_link(node: Node, tmp_path: Path) -> None:
@@ -432,7 +432,7 @@ async def test_a_volume_is_not_cloned_through_a_link(node: Node, tmp_path: Path)
     await copy_paths(node, "linked", {".": str(tmp_path / "original")})
     request = ask.CloneVolume(name="clone", source="linked", source_subpath="/content")
     with pytest.raises(Invalid, match="cannot copy"):
-        await PathCommands(node.moves, None)._clone(request, None)
+        await PathCommands(node.moves, None, None)._clone(request, None)
 
 
 async def test_copying_a_bind_mounts_source_into_a_volume(node: Node) -> None:

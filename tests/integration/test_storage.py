@@ -28,6 +28,7 @@ from node_agent.task_storage import task_mounts as module
 from node_agent.task_storage.layers import Layers
 from node_agent.task_storage.storage import Storage
 from node_agent.volumes.store import LocalVolume, VolumeStore
+from pyswarm.docker.labels import KEPT_SOURCE
 from pyswarm.errors import Conflict, Fatal, Invalid, NotFound
 from pyswarm.host import tmpfs
 from pyswarm.host.statfs import filesystem_type
@@ -230,8 +231,8 @@ async def test_a_new_volume_gets_the_images_content(lab: Lab, storage: Storage, 
     for task_id in ("t1", "t2"):
         await storage.release(task_id, keep_layer=False)
     assert storage.uses.size("db") == len("mine") + 1
-    assert storage.uses.prune() == ([], 0), "named volumes are pruned only with --all"
-    assert storage.uses.prune(all_volumes=True)[0] == ["db"]
+    assert storage.uses.prune() == [], "named volumes are pruned only with --all"
+    assert storage.uses.prune(all_volumes=True) == ["db"]
     with pytest.raises(NotFound):
         storage.uses.inspect("db")
 
@@ -313,7 +314,7 @@ async def test_anonymous_volumes_are_removed_with_their_task(lab: Lab, storage: 
     assert len(storage.uses.list()) == 2
     await storage.forget("t1")
     assert storage.uses.list() == []
-    assert storage.trash.entries() == [], "an empty volume and a copy of the image are not worth keeping"
+    assert storage.uses.kept.list() == [], "an empty volume and a copy of the image are not worth keeping"
 
 
 async def test_only_a_written_anonymous_volume_is_kept_for_the_next_task(
@@ -386,19 +387,17 @@ async def test_removing_a_layer_keeps_anonymous_volumes(storage: Storage, lower:
     assert (Path(made["/data"].source) / "file").exists()
 
 
-async def test_an_anonymous_volume_that_was_written_to_goes_to_the_trash(
+async def test_an_anonymous_volume_that_was_written_to_leaves_a_restore_point(
     storage: Storage, lower: Path
 ) -> None:
     _, made = await prepare(storage, lower, task(), replace(IMAGE, volumes=("/data",)))
     await asyncio.sleep(0.05)  # file timestamps advance in ticks
     (Path(made["/data"].source) / "sub" / "suid").write_text("y")
     await storage.release("t1", keep_layer=False)
-    assert storage.uses.list() == []
-    (entry,) = storage.trash.entries()
-    assert entry.origin.endswith(":/data")
-    storage.trash.restore(entry.id, "rescued")
-    assert (Path(storage.uses.inspect("rescued").mountpoint) / "sub" / "suid").read_text() == "y"
-    assert storage.uses.prune() == ([], 0), "the restored volume is a named volume"
+    (use,) = storage.uses.list()
+    assert use.volume.is_kept and use.volume.labels[KEPT_SOURCE].endswith(":/data")
+    assert (Path(use.mountpoint) / "sub" / "suid").read_text() == "y"
+    assert storage.uses.prune(all_volumes=True) == []
 
 
 @pytest.mark.parametrize(("depth", "option"), [("top", "ro"), ("whole", "rro")])

@@ -197,7 +197,7 @@ def uninstall(team: Team) -> None:
     until(lambda: not any(node.removed_volumes for node in lab.state().nodes), "the apps' data is deleted")
     team.run("pyswarm notification rm ops")
     for server in sorted(lab.servers, key=lambda server: server in lab.managers):
-        team.may_warn("empties this node's volume trash")
+        team.may_warn("deletes this node's restore points")
         team.follow("Uninstall", {"server2": server})
         machine = lab.machine(server)
         assert machine.run("ls", "-A", "/var/lib/pyswarm") == ""

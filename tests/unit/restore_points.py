@@ -72,7 +72,7 @@ def swap(tx):
     for volume in list(tx.view.volumes_being_replaced()):
         if volume.move.phase == "finishing":
             id = tx.view.new_id()
-            kept = kept_volume(id, volume, f"{volume.spec.name}.kept-{id}", volume.node_id)
+            kept = kept_volume(id, volume, f"{volume.spec.name}.kept-{id}", volume.node_id, "replaced")
             tx.put(replace(kept, kept_at=volume.move.since))
             tx.put(replace(volume, move=replace(volume.move, phase="finished")))
 

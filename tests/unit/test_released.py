@@ -19,12 +19,18 @@ def release():
     return json.loads(gzip.decompress(recorded.read_bytes()))
 
 
-def test_commands_and_their_flags(release):
+def changelog():
+    return (ROOT / "CHANGELOG.md").read_text().partition(f"\n## {__version__}\n")[2].partition("\n## ")[0]
+
+
+def test_a_command_and_its_flags_work_as_before_or_it_has_an_upgrade_step(release):
     now = surface.commands()
     missing = {
         name: sorted(set(flags) - set(now.get(name, ()))) for name, flags in release["commands"].items()
     }
-    assert {name: flags for name, flags in missing.items() if flags or name not in now} == {}
+    gone = [name.removeprefix("pyswarm ") for name in missing if name not in now]
+    assert [name for name in gone if f"**`{name}` is gone" not in changelog()] == []
+    assert {name: flags for name, flags in missing.items() if flags and name in now} == {}
 
 
 def test_routes_and_methods(release):
@@ -49,8 +55,7 @@ def broken_parameters(before, now):
 
 
 def test_a_python_name_works_as_before_or_has_an_upgrade_step(release):
-    section = (ROOT / "CHANGELOG.md").read_text().partition(f"\n## {__version__}\n")[2].partition("\n## ")[0]
-    quoted = set(re.findall(r"\w+", " ".join(re.findall(r"`[^`]*`", section))))
+    quoted = set(re.findall(r"\w+", " ".join(re.findall(r"`[^`]*`", changelog()))))
     broken = broken_names(release["python"], surface.python_names())
     assert [names for names in broken if not quoted.issuperset(names)] == []
 

@@ -98,9 +98,9 @@ _LINES = """
     volume ls
     volume move -d shop_spare $worker
     volume prune -f
+    volume purge --all -f
     volume restore -d shop_data
     volume rm shop_data
-    volume trash
     volume update --label-add a=b shop_data
     volume verify shop_spare
     database dump shop_web

@@ -238,7 +238,7 @@ ADMIN_VERBS = """
     logs.forget
     node.doctor node.judge node.probe node.program node.reboot node.repair node.settings node.take node.upgrade
     path.copy path.digest path.probe path.waive-disk preview.forget task.commit task.gone
-    volume.trash-removed volume.backup-prune
+    volume.trash-removed volume.kept volume.backup-prune
     volume.backup volume.backup-group volume.digest volume.discard volume.keep-replica volume.load volume.measure
     volume.receive volume.restore volume.save volume.send volume.settle volume.settle-group volume.snapshot
     volume.checkpoint volume.clone volume.space log.ls log.release log.ship
@@ -307,9 +307,6 @@ VERBS = (
     Verb("- + - + + - -", "log.fetch", VOLUME | {"scratch": "shop_spare", "snapshot": "a"}, fails="not the scratch"),
     Verb("- + - + + - -", "volume.rm", VOLUME),
     Verb("- - - + + - -", "volume.prune"),
-    Verb("+ - - + + - -", "trash.ls"),
-    Verb("- - - + + - -", "trash.restore"),
-    Verb("- - - + + - -", "trash.rm"),
 )
 
 ENGINE = (

@@ -12,7 +12,6 @@ from node_agent.images.store import syncing
 from node_agent.images.store.syncing import StoreSync
 from node_agent.volumes.copies import VolumeCopies, Writer
 from node_agent.volumes.store import LocalVolume, VolumeStore
-from node_agent.volumes.trash import Trash
 from pyswarm.host import durable
 from pyswarm.plumbing.clock import SystemClock
 from tests.e2e.cluster import until
@@ -49,17 +48,11 @@ def test_a_damaged_record_hides_no_volume_and_is_rebuilt(tmp_path: Path, content
     assert (store.data("db") / "rows").read_text() == "1"
 
 
-@pytest.mark.parametrize(
-    "content", [b"", b"\xff", b"null", b"[1]", b'{"at": "x"}', b'{"id": "a", "trashed": []}']
-)
-def test_damaged_records_of_writers_and_the_trash_read_as_unknown(tmp_path: Path, content: bytes) -> None:
+@pytest.mark.parametrize("content", [b"", b"\xff", b"null", b"[1]", b'{"at": "x"}'])
+def test_damaged_records_of_writers_read_as_unknown(tmp_path: Path, content: bytes) -> None:
     VolumeStore(tmp_path).create(LocalVolume(name="db"))
     (tmp_path / "db/writer.json").write_bytes(content)
     assert VolumeCopies(tmp_path, SystemClock()).writer("db") == Writer()
-    trash = Trash(tmp_path, SystemClock())
-    trash.put("db", "removed")
-    next(tmp_path.glob(".trash/*/trashed.json")).write_bytes(content)
-    assert [entry.reason for entry in trash.entries()] == ["unknown"]
 
 
 def test_files_from_the_image_are_synced(tmp_path: Path, synced: set[int]) -> None:

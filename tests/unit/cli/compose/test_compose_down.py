@@ -59,7 +59,6 @@ def cluster(run_dir: Path, *, replicas: int = 1, per_slot: bool = False) -> Iter
     volumes = [Volume(id=name, spec=VolumeSpec(name=name, labels=labels)) for name, labels in VOLUMES.items()]
     with live_manager(run_dir, Service(id="s" * 25, spec=spec), *volumes) as manager:
         manager.played.answers["volume.ls"] = [{"Name": name, "Labels": {}, "Tasks": []} for name in ON_NODES]
-        manager.played.answers["volume.prune"] = {"deleted": [], "reclaimed": 0}
         yield manager
 
 
@@ -111,30 +110,7 @@ def test_prune_lists_the_volumes_first_and_deletes_only_those(tmp_path):
         assert "anonymous-1" not in asked, "the stopped service's templated mount refers to this volume"
         assert not deleted(manager)
         manager("volume", "prune", "--all", input="y\n")
-        requests = [args for verb, args in manager.played.asked if verb == "volume.prune"]
-        assert {tuple(each["only"]) for each in requests} == {("shop_former", "stray")}
-
-
-def test_a_trash_entry_is_restored_as_a_volume_on_its_node(tmp_path):
-    entry = {
-        "id": "0123456789ab",
-        "name": "",
-        "origin": "db.1:/db",
-        "reason": "gone",
-        "size": 5,
-        "trashed": 1.0,
-    }
-    with cluster(tmp_path) as manager:
-        manager.played.answers |= {"trash.ls": [entry], "trash.restore": {}}
-        assert "db.1:/db" in manager("volume", "trash").stdout
-        restore = ("volume", "trash", "--restore", entry["id"], "--name")
-        assert "already exists" in manager(*restore, "shop_data", code=1).stderr
-        assert "No such trash entry" in manager("volume", "trash", "--restore", "nope", code=1).stderr
-        manager(*restore, "rescued")
-        assert [args for verb, args in manager.played.asked if verb == "trash.restore"] == [
-            {"id": entry["id"], "name": "rescued"}
-        ]
-        assert manager.objects(lambda view: view.by_name(Volume, "rescued")).node_id
+        assert deleted(manager) == {"shop_data.1", "shop_former", "stray"}
 
 
 def test_plan_and_deploy_warn_about_paths_whose_data_is_not_kept(tmp_path):

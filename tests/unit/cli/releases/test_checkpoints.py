@@ -12,7 +12,7 @@ from manager.images.plan import collect_request
 from manager.mounts.volume_generations import kept_volume
 from pyswarm.errors import Invalid, NoSpace
 from pyswarm.objects import DatabaseFiles, StackVariables, Volume, VolumeOwner
-from pyswarm.rules.volumes.kept_data import CHECKPOINT_LIFETIME
+from pyswarm.rules.volumes.kept_data import lifetime
 from pyswarm.specs import VolumeSpec
 from tests.unit.restore_points import VERB, intercept, mark_stored, run
 from tests.unit.service_data import DATA, POSTGRES_16, postgres, report_content
@@ -244,17 +244,17 @@ def test_retries_of_a_failed_migration_do_not_displace_the_first_checkpoint(shop
     times = {volume.kept_at for volume in kept(shop)}
     assert [point.cause[-1] for point in points(shop) if point.at in times] == ["2", "4", "5"]
     removals = shop.objects(lambda view: [each for node in view.nodes() for each in node.removed_volumes])
-    assert [removal.skips_trash for removal in removals] == [True, True]
+    assert [removal.is_for_good for removal in removals] == [True, True]
 
 
 def test_a_checkpoint_expires_and_holds_up_no_drain(shop, project):
     write_shop(project, service(2))
     run(shop, "deploy")
     at = kept(shop)[0].expires_at
-    assert at == pytest.approx(points(shop)[0].at + CHECKPOINT_LIFETIME, abs=60)
+    assert at == pytest.approx(points(shop)[0].at + lifetime("checkpoint"), abs=60)
     assert [len(shop.objects(lambda view, t=t: list_expired(view, t))) for t in (at - 1, at)] == [0, 2]
     output = run(shop, f"node update --availability drain --yes {kept(shop)[0].node_id}")
-    assert output.count("kept data stays on") == 1 and ".kept-" not in output
+    assert ".kept-" not in output
 
 
 def test_a_checkpoint_goes_with_its_node(shop, project):
@@ -269,7 +269,7 @@ def test_a_checkpoint_goes_with_its_node(shop, project):
 def test_a_shared_volume_keeps_its_kept_data(shop):
     def keep(tx):
         uploads = tx.view.by_name(Volume, "shop_uploads")
-        tx.put(kept_volume(tx.view.new_id(), uploads, "shop_uploads.kept", uploads.node_id))
+        tx.put(kept_volume(tx.view.new_id(), uploads, "shop_uploads.kept", uploads.node_id, "replaced"))
 
     shop._call(keep)
     run(shop, "service create -d --name reader --mount src=shop_uploads,dst=/u,readonly " + pinned(1))

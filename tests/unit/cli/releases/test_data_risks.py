@@ -381,7 +381,9 @@ def test_the_command_of_a_failed_renewal_does_not_replace_the_data(swarm, projec
 def test_a_revision_records_no_kept_volume(swarm, project):
     deploy_postgres(swarm, project)
     volume = swarm.objects(lambda view: view.by_name(Volume, "shop_data"))
-    swarm._call(lambda tx: tx.put(kept_volume(tx.view.new_id(), volume, "shop_data.kept", volume.node_id)))
+    swarm._call(
+        lambda tx: tx.put(kept_volume(tx.view.new_id(), volume, "shop_data.kept", volume.node_id, "replaced"))
+    )
     recorded = swarm.objects(lambda view: snapshot(view, "shop").volumes)
     assert "shop_data" in [spec.name for spec in recorded] and "kept" not in str(recorded)
     assert "`pyswarm why shop_data`" in run(swarm, "database upgrade --revert shop_db", 1)
@@ -423,7 +425,10 @@ def test_data_from_before_an_upgrade_asks_before_it_replaces_the_database(swarm,
     def keep(tx):
         volume = tx.view.by_name(Volume, "shop_data")
         tx.put(
-            replace(kept_volume(tx.view.new_id(), volume, "shop_data.kept", volume.node_id), kept_at=tx.now)
+            replace(
+                kept_volume(tx.view.new_id(), volume, "shop_data.kept", volume.node_id, "replaced"),
+                kept_at=tx.now,
+            )
         )
 
     deploy_postgres(swarm, project)

@@ -28,7 +28,7 @@ def swap(tx):
     volume = tx.view.by_name(Volume, "shop_data")
     if volume.move is None or volume.move.phase != "finishing":
         return False
-    kept = kept_volume("kept", volume, "shop_data.kept-1", volume.node_id)
+    kept = kept_volume("kept", volume, "shop_data.kept-1", volume.node_id, "replaced")
     tx.put(replace(kept, kept_at=volume.move.since))
     tx.put(replace(volume, move=replace(volume.move, phase="finished")))
     return True

@@ -5,8 +5,10 @@ from types import SimpleNamespace
 
 import pytest
 
-from manager.migrations.kept_volumes import LIFETIME, add_expiries
+from manager.data.restore_points.expiry import delete_expired
+from manager.migrations.kept_volumes import LIFETIME, add_expiries, make_restore_points
 from manager.mounts.volume_generations import is_superseded, kept_volume
+from pyswarm.docker.labels import KEPT_OF
 from pyswarm.objects import (
     Generation,
     Meta,
@@ -20,22 +22,24 @@ from pyswarm.objects import (
     VolumeMove,
     VolumeUse,
 )
-from pyswarm.rules.volumes.kept_data import find_expiries, summarize, without_spare_checkpoints
+from pyswarm.rules.volumes.kept_data import cause_in, find_expiries
 from pyswarm.specs import Mount, ServiceSpec, VolumeSpec, with_container
+from tests.golden.stage import Stage
 
 NODES = [Node(id="n1", status=NodeStatus(state=NodeState.READY)), Node(id="n2")]
 DATA = Volume(id="data", meta=Meta(created_at=1), spec=VolumeSpec(name="data"), node_id="n1", stored_on="n1")
-KEPT = replace(kept_volume("k", DATA, "data.kept", "n1"), meta=Meta(created_at=10), kept_at=9, expires_at=99)
+KEPT = replace(
+    kept_volume("k", DATA, "data.kept", "n1", "replaced"), meta=Meta(created_at=10), kept_at=9, expires_at=99
+)
+LOST = replace(DATA, spec=VolumeSpec(name="lost"), stored_on="")
 USE = VolumeUse(stack="", service="db", slot=1, path="/data", subpath="/", since=20)
 
 
 @pytest.mark.parametrize(
     "volumes",
     [
-        [KEPT],
         [DATA, replace(KEPT, expires_at=0)],
         [DATA, replace(KEPT, uses=(USE,))],
-        [replace(DATA, meta=Meta(created_at=11)), KEPT],
         [replace(DATA, node_id="n2", stored_on="n2"), KEPT],
         [replace(DATA, stored_on=""), KEPT],
         [replace(DATA, generation=Generation(id="g", origin="empty"), replaced_at=(20,)), KEPT],
@@ -43,10 +47,11 @@ USE = VolumeUse(stack="", service="db", slot=1, path="/data", subpath="/", since
         [
             DATA,
             KEPT,
-            replace(KEPT, spec=kept_volume("", replace(DATA, spec=VolumeSpec(name="gone")), "x", "").spec),
+            LOST,
+            replace(KEPT, spec=kept_volume("", LOST, "x", "", "replaced").spec),
         ],
     ],
-    ids=["removed", "undated", "written", "namesake", "down", "missing", "emptied", "diverged", "partner"],
+    ids=["undated", "written", "down", "missing", "emptied", "diverged", "partner"],
 )
 def test_the_only_copy_stays(volumes):
     assert find_expiries([DATA, KEPT], [], NODES) == {"data.kept": 99}
@@ -58,18 +63,36 @@ def test_a_mounted_one_stays():
     assert find_expiries([DATA, KEPT], [Service(id="s", spec=spec)], NODES) == {}
 
 
-def test_one_line_sums_it_up():
-    checkpoint = replace(KEPT, is_checkpoint=True, spec=VolumeSpec(name="c"))
-    assert summarize([KEPT, checkpoint, DATA], {"data.kept": 99, "c": 99}) == (
-        "1 checkpoint and 1 replaced volume, expiring by 1970-01-01; "
-        "1 volume that may be the only copy, and will not expire"
-    )
+@pytest.mark.parametrize("others", [[], [replace(DATA, meta=Meta(created_at=11), stored_on="")]])
+def test_that_of_a_removed_volume_expires_even_beside_a_namesake_without_data(others):
+    assert find_expiries([*others, KEPT], [], NODES) == {"data.kept": 99}
 
 
-def test_only_an_orphaned_checkpoint_holds_up_a_nodes_removal():
-    checkpoint = replace(KEPT, is_checkpoint=True)
-    assert without_spare_checkpoints([DATA, checkpoint]) == [DATA]
-    assert without_spare_checkpoints([checkpoint]) == [checkpoint]
+def test_one_that_a_service_has_written_becomes_an_ordinary_volume():
+    stage = Stage("node n1")
+    stage._put(replace(KEPT, meta=Meta(), uses=(USE,)))
+    stage._change(delete_expired)
+    volume = stage.view.by_name(Volume, "data.kept")
+    assert (dict(volume.spec.labels), volume.expires_at) == ({}, 0)
+
+
+@pytest.mark.parametrize(
+    ("fields", "cause", "expires_at"),
+    [
+        ({}, "replaced", 99),
+        ({"is_checkpoint": True}, "checkpoint", 99),
+        ({"expires_at": 0}, "failover", LIFETIME),
+    ],
+)
+def test_an_earlier_releases_kept_volume_becomes_a_restore_point(fields, cause, expires_at):
+    def migrate(volume):
+        return list(
+            make_restore_points(SimpleNamespace(view=SimpleNamespace(volumes=lambda: [volume]), now=0))
+        )
+
+    (point,) = migrate(replace(KEPT, spec=VolumeSpec(name="data.kept", labels={KEPT_OF: "data"}), **fields))
+    assert (cause_in(point.spec.labels), point.kept_at, point.expires_at) == (cause, 9, expires_at)
+    assert migrate(point) == []
 
 
 REPLICA, FORMER_HOME = VolumeCopy(node_id="n2", at=5), VolumeCopy(node_id="n3", at=6, was_home=True)
@@ -93,7 +116,7 @@ RESTORED = replace(DATA, generation=Generation(id="g", origin="restore", parent=
         ),
     ],
 )
-def test_only_what_a_user_has_replaced_gets_an_expiry(volume, node, expires):
+def test_only_what_a_user_has_replaced_is_superseded(volume, node, expires):
     assert is_superseded(volume, node) == expires
 
 

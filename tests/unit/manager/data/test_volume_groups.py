@@ -204,7 +204,7 @@ def test_a_restore_names_the_other_services_whose_data_goes_back() -> None:
 def test_bringing_back_one_kept_volume_names_the_rest_of_its_group() -> None:
     stage = on_three_nodes("create db image=a:1 volume=data+wal", "create web image=a:1 volume=files")
     for name in ("data", "wal", "files"):
-        stage._put(kept_volume(f"kept-{name}", record(stage, name), f"{name}.kept", "n1"))
+        stage._put(kept_volume(f"kept-{name}", record(stage, name), f"{name}.kept", "n1", "replaced"))
 
     def bring_back(name):
         kept = record(stage, f"{name}.kept")

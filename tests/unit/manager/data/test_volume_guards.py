@@ -134,4 +134,4 @@ def test_a_lost_volume_is_restored_where_its_service_may_run():
 
 def test_a_kept_volume_belongs_to_the_same_stack():
     volume = Volume(id="v", spec=VolumeSpec(name="s_data", labels={STACK_LABEL: "s"}))
-    assert kept_volume("k", volume, "s_data.kept", "n1").spec.labels[STACK_LABEL] == "s"
+    assert kept_volume("k", volume, "s_data.kept", "n1", "replaced").spec.labels[STACK_LABEL] == "s"

@@ -8,6 +8,8 @@ from node_agent.interfaces import Paths
 from node_agent.task_storage.storage import Storage
 from node_agent.volumes.copies import RECEIVED, mark_generation
 from node_agent.volumes.store import LocalVolume
+from pyswarm.api.node_commands import GiveUpVolume
+from pyswarm.docker.labels import KEPT_OF
 from pyswarm.objects import Generation, Node, TaskState
 from pyswarm.status.codes import Code
 from tests.golden.stage import Stage
@@ -21,13 +23,15 @@ def test_a_new_volume_waits_until_the_node_has_given_up_the_old_data():
     stage.do("create db image=a:1 volume=data")
     (task,) = stage.view.tasks()
     assert (task.node_id, task.status.reason.code) == ("", Code.WAITING_FOR_VOLUME_REMOVAL)
-    stage._change(lambda tx: _record_done(tx, "n1", tx.view.node("n1").removed_volumes))
+    stage._change(
+        lambda tx: _record_done(tx, "n1", [(each, None) for each in tx.view.node("n1").removed_volumes])
+    )
     stage.do("tick 0.001s")
     assert [task.status.state for task in stage.view.tasks()] == [TaskState.RUNNING]
 
 
 @pytest.mark.parametrize(
-    ("marked_as", "created", "just_loaded", "is_trashed"),
+    ("marked_as", "created", "just_loaded", "is_kept"),
     [
         ("removed", AFTER, False, True),
         ("new", BEFORE, False, False),
@@ -36,7 +40,7 @@ def test_a_new_volume_waits_until_the_node_has_given_up_the_old_data():
         (None, BEFORE, True, False),
     ],
 )
-def test_a_node_trashes_only_the_removed_volume(tmp_path, marked_as, created, just_loaded, is_trashed):
+def test_a_node_gives_up_only_the_removed_volume(tmp_path, marked_as, created, just_loaded, is_kept):
     storage = Storage(Paths(state=tmp_path, run=tmp_path / "run"), Node(id="n1"))
     storage.uses.create(LocalVolume(name="data", created=created))
     directory = tmp_path / "volumes/data"
@@ -46,6 +50,8 @@ def test_a_node_trashes_only_the_removed_volume(tmp_path, marked_as, created, ju
     if just_loaded:
         (directory / RECEIVED).write_text("loaded")
     for _ in range(2):  # a new leader repeats the request
-        storage.uses.discard_removed("data", "removed", REMOVED_AT)
-    assert directory.exists() != is_trashed
-    assert [entry.name for entry in storage.trash.entries()] == (["data"] if is_trashed else [])
+        storage.uses.give_up(
+            GiveUpVolume(name="data", volume_id="removed", removed_at=0, sent_at=0), REMOVED_AT
+        )
+    assert directory.exists() != is_kept
+    assert [kept.labels[KEPT_OF] for kept in storage.uses.kept.list()] == (["data"] if is_kept else [])

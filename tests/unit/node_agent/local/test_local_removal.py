@@ -85,8 +85,8 @@ async def test_a_worker_prunes_no_volume_because_a_service_may_name_it(tmp_path:
         await asyncio.sleep(0)
         async with local_agent.connect(config) as client:
             everything = Mock(takes=lambda *_: True)
-            pruned = await volume_deletion.prune(client, everything, named=True, trying=nullcontext)
-            assert not pruned["deleted"]
+            plan = await volume_deletion.plan_prune(client, everything, named=True)
+            assert not await volume_deletion.carry_out(client, plan, nullcontext)
             with pytest.raises(Unavailable, match="needs a manager"):
                 await node_client.ask(client, PruneVolumes(all=True))
             with pytest.raises(Conflict, match="connected to the managers"):

@@ -132,7 +132,7 @@ def test_each_command_has_exactly_one_handler() -> None:
         SandboxedBuilds(config, *[nothing] * 9),
         VolumeCommands(*[nothing] * 5),
         PreviewCommands(*[nothing] * 5),
-        PathCommands(nothing, nothing),
+        PathCommands(*[nothing] * 3),
         DatabaseCommands(*[nothing] * 3),
         DatabaseLogCommands(*[nothing] * 5),
         DockerCommands(Path(), *[nothing] * 3),
