@@ -131,7 +131,7 @@ def _find_obstacle(view: View, stack: str, volume: Volume, strangers: set[str]) 
         return "its data is not on a single node's own disk"
     if home is None or not view.is_ready(home.id) or not has_data(volume):
         return "no reachable node has its data"
-    # Until its commit, a replacement leaves the data as it is, and the deploy makes it fail.
+    # Until its commit, a replacement leaves the data as it is.
     if volume.move is not None and (volume.replacement is None or is_committed(volume)):
         return f"its data is {on_its_way(volume)}"
     return ""

@@ -5,11 +5,14 @@ from collections.abc import Collection, Sequence
 from contextlib import suppress
 
 from pyswarm.errors import Unavailable
+from pyswarm.identity.stack_names import stack_of
 from pyswarm.objects import Service, Volume, alive
 from pyswarm.objects.anonymous_volumes import mounts_of
 from pyswarm.objects.volumes import volume_name
 from pyswarm.operations.backups.events import Notice, OnEvent, Starting
 from pyswarm.operations.volumes.copies import ReplacedData
+from pyswarm.operations.volumes.events import Step
+from pyswarm.operations.volumes.starting import await_commands
 from pyswarm.plumbing.clock import Clock
 from pyswarm.plumbing.concurrency import run_concurrently, until_first
 from pyswarm.plumbing.grouping import group_by
@@ -62,6 +65,10 @@ async def wait_until_serving(
         ) as waits:
             await until_first(*waits)
             next(wait for wait in waits if wait.done()).result()
+        if volume.gets_new_data and (stack := stack_of(volume)):
+            await await_commands(
+                client, stack, lambda name: on_event(Notice(f"{Step.MIGRATING.value} {name}", "note"))
+            )
     except _Blocked as blocked:
         for lag in (lag for service in blocked.services for lag in service.lagging):
             on_event(Notice(f"{reason_of(lag)}. It starts as soon as it can"))

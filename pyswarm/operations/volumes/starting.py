@@ -1,7 +1,7 @@
 """Waits until services serve on new data, and reports the `pre_deploy` commands that the leader runs on it."""
 
 import asyncio
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import partial
 
 from pyswarm.errors import NotFound
@@ -43,14 +43,19 @@ async def start_on_new_data(
     on_event(StepBegun(Step.STARTING))
     if stack and await _read_due(client, stack):
         await wait_until_serving(client, filter(database_sources, services))
-        while due := await _read_due(client, stack):
-            works = _await_failure(client, due, on_event), _await_change(client, stack, due)
-            async with run_concurrently(*works) as (failure, change):
-                await until_first(failure, change)
-                if await _read_due(client, stack) == due:  # a job is also removed when it has succeeded
-                    raise NotConverged(await failure)
+        await await_commands(client, stack, lambda name: on_event(StepBegun(Step.MIGRATING, subject=name)))
         on_event(StepBegun(Step.STARTING))
     await wait_until_serving(client, services)
+
+
+async def await_commands(client: Client, stack: str, on_begun: Callable[[str], object]) -> None:
+    """Wait until no command of the stack is due. `on_begun` gets each one's service. Raises NotConverged."""
+    while due := await _read_due(client, stack):
+        works = _await_failure(client, due, on_begun), _await_change(client, stack, due)
+        async with run_concurrently(*works) as (failure, change):
+            await until_first(failure, change)
+            if await _read_due(client, stack) == due:  # a job is also removed when it has succeeded
+                raise NotConverged(await failure)
 
 
 async def _read_due(client: Client, stack: str) -> dict[str, str]:
@@ -64,10 +69,10 @@ async def _await_change(client: Client, stack: str, due: Mapping[str, str]) -> N
         await client.wait_for_change(stack_filter(stack))
 
 
-async def _await_failure(client: Client, due: Mapping[str, str], on_event: OnEvent) -> str:
+async def _await_failure(client: Client, due: Mapping[str, str], on_begun: Callable[[str], object]) -> str:
     """Follow the command that has begun, and return why it has failed, with its output."""
     if name := next((name for name, job in due.items() if job), None):
-        on_event(StepBegun(Step.MIGRATING, subject=name))
+        on_begun(name)
         try:
             job = await client.get(Service, due[name])
             await converged(client, Wait(services=[job.id]), SystemClock(), _Unseen())

@@ -10,8 +10,10 @@ from manager.mounts.volume_generations import kept_volume
 from pyswarm.client import Client
 from pyswarm.errors import Conflict
 from pyswarm.identity.one_off import ONE_OFF_LABEL
-from pyswarm.objects import Service, Volume
+from pyswarm.objects import Service, Volume, VolumeMove
+from pyswarm.operations.backups.serving import wait_until_serving
 from pyswarm.operations.volumes.replacing import ReplacementPlan, replace_data
+from pyswarm.plumbing.clock import SystemClock
 from pyswarm.remote.wait import NotConverged
 from tests.unit.stack_releases import hooked, specs, write
 
@@ -115,6 +117,23 @@ def test_a_copy_is_migrated_without_a_client(shop):
     while is_due(shop) and time.monotonic() < deadline:
         time.sleep(0.02)
     assert (count_migrations(shop), is_due(shop)) == (2, False)
+
+
+def test_the_wait_after_a_copy_reports_a_failed_migration(shop):
+    async def wait(started):
+        async with Client.local(shop.run_dir / "pyswarm.sock") as client:
+            await wait_until_serving(client, started, [], [], lambda _: None, SystemClock())
+
+    def break_command(tx):
+        web = tx.view.service_named("shop_web")
+        tx.put(replace(web, spec=replace(web.spec, pre_deploy=("CRASH",))))
+
+    shop._call(break_command)
+    copy(shop)
+    data = shop.objects(lambda view: view.by_name(Volume, "shop_data"))
+    started = replace(data, move=VolumeMove(to=data.node_id, group=data.id, source="other"))
+    with pytest.raises(NotConverged, match="pre_deploy command of shop_web failed"):
+        asyncio.run(asyncio.wait_for(wait(started), 30))
 
 
 def test_a_migration_that_fails_on_the_new_data_stays_due_until_a_deploy(shop):
