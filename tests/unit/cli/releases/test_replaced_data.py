@@ -150,6 +150,17 @@ def test_a_migration_that_fails_on_the_new_data_stays_due_until_a_deploy(shop):
     assert not is_due(shop) and list(specs(shop)) == ["shop_web"]
 
 
+def test_a_deploy_takes_over_from_a_migration_that_cannot_start(shop):
+    def make_due(tx):
+        web = tx.view.service_named("shop_web")
+        tx.put(replace(web, spec=replace(web.spec, pre_deploy=("HANG",)), data_replaced_at=tx.now))
+
+    shop._call(make_due)
+    shop.wait_for(lambda view: view.service_named("shop_web").pre_deploy_job or None)
+    shop("stack", "deploy", "shop")
+    assert not is_due(shop) and list(specs(shop)) == ["shop_web"]
+
+
 def test_an_unchanged_deploy_runs_a_migration_that_is_still_due(shop):
     def cancel(tx):
         tx.put(replace(tx.view.service_named("shop_web"), data_replaced_at=tx.now, pre_deploy_job="removed"))

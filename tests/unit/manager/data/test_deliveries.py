@@ -91,6 +91,17 @@ def test_the_services_start_only_once_the_copy_is_complete(stage, faults):
     assert not service(stage).is_pre_deploy_due and kept(stage).kept_at
 
 
+def test_a_container_that_was_stopped_for_the_copy_starts_without_the_client(stage):
+    stage.do("remove db", "tick 60", "create db image=db:1 standalone=true", "tick 60")
+    begin(stage)
+    commit(stage, spec=replace(with_container(service(stage).spec, image="db:2"), stopped=True))
+    stage.tick(60)
+    assert images(stage) == COPYING
+
+    stage.do("complete db-copy.1", "tick 60")
+    assert images(stage) == NEW
+
+
 def test_the_copy_waits_for_a_server_that_the_refill_could_not_pause(stage):
     stage.do("update db stop_signal=SIGWINCH", "tick 60")
     begin(stage)
